@@ -35,8 +35,8 @@ class Gap(NamedTuple):
     end: float = OPEN
     settled_at: float = 0.0
     """The time before this is settled, so a late report cannot move *start* there."""
-    paged_until: float = 0.0
-    """The group was last seen down at this time, with an open page."""
+    confirmed_until: float = 0.0
+    """The timeline cannot erase the gap before this time: a page was open, or only a hidden canary ran."""
 
 
 class Account(NamedTuple):
@@ -75,9 +75,10 @@ def abandoned(gap: Gap, now: float) -> Gap:
 def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, settled_at: float) -> Account:
     """There can be several gaps, because the group may have recovered and failed again while it was not watched."""
     timeline = situation.timeline
+    last = last and _before_promotion(last, timeline)
     start = last.start if last else OPEN
-    has_paged = last is not None and last.paged_until > 0
-    if verdict.state is not GroupState.SERVING and not has_paged:
+    is_confirmed = last is not None and last.confirmed_until > 0
+    if verdict.state is not GroupState.SERVING and not is_confirmed:
         start = max(settled_at, min(start, verdict.stopped_at))
     settled = []
     end = OPEN
@@ -97,19 +98,27 @@ def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, set
     if start == OPEN:
         return Account(None, tuple(settled))
     rating = _rating(Span(start, end), last, verdict, situation)
-    paged_until = last.paged_until if last and not settled else 0.0
+    confirmed_until = last.confirmed_until if last and not settled else 0.0
     if verdict.state is GroupState.DOWN and rating is Rating.DOWN and end == OPEN:
-        paged_until = situation.now
-    return Account(Gap(rating, start, end, settled_at, paged_until), tuple(settled))
+        confirmed_until = situation.now
+    return Account(Gap(rating, start, end, settled_at, confirmed_until), tuple(settled))
+
+
+def _before_promotion(gap: Gap, timeline: Timeline) -> Gap:
+    """Confirm an outage that was seen before a promotion. The timeline counts a promoted canary from its start."""
+    promoted_at = max((allocation.reach.promoted_at for allocation in timeline.allocations), default=0.0)
+    if gap.rating is not Rating.DOWN or promoted_at <= gap.start:
+        return gap
+    return gap._replace(confirmed_until=max(gap.confirmed_until, min(gap.end, promoted_at)))
 
 
 def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Span]:
-    """Yield the runs. The timeline can forget old results of checks, and that must not erase an outage that has paged."""
+    """Yield the runs. The timeline can forget old results of checks, and that must not erase a confirmed outage."""
     for run in timeline.runs:
-        if last is None or not last.paged_until or run.start > last.start:
+        if last is None or not last.confirmed_until or run.start > last.start:
             yield run
-        elif run.end > last.paged_until:
-            yield Span(last.paged_until, run.end)
+        elif run.end > last.confirmed_until:
+            yield Span(last.confirmed_until, run.end)
 
 
 def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:

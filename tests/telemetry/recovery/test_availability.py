@@ -128,6 +128,32 @@ def test_an_outage_that_paged_stays_when_its_checks_are_forgotten(past):
     assert (near(200, SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
 
 
+@pytest.mark.parametrize("recovers", [False, True], ids=["during the outage", "soon after it"])
+def test_the_promotion_of_a_canary_does_not_erase_a_short_outage(past, recovers):
+    job = past.job(provider="nomad")
+    job.submit(canaries=1)
+    past.run(30)
+    job.passes = lambda allocation: allocation.is_canary
+    past.run(25)
+    job.passes = always
+    if recovers:
+        past.run(15)
+    job.deployment.promote()
+    past.run(60)
+
+    assert (near(25, SLACK), 1) == (past.of(job).down_seconds, past.of(job).outages)
+
+
+def test_a_promotion_without_an_outage_is_no_down_time(past):
+    job = past.job(provider="nomad")
+    job.submit(canaries=1)
+    past.run(30)
+    job.deployment.promote()
+    past.run(60)
+
+    assert 0 == past.of(job).down_seconds
+
+
 def test_a_job_whose_checks_never_passed_is_not_up(past):
     job = past.job(provider="consul", passes=never)
     past.run(60)
