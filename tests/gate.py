@@ -105,7 +105,7 @@ STEPS = (
     Step("code", "upgrade", 20, "upgrade", beside="deploy"),
     Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
     Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
-    Step("code", "properties", 8, "properties SEED={seed} SEEDS=60"),
+    Step("code", "properties", 12, "properties SEED={seed} SEEDS=60"),
 )
 
 
