@@ -1,5 +1,7 @@
 """One fault is one warning, also if it interrupts the group or Nomad collects its evidence."""
 
+import pytest
+
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import World
 
@@ -40,3 +42,23 @@ def test_a_kill_of_the_only_task_warns_once_the_group_has_served_again_for_30_se
         world.run(10)
 
         assert ["NomadJobOutOfMemory"] == [each.alert for each in world.records({})]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_restarts_of_serve_do_not_hide_a_warning(seed):
+    """No process runs for as long as the warning's `for`."""
+    world = World(seed)
+    with world.network.installed():
+        world.first.start()
+        job = Job(world.region, "shipper", "system", restarts=0).submit()
+        world.run(90)
+        job.live()[1].crash()
+
+        for _ in range(2):
+            world.run(30)
+            world.first.stop()
+            world.run(10)
+            world.first.start()
+        world.run(20)
+
+        assert ["NomadSystemJobMissing"] == [each.alert for each in world.records({})]
