@@ -44,7 +44,7 @@ ran Outrider's agent or a simulation. Some steps run side by side, so the total 
 class Step(NamedTuple):
     """*command* has the arguments for make. The step fails if it takes longer than *minutes*.
 
-    A step starts when all earlier steps have ended, except the one that *beside* names.
+    A step waits for the earlier steps to end. It does not wait for the step in *beside*.
     """
 
     part: str
