@@ -9,6 +9,11 @@ from dataclasses import dataclass
 
 from telemetry.scrape.duration import format_duration
 
+_GAP_SECONDS = 120.0
+"""A firing alert outlasts a gap of this length in its recorded condition, as when Prometheus restarts."""
+_STEPS = 8
+"""At how many moments of its `for` a condition is looked up."""
+
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
@@ -60,4 +65,16 @@ def kept(series: str, states: Sequence[Unknown], *, for_seconds: float, late_sec
     if not for_seconds:
         return unknown
     # An alert that is only pending must not fire without evidence.
-    return f"({unknown}) and present_over_time({series}[2m] offset {format_duration(for_seconds)})"
+    return f"({unknown}) and {_has_fired(series, for_seconds)}"
+
+
+def _has_fired(series: str, for_seconds: float) -> str:
+    """Return PromQL for the conditions that began *for_seconds* ago or earlier, and were true for half that long.
+
+    The subquery measures time. A count of the samples would fall short in a Prometheus that skips evaluations.
+    """
+    began = f"present_over_time({series}[{format_duration(_GAP_SECONDS)}] offset {format_duration(for_seconds)})"
+    step_seconds = max(for_seconds // _STEPS, 1.0)
+    needed_steps = int(for_seconds / 2 / step_seconds)
+    window = f"{format_duration(for_seconds + _GAP_SECONDS)}:{format_duration(step_seconds)}"
+    return f"{began} and count_over_time({series}[{window}]) >= {needed_steps}"

@@ -168,3 +168,18 @@ def test_an_alert_lasts_until_the_worse_fault_is_repaired(name):
     lasting = tuple(fires(at) for at in range(2_400, 3_000, 15))
 
     assert [] == problems(Case(alert=alert, name=name, interval=15.0, series=series, fires=lasting, silent=(3_240.0,)))
+
+
+@pytest.mark.parametrize("earlier", [90, 115])
+def test_two_moments_of_a_condition_do_not_count_as_a_firing_alert(earlier):
+    """The metrics of a server look frozen at its first scrape, and again at its death until `server_up` follows."""
+    scrapes = earlier // 5
+    series = {
+        'up{role="server",instance="s1"}': f"1x{scrapes} 0x80",
+        'outrider:server_up{instance="s1"}': f"1x{scrapes + 1} 0x79",
+        'nomad_runtime_malloc_count{role="server",instance="s1"}': f"0+9x{scrapes} stale",
+        'nomad_runtime_heap_objects{role="server",instance="s1"}': f"0+9x{scrapes} stale",
+    }
+    silent = tuple(float(earlier + seconds) for seconds in range(0, 300, 15))
+
+    assert [] == problems(Case(alert="NomadMetricsFrozen", name="two moments", series=series, silent=silent))

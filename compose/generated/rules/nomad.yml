@@ -994,6 +994,7 @@ groups:
         outrider:result:NomadClientNotReady{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadClientNotReady{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadClientNotReady{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down.
@@ -1084,6 +1085,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[2m] offset 10m)
+        and count_over_time(outrider:result:NomadHeartbeatsStretched{cluster="demo"}[12m:1m15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -1705,6 +1707,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadLeaseLost{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -1743,6 +1746,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[2m] offset 1m30s)
+        and count_over_time(outrider:result:NomadLeaderFlapping{cluster="demo"}[3m30s:11s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -1845,6 +1849,7 @@ groups:
         outrider:result:NomadRaftSaturated{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadRaftSaturated{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadRaftSaturated{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its server is down.
@@ -1886,6 +1891,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadCommitSlow{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -1945,6 +1951,7 @@ groups:
         outrider:result:NomadRaftLogGrowing{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadRaftLogGrowing{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadRaftLogGrowing{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its server is down.
@@ -1994,6 +2001,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[2m] offset 2m30s)
+        and count_over_time(outrider:result:NomadFollowersSlow{cluster="demo"}[4m30s:18s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most, or while
@@ -2033,6 +2041,7 @@ groups:
         outrider:result:NomadFollowerLagging{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadFollowerLagging{cluster="demo"}[2m] offset 2m30s)
+        and count_over_time(outrider:result:NomadFollowerLagging{cluster="demo"}[4m30s:18s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its server is down.
@@ -2079,6 +2088,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadNoSchedulerWorkers{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2127,6 +2137,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[2m] offset 2m30s)
+        and count_over_time(outrider:result:NomadTestJobFailing{cluster="demo"}[4m30s:18s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while `serve` is down, or while no server has led for a minute, for
@@ -2246,6 +2257,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadSchedulingSlow{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2284,6 +2296,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[2m] offset 3m10s)
+        and count_over_time(outrider:result:NomadPlanQueueBacklog{cluster="demo"}[5m10s:23s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2455,6 +2468,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadEvaluationsStuck{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2493,6 +2507,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[2m] offset 3m20s)
+        and count_over_time(outrider:result:NomadEvaluationBacklog{cluster="demo"}[5m20s:25s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2593,6 +2608,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[2m] offset 40s)
+        and count_over_time(outrider:result:NomadEvaluationsFailing{cluster="demo"}[2m40s:5s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2655,6 +2671,7 @@ groups:
         )
         and on (cluster) min_over_time(outrider:leader_signals{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[2m] offset 2m35s)
+        and count_over_time(outrider:result:NomadRegionCutOff{cluster="demo"}[4m35s:19s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while a region of the cluster has no leader.
@@ -2716,6 +2733,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[2m] offset 3m)
+        and count_over_time(outrider:result:NomadAclReplicationStalled{cluster="demo"}[5m:22s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while no server has led for a minute, for an hour at most.
@@ -2750,6 +2768,7 @@ groups:
           and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         )
         and present_over_time(outrider:result:NomadConsulSyncFailing{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadConsulSyncFailing{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while an agent is down that failed to sync within the last hour.
@@ -2893,6 +2912,7 @@ groups:
         )
         and on (cluster, region) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[2m] offset 2m30s)
+        and count_over_time(outrider:result:NomadMemberFailed{cluster="demo"}[4m30s:18s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while a server is down.
@@ -2935,6 +2955,7 @@ groups:
         )
         and on (cluster, region) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[2m] offset 10m)
+        and count_over_time(outrider:result:NomadMembersDisagree{cluster="demo"}[12m:1m15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while a server is down.
@@ -3008,6 +3029,7 @@ groups:
         outrider:result:NomadScrapeSlow{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadScrapeSlow{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadScrapeSlow{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down.
@@ -3051,6 +3073,7 @@ groups:
         outrider:result:NomadMetricsFrozen{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadMetricsFrozen{cluster="demo"}[2m] offset 1m20s)
+        and count_over_time(outrider:result:NomadMetricsFrozen{cluster="demo"}[3m20s:10s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its server is down.
@@ -3134,6 +3157,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m] offset 20s)
+        and count_over_time(outrider:result:NomadCertificateAlmostExpired{cluster="demo"}[2m20s:2s]) >= 5
       )
 
   # Its condition is recorded above. It keeps firing while its target is down, or while only `serve` can read the
@@ -3182,6 +3206,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadCertificateExpiring{cluster="demo"}[2m] offset 4m)
+        and count_over_time(outrider:result:NomadCertificateExpiring{cluster="demo"}[6m:30s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down, or while only `serve` can read the
@@ -3215,6 +3240,7 @@ groups:
         outrider:result:NomadFileDescriptorsLow{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadFileDescriptorsLow{cluster="demo"}[2m] offset 1m)
+        and count_over_time(outrider:result:NomadFileDescriptorsLow{cluster="demo"}[3m:7s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down.
@@ -3283,6 +3309,7 @@ groups:
         outrider:result:NomadServerMemoryLow{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="server"}[1m]) == 0
         and present_over_time(outrider:result:NomadServerMemoryLow{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadServerMemoryLow{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its server is down.
@@ -3340,6 +3367,7 @@ groups:
         and on (cluster, region) max by (cluster, region) (min_over_time(up{cluster="demo", role="exporter"}[1m]))
           == 0
         and present_over_time(outrider:result:OutriderTestJobDenied{cluster="demo"}[2m] offset 1m30s)
+        and count_over_time(outrider:result:OutriderTestJobDenied{cluster="demo"}[3m30s:11s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while `serve` is down.
@@ -3473,6 +3501,7 @@ groups:
         outrider:result:OutriderCredentialExpiring{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="exporter"}[1m]) == 0
         and present_over_time(outrider:result:OutriderCredentialExpiring{cluster="demo"}[2m] offset 1m30s)
+        and count_over_time(outrider:result:OutriderCredentialExpiring{cluster="demo"}[3m30s:11s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its `serve` is down.
@@ -3528,6 +3557,7 @@ groups:
         outrider:result:OutriderHistoryFailing{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo", role="exporter"}[1m]) == 0
         and present_over_time(outrider:result:OutriderHistoryFailing{cluster="demo"}[2m] offset 3m)
+        and count_over_time(outrider:result:OutriderHistoryFailing{cluster="demo"}[5m:22s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its `serve` is down.
@@ -3758,6 +3788,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadClientDiskFilling{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down, or while the disk has no free inode.
@@ -3794,6 +3825,7 @@ groups:
         outrider:result:NomadClientExhausted{cluster="demo"}
         and on (cluster, region, instance) min_over_time(up{cluster="demo"}[1m]) == 0
         and present_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[2m] offset 2m)
+        and count_over_time(outrider:result:NomadClientExhausted{cluster="demo"}[4m:15s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while its target is down.
@@ -3861,6 +3893,7 @@ groups:
           )
         )
         and present_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[2m] offset 15m)
+        and count_over_time(outrider:result:NomadNoRoomForLostClient{cluster="demo"}[17m:1m52s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while a client is down, until the pool has two clients and no job
@@ -3904,6 +3937,7 @@ groups:
           or outrider:group_oom_kills{cluster="demo"}
         )
         and present_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[2m] offset 30m)
+        and count_over_time(outrider:result:NomadTaskMemoryFilling{cluster="demo"}[32m:3m45s]) >= 4
       )
 
   # Its condition is recorded above. It keeps firing while a task of the group is at its limit, or was lately killed
