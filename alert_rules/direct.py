@@ -88,10 +88,14 @@ class _Writer:
 
     def _with_range(self) -> _Form:
         held = self.fallback.held(self.alert, self.hold_seconds)
+        why = (
+            f"{self._timing()} Unlike `for`, this wait does not begin again when `serve` stops or Prometheus restarts."
+        )
+        if series := self.fallback.rests_on:
+            why += f" The time that Prometheus was down counts only once `{series}` has a new sample."
         return _Form(
             expr=self._unless(held, self._overruled()),
-            why=f"{self._timing()} Unlike `for`, this wait does not begin again when `serve` stops or Prometheus"
-            f" restarts. {self._relation_to_serve()}",
+            why=f"{why} {self._relation_to_serve()}",
             steps=self._inputs(),
         )
 

@@ -276,6 +276,7 @@ AT_RISK = decided(
         why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
         "restart resets `for`.",
         onset=lambda context: replace(budget.JUDGED, rare_seconds=_removal_seconds(context)),
+        rests_on=recorded.VOTERS_HEALTHY.name,
         steps=(
             Recorded(
                 recorded.NO_FAILURE_TOLERATED,
@@ -356,6 +357,7 @@ SHRUNK = decided(
         why="Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed"
         " servers can form a second cluster if they come back with their old data.",
         onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
+        rests_on=recorded.VOTERS_HEALTHY.name,
     ),
     onset=probed(LIST_SECONDS),
     special=Special(waits_for_other_groups=False),
@@ -436,6 +438,7 @@ SERVER_UNHEALTHY = decided(
         why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
         " their number allows.",
         onset=budget.JUDGED,
+        rests_on=recorded.VOTERS_HEALTHY.name,
     ),
     onset=probed(LIST_SECONDS),
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"

@@ -13,6 +13,8 @@ from telemetry.scrape.duration import format_duration
 
 TAKEOVER_SECONDS = 90.0
 """How long most fall-backs wait for `serve` to restart. Those about an outage do not wait: `serve` may die in it."""
+_LOOKBACK_SECONDS = 300.0
+"""For how long a restarted Prometheus returns the last sample of a series that nothing renews."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,8 @@ class Fallback:
     steps: tuple[Recorded, ...] = ()
     """Series that only this fall-back needs. They may use the alert's numbers."""
     wait_seconds: float = 0.0
+    rests_on: str = ""
+    """A recorded series whose last value keeps the condition true after a restart of Prometheus, until it is renewed."""
     opens: str = ""
     """Extra `and` or `unless` clauses that apply only when the alert starts to fire."""
     yields_to: Yield | None = None
@@ -61,7 +65,13 @@ class Fallback:
         if not seconds:
             return f"{name} == 1"
         hold = format_duration(seconds)
-        return f"{name} == 1 and {name} offset {hold} == 1 unless min_over_time({name}[{hold}]) == 0"
+        lasted = f"{name} == 1 and {name} offset {hold} == 1 unless min_over_time({name}[{hold}]) == 0"
+        if not self.rests_on:
+            return lasted
+        # An old value keeps an alert firing. It does not prove that a brief fault lasted while Prometheus was down.
+        is_old = f"{self.rests_on} unless present_over_time({self.rests_on}[$window])"
+        seen_seconds = f"sum_over_time({name}[{format_duration(seconds + _LOOKBACK_SECONDS)}]) * $evaluation_seconds"
+        return f"{lasted} unless ({is_old} and {seen_seconds} < {seconds:.15g})"
 
     def condition_rule(self, alert: Alert, group: Group) -> Recorded:
         """Return the rule that records the condition."""

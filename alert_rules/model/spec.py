@@ -335,7 +335,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     - `$memory` is how long a record outlives `serve`.
     - `$drains` lasts from a drain until the loss of that client no longer counts as recent.
     - `$mean`, `$recent` and `$events` are the configured windows.
-    - `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
+    - `$scrape_seconds`, `$evaluation_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
     - `$clusters` is a vector with the value 1 for each cluster.
     - `$stored` is the greatest age of the newest recorded sample in a working back end.
     - `$and_stores` is a clause that drops everything while Prometheus stores nothing, if `serve` can report that.
@@ -353,6 +353,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
             f'label_replace(vector(1), "cluster", "{cluster}", "", "")' for cluster in settings.clusters
         ),
         "scrape_seconds": f"{times.scrape_interval_seconds:.15g}",
+        "evaluation_seconds": f"{times.evaluation_interval_seconds:.15g}",
         "window": format_duration(budget.window_seconds(times)),
         "window_seconds": f"{budget.window_seconds(times):.15g}",
         "bridge": format_duration(budget.bridge_seconds(times)),

@@ -81,6 +81,8 @@ def _healthy(stop: int) -> Iterator[Gap]:
     )
     yield Gap("a follower restarts", World(dead={"s2": ((stop, BACK),)}))
     yield Gap("a follower is dead", World(dead={"s3": ((stop, FOREVER),)}), {AT_RISK: 75})
+    yield Gap("a follower has just died", World(dead={"s3": ((stop - 10, FOREVER),)}), {AT_RISK: 75})
+    yield Gap("a follower has just stopped, and comes back", World(dead={"s3": ((stop - 10, stop),)}))
     yield Gap("clients come back", World(clients=_CLIENTS, dead=dict.fromkeys(_CLIENTS, ((stop - 10, stop),))))
     scaled_in = World(clients=_CLIENTS, dead=dict.fromkeys(_CLIENTS[1:], ((stop - 10, FOREVER),)))
     yield Gap("clients are removed", scaled_in, removed=_CLIENTS[1:])

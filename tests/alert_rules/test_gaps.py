@@ -6,10 +6,12 @@ import zlib
 
 import pytest
 
-from tests.alert_rules.gap_cases import COUNTERS, all_gaps
+from tests.alert_rules.gap_cases import AT_RISK, BACK, COUNTERS, Gap, all_gaps
 from tests.alert_rules.gaps import problems
+from tests.alert_rules.nomad_series import World
 from tests.alert_rules.timeline import settings
 from tests.alert_rules.trial import files_of
+from tests.alert_rules.world_cases import FOREVER
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -52,3 +54,20 @@ def test_a_region_without_quorum_at_first_sight_only_pages(monkeypatch):
 
     assert gaps
     assert [] == list(problems(PROMTOOLS[0], gaps))
+
+
+@pytest.mark.parametrize("order", ["", "reversed"])
+def test_only_a_fault_that_had_fired_or_still_lasts_fires_after_a_gap(monkeypatch, order):
+    """For its first scrapes, a restarted Prometheus still has the count of healthy voters from before the gap."""
+    monkeypatch.setenv("OUTRIDER_GROUP_ORDER", order)
+    names = {
+        "an election ends, and the exporter stays away (exporter, away 120 s)",
+        "a follower has just stopped, and comes back (nomad, away 120 s)",
+        "a follower has just died (nomad, away 120 s)",
+    }
+    gaps = [gap for gap in all_gaps() if str(gap) in names]
+    dead = World(dead={"s3": ((BACK - 120, FOREVER),)})
+    had_fired = Gap("a follower died long before", dead, {AT_RISK: 0}, away=30)
+
+    assert len(names) == len(gaps)
+    assert [] == list(problems(PROMTOOLS[0], [*gaps, had_fired]))

@@ -1342,12 +1342,18 @@ groups:
       or 0 * outrider:servers_expected{cluster="demo"}
 
   # Fires once `outrider:quorum_at_risk_by_metrics` has been 1 for 40s. Unlike `for`, this wait does not begin again
-  # when `serve` stops or Prometheus restarts. If `serve` sends the same alert, Alertmanager inhibits this one.
+  # when `serve` stops or Prometheus restarts. The time that Prometheus was down counts only once
+  # `outrider:voters_healthy` has a new sample. If `serve` sends the same alert, Alertmanager inhibits this one.
   - alert: NomadQuorumAtRisk
     expr: |-
       outrider:quorum_at_risk_by_metrics{cluster="demo"} == 1
       and outrider:quorum_at_risk_by_metrics{cluster="demo"} offset 40s == 1
       unless min_over_time(outrider:quorum_at_risk_by_metrics{cluster="demo"}[40s]) == 0
+      unless (
+        outrider:voters_healthy{cluster="demo"}
+        unless present_over_time(outrider:voters_healthy{cluster="demo"}[22s])
+        and sum_over_time(outrider:quorum_at_risk_by_metrics{cluster="demo"}[5m40s]) * 5 < 40
+      )
       unless on (cluster, region) outrider:quorum_at_risk_overruled{cluster="demo"} == 1
     keep_firing_for: 30s
     labels:
@@ -1393,12 +1399,18 @@ groups:
       __panelId__: '233708'
 
   # Fires once `outrider:server_unhealthy_by_metrics` has been 1 for 3m35s. Unlike `for`, this wait does not begin again
-  # when `serve` stops or Prometheus restarts. The rule is silent while `serve` evaluates and sends this alert.
+  # when `serve` stops or Prometheus restarts. The time that Prometheus was down counts only once
+  # `outrider:voters_healthy` has a new sample. The rule is silent while `serve` evaluates and sends this alert.
   - alert: NomadServerUnhealthy
     expr: |-
       outrider:server_unhealthy_by_metrics{cluster="demo"} == 1
       and outrider:server_unhealthy_by_metrics{cluster="demo"} offset 3m35s == 1
       unless min_over_time(outrider:server_unhealthy_by_metrics{cluster="demo"}[3m35s]) == 0
+      unless (
+        outrider:voters_healthy{cluster="demo"}
+        unless present_over_time(outrider:voters_healthy{cluster="demo"}[22s])
+        and sum_over_time(outrider:server_unhealthy_by_metrics{cluster="demo"}[8m35s]) * 5 < 215
+      )
       unless on (cluster, region) (
         present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1m30s])
         and on (cluster, region, instance) present_over_time(outrider_delivery_failing_seconds{cluster="demo"}[1m30s])
