@@ -13,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     # The runner's own user is not root, and the tests of drivers, mounts and networks need root.
     # Debian 12 also has the oldest supported Python, Prometheus and Alertmanager. `--init` reaps orphaned tasks.
     container:
