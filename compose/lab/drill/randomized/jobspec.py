@@ -18,6 +18,8 @@ from compose.lab.drill.randomized.record import (
 )
 from compose.lab.local.settings import LOOPBACK
 
+LIVE_TAG = "live"
+"""Users find a service with `canary_tags` by this tag."""
 _SECOND = 1_000_000_000
 _SCRIPT = """exec 3<>/dev/tcp/{host}/{port} || exit 9
 echo "$DRILL_TASK $NOMAD_ALLOC_ID $NOMAD_ALLOC_INDEX $DRILL_CLIENT $DRILL_RELEASE $DRILL_RUN" >&3
@@ -155,7 +157,7 @@ def _service(job: Job, name: str, place: str, ports: Ports) -> dict[str, Any]:
         "Address": LOOPBACK,
         "PortLabel": str(ports.http),
         "Checks": [check],
-        **({"Tags": ["live"], "CanaryTags": ["preview"]} if job.has_canary_tags else {}),
+        **({"Tags": [LIVE_TAG], "CanaryTags": ["preview"]} if job.has_canary_tags else {}),
     }
 
 

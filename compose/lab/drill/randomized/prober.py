@@ -1,4 +1,4 @@
-"""Writes to the cluster every second, and notes how Nomad lists the clients."""
+"""Writes to the cluster every second, and notes how Nomad lists the clients and the services with `canary_tags`."""
 
 import math
 from collections.abc import Callable, Iterable
@@ -9,7 +9,8 @@ from itertools import cycle
 import msgspec
 
 from compose.lab.drill.pause import Pause, Stopped
-from compose.lab.drill.randomized.record import CLIENTS, Listing, Mark
+from compose.lab.drill.randomized.jobspec import LIVE_TAG
+from compose.lab.drill.randomized.record import CLIENTS, Job, Listing, Mark
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 
 _ANSWER_SECONDS = 3.0
@@ -20,9 +21,17 @@ class Prober:
     """`run` fills `writes`. Without *has_variables* it writes a namespace instead of a variable."""
 
     def __init__(
-        self, servers: Iterable[ApiSettings], now: Callable[[], float], pause: Pause, *, has_variables: bool
+        self,
+        servers: Iterable[ApiSettings],
+        jobs: Iterable[Job],
+        now: Callable[[], float],
+        pause: Pause,
+        *,
+        has_variables: bool,
     ) -> None:
         self._servers = [replace(server, timeout_seconds=_ANSWER_SECONDS) for server in servers]
+        self._tagged_jobs = [job for job in jobs if job.has_canary_tags]
+        self._live_at: dict[str, float] = {}
         self._now = now
         self._pause = pause
         self._has_variables = has_variables
@@ -41,6 +50,10 @@ class Prober:
     def marks(self) -> tuple[Mark, ...]:
         """Return the periods in which clients with jobs were not ready. Ongoing periods end at the current time."""
         return (*self._marks, *(Mark(name, since, self._now()) for name, since in dict(self._down_since).items()))
+
+    def live_at(self) -> dict[str, float]:
+        """Return when each allocation was first listed with `LIVE_TAG`."""
+        return dict(self._live_at)
 
     def run(self) -> None:
         """Probe until the drill stops, and change the server after each failure."""
@@ -62,6 +75,14 @@ class Prober:
         self.writes.append(round(self._now(), 2))
         nodes = api.get("/v1/nodes").value
         self._note({(node["Name"], node["Status"], node["SchedulingEligibility"] == "eligible") for node in nodes})
+        for job in self._tagged_jobs:
+            self._read_tags(api, job)
+
+    def _read_tags(self, api: NomadApi, job: Job) -> None:
+        for service in {service for group in job.groups for service in group.services}:
+            for entry in api.get(f"/v1/service/{service}", {"namespace": job.namespace}).value:
+                if LIVE_TAG in (entry["Tags"] or ()):
+                    self._live_at.setdefault(entry["AllocID"], self._now())
 
     def _note(self, entries: set[tuple[str, str, bool]]) -> None:
         now = self._now()

@@ -368,6 +368,8 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     marks: tuple[Mark, ...] = ()
     hosts: tuple[Host, ...] = ()
     listings: tuple[Listing, ...] = ()
+    live_at: dict[str, float] = {}
+    """When Nomad's catalog first listed each allocation with the tag that canaries lack."""
     watched: float = 0.0
     """When the monitoring had started."""
     writes: tuple[float, ...] = ()

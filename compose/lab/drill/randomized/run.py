@@ -91,7 +91,9 @@ class RandomDrill:
             raise LocalError("this plan needs Consul; run `compose/fetch-nomad 1.7.3 consul`")
         self._stage = Region(replace(settings, consul=consul if needs_consul else None), pause, clock)
         self._witness = Witness(self._jobs, settings.witness_ports, self._now)
-        self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
+        self._prober = Prober(
+            self._stage.servers.values(), self._jobs, self._now, pause, has_variables=_is_at_least(version, 1, 4)
+        )
         self._steps = Steps(self._jobs, self._stage, self._witness, self._request, self._now, pause)
         self._steps.add(RegionSteps(self._stage, self._steps, settings.firewall, pause).changes())
         self._notes = [f"left out: {name}" for name in abilities.left_out]
@@ -249,6 +251,7 @@ class RandomDrill:
             marks=self._prober.marks(),
             hosts=self._stage.hosts,
             listings=self._prober.listings(),
+            live_at=self._prober.live_at(),
             watched=self._watched,
             writes=tuple(self._prober.writes),
             messages=self._witness.messages(),

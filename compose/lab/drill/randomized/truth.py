@@ -311,8 +311,12 @@ class GroupTruth:
         return excused - (dead.moved(RECOVERY, 0) - self._running(alloc))
 
     def _waiting(self, alloc: str, *, is_sure: bool) -> Spans:
-        """Return when an allocation was a canary that got no traffic: for certain, or possibly."""
-        own = (act for act in self.acts if act.kind is Kind.CANARY_WAITS)
+        """Return when an allocation was a canary that got no traffic: for certain, or possibly.
+
+        A drain can replace a live allocation with one of the canary's release, which is live before the promotion.
+        """
+        live_at = self._record.live_at.get(alloc, math.inf)
+        own = (act for act in self.acts if act.kind is Kind.CANARY_WAITS and act.undoing <= live_at)
         its = (act for act in own if act.part == str(self._allocs[alloc][0].release))
         return Spans((act.began, act.undoing if is_sure else act.ended + _CHECK_LAG) for act in its)
 

@@ -209,6 +209,18 @@ def test_a_canary_that_waits_does_not_serve():
     assert [FALSE] == broken(CHECKED, lives, messages=[page(142), over(240)])
 
 
+@pytest.mark.parametrize(("live_at", "is_false"), [({"moved": 151}, False), ({"moved": 301}, True), ({}, True)])
+def test_the_canarys_release_serves_before_the_promotion_only_with_the_live_tag(live_at, is_false):
+    """Seed 644987: a drain replaced the crashing allocation with the new release, and not as a canary."""
+    canary = life(60, END, alloc="canary", release=7)
+    lives = [life(0, 100, crashed=True), canary, life(150, 320, alloc="moved", release=7)]
+    waits = [of_web(Kind.CANARY_WAITS, 58, 300, part="7")]
+
+    found = broken(CHECKED, lives, acts=waits, messages=[page(135), over(190)], live_at=live_at)
+
+    assert ([RESOLVED] if is_false else []) == found
+
+
 def test_an_instance_that_leaves_consul_does_not_serve():
     left = [of_web(Kind.LEAVES_CONSUL, 100, 200, part="web")]
 
