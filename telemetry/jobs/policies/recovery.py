@@ -10,7 +10,7 @@ def recovered_from(timeline: Timeline, *, down_since: float, watched_from: float
     """Return the start of the run that ends the page, or None. The present run counts only after *watched_from*."""
     running_since = timeline.running_since(now)
     proven_from = max(running_since, _trusted_since(timeline, now), timeline.services.known_from, watched_from)
-    if is_steady(now - proven_from):
+    if is_steady(now - proven_from) and not _needs_a_silent_client(timeline):
         return running_since
     if timeline.services.checked:
         return None  # Checks have no history, so a past run proves nothing.
@@ -18,6 +18,16 @@ def recovered_from(timeline: Timeline, *, down_since: float, watched_from: float
         allocation.served[-1].start for allocation in timeline.allocations if _was_replaced_while_steady(allocation)
     )
     return max((start for start in starts if start > down_since), default=None)
+
+
+def _needs_a_silent_client(timeline: Timeline) -> bool:
+    """Return whether a service passes on no client that answers. A live replica proves nothing about its primary."""
+    silent = {allocation.id for allocation in timeline.serving if allocation.reach.is_client_silent}
+    if not silent:
+        return False
+    services = timeline.services
+    of_others = {name: passes for name, passes in services.results.items() if name not in silent}
+    return not services._replace(results=of_others).all_pass(services.passed)
 
 
 def _trusted_since(timeline: Timeline, now: float) -> float:

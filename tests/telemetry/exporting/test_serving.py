@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
 from telemetry.jobs.workload import Workload
+from telemetry.judging.alerts import JOB_DOWN
+from telemetry.judging.causes import Signs
 from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 from tests.telemetry.exporting.test_promises import KEY, Watcher
@@ -532,3 +534,29 @@ def test_a_poststop_task_of_an_earlier_version_is_no_main_task():
     life.workload.take([allocation], START)
 
     assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(1.0)
+
+
+@pytest.mark.parametrize(("silent", "stays_open"), [("a1", True), ("a2", False), ("nobody", False)])
+def test_a_service_that_passes_only_on_a_silent_client_does_not_end_a_page(silent, stays_open):
+    """Seed 749068: the primary `a1` died with the leader, so Nomad still listed it. There are two replicas."""
+    life = Life()
+    names = ("a1", "a2", "a3")
+    services = [bodies.Service(name, "nomad", [bodies.Check("ignore")]) for name in ("primary", "replica")]
+    life.job(TaskGroups=[bodies.TaskGroup("g", 3, Services=services)])
+    for slot, name in enumerate(names):
+        life.allocation(1.0, "running", name=name, slot=slot, NodeID=name)
+
+    def is_paged_after(start, end, primary="a1", silent="nobody"):
+        results = {name: {"primary": name == primary, "replica": name != primary} for name in names if name != silent}
+        for at in range(start, end):
+            while due := life.workload.next_check(KEY, START + at):
+                life.workload.checked(KEY, due[0], results.get(due[0]), START + at)
+            life.workload.judge(START + at, signs=Signs(silent={silent}))
+        return bool(life.workload.ledger.open(JOB_DOWN))
+
+    assert not is_paged_after(5, 100)
+    assert is_paged_after(100, 150, primary="nobody")
+    assert is_paged_after(150, 170)
+
+    assert stays_open == is_paged_after(170, 210, silent=silent)
+    assert not is_paged_after(210, 260)
