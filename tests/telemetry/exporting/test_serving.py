@@ -536,8 +536,9 @@ def test_a_poststop_task_of_an_earlier_version_is_no_main_task():
     assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(1.0)
 
 
+@pytest.mark.parametrize("is_drained", [False, True])
 @pytest.mark.parametrize(("silent", "stays_open"), [("a1", True), ("a2", False), ("nobody", False)])
-def test_a_service_that_passes_only_on_a_silent_client_does_not_end_a_page(silent, stays_open):
+def test_a_service_that_passes_only_on_a_silent_client_does_not_end_a_page(silent, stays_open, is_drained):
     """Seed 749068: the primary `a1` died with the leader, so Nomad still listed it. There are two replicas."""
     life = Life()
     names = ("a1", "a2", "a3")
@@ -558,5 +559,9 @@ def test_a_service_that_passes_only_on_a_silent_client_does_not_end_a_page(silen
     assert is_paged_after(100, 150, primary="nobody")
     assert is_paged_after(150, 170)
 
+    if is_drained and silent in names:
+        slot = names.index(silent)
+        life.allocation(170.0, "running", name=silent, slot=slot, NodeID=silent, desired="stop", migrate=True)
+
     assert stays_open == is_paged_after(170, 210, silent=silent)
-    assert not is_paged_after(210, 260)
+    assert not is_paged_after(210, 260, primary="a3" if is_drained else "a1")
