@@ -10,7 +10,7 @@ from telemetry.jobs.observations.checks import Instance, Passes, Results, Source
 from telemetry.jobs.observations.delays import READ_SECONDS, STARTUP_SECONDS
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.spans import OPEN
-from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.nomad.job_bodies import Strategy, TaskGroup
 
 
 def record_checks(
@@ -29,6 +29,10 @@ def record_checks(
     if has_failure and observed.spec.is_judged_by_checks:
         tested = [each.id for each in observed.allocations.values() if _has_passed_current_checks(observed, each)]
         has_changed |= observed.checks.infer_passes(tested, observed.allocations, now)
+        # After a drain, the `migrate` block decides the health, and may ignore the checks.
+        if (observed.spec.Migrate or Strategy()).HealthCheck == "checks":
+            for name in tested:
+                has_changed |= observed.checks.infer_break(observed.allocations[name], now)
     for name, passes in known.items():
         if passes and None not in passes.values():
             has_changed |= _note_unusable(observed, Source(name, provider), passes)

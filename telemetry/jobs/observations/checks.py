@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.delays import READ_SECONDS, RESULT_SECONDS, STARTUP_SECONDS
+from telemetry.jobs.observations.delays import PAUSE_SECONDS, READ_SECONDS, RESULT_SECONDS, STARTUP_SECONDS
 from telemetry.jobs.observations.tasks import HISTORY_MAX
 from telemetry.jobs.spans import OPEN, Span, without
 from telemetry.nomad.job_bodies import Service
@@ -92,6 +92,8 @@ class Checks:
     unusable: dict[Source, str] = field(default_factory=dict)
     """The allocations that fail a check that Nomad requires, each with a sentence that names the service."""
     first_read_at: float = OPEN
+    resumed_at: float = 0.0
+    """The last read that followed a pause, in which a running allocation may have passed unseen."""
     broken_at: tuple[float, ...] = ()
     """The recent times at which a service went from passing to failing on one allocation."""
     last_added_at: float = 0.0
@@ -152,6 +154,9 @@ class Checks:
             results.unreadable_since = min(results.unreadable_since, now)
             return True
         self.first_read_at = min(self.first_read_at, now)
+        unread_since = max(allocation.started_at, min(results.asked_at, results.unreadable_since))
+        if now - unread_since > PAUSE_SECONDS:
+            self.resumed_at = now
         decided = {}
         for service, is_passing in passes.items():
             decided[service] = results.passes.get(service, False) if is_passing is None else is_passing
@@ -216,6 +221,22 @@ class Checks:
                 for service in proven:
                     results.forget_failures(service, until=now)
         return True
+
+    def infer_break(self, healthy: ObservedAllocation, now: float) -> bool:
+        """Conclude that a service passed and broke during a pause in the reads, and return whether one did.
+
+        The sign is that it seems to have failed all along, although Nomad marked the allocation *healthy* meanwhile.
+        """
+        if self.resumed_at != now or any(at >= healthy.healthy_at for at in self.broken_at):
+            return False
+        for results in self.of(healthy.id):
+            if results.asked_at != now or results.unreadable_since != OPEN:
+                continue
+            for service in filter(results.fails, results.passes):
+                if self.decides_health(service) and results.failing[service][-1].start < healthy.healthy_at:
+                    self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
+                    return True
+        return False
 
     def decides_health(self, service: str) -> bool:
         """Return whether *service* must pass for an allocation to be healthy. Service names may be interpolated."""

@@ -6,6 +6,8 @@ READ_SECONDS = 4.0
 """The least time between two reads of an allocation's checks."""
 RESULT_SECONDS = 2 * READ_SECONDS
 """How long the result of a check stays valid."""
+PAUSE_SECONDS = 2 * RESULT_SECONDS
+"""A longer time between two reads can hide a successful start."""
 STARTUP_SECONDS = 60.0
 """If the first result of a check is a failure and the allocation is younger than this, the check never passed."""
 REGISTRATION_SECONDS = 30.0

@@ -23,7 +23,7 @@ class Rating(Enum):
 
     DOWN = "down"
     FORGIVEN = "a replacement that has not failed"
-    DOUBTFUL = "a replacement of a group that may have been down already"
+    DOUBTFUL = "a replacement that may have succeeded unseen, or of a group that may have been down already"
     UNKNOWN = "a disconnected client, or checks that cannot be read or have never passed"
 
 
@@ -55,7 +55,9 @@ def account_of(last: Gap | None, verdict: Verdict, situation: Situation) -> Acco
         after = _known_gaps(None, verdict, situation, settled_at=situation.now)
         return Account(after.current, (last._replace(end=situation.now),))
     if unknown_since == OPEN:
-        return _known_gaps(last, verdict, situation, settled_at=last.settled_at if last else 0.0)
+        account = _known_gaps(last, verdict, situation, settled_at=last.settled_at if last else 0.0)
+        was_forgiven = last is not None and last.rating is Rating.FORGIVEN
+        return _with_unwatched_start(account, situation) if was_forgiven else account
     unknown = Gap(Rating.UNKNOWN, unknown_since)
     if last is None:
         return Account(unknown)
@@ -102,6 +104,19 @@ def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, set
     if verdict.state is GroupState.DOWN and rating is Rating.DOWN and end == OPEN:
         confirmed_until = situation.now
     return Account(Gap(rating, start, end, settled_at, confirmed_until), tuple(settled))
+
+
+def _with_unwatched_start(account: Account, situation: Situation) -> Account:
+    """Split the gap of a replacement that has just failed. It may have succeeded while its checks were not read."""
+    gap = account.current
+    if gap is None or gap.rating is not Rating.DOWN or _had_no_room(Span(gap.start, gap.end), situation):
+        return account
+    grace = grace_after(situation.timeline, gap.start, situation.down_after_seconds, situation.now)
+    until = min(grace.until, situation.timeline.services.resumed_at)
+    if not gap.start < until < gap.end:
+        return account
+    doubtful = Gap(Rating.DOUBTFUL, gap.start, until)
+    return Account(gap._replace(start=until, settled_at=until), (*account.settled, doubtful))
 
 
 def _before_promotion(gap: Gap, timeline: Timeline) -> Gap:

@@ -133,6 +133,8 @@ class Services(NamedTuple):
     has_current_result: bool = False
     known_from: float = 0.0
     """The earliest time for which the results can prove that the group served."""
+    resumed_at: float = 0.0
+    """When the reads went on after their last pause."""
     known_until: float = OPEN
     """When the newest result expires."""
     is_leaving_consul: bool = False

@@ -72,6 +72,7 @@ def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
         unreadable_since=_unreadable_since(checks, serving),
         has_current_result=any(map(_is_current, all_results)),
         known_from=checks.first_read_at if checks.is_watched and checks.passed else 0.0,
+        resumed_at=checks.resumed_at,
         known_until=max(read_at, default=OPEN) + RESULT_SECONDS,
         is_leaving_consul=not all(map(_is_current, absent)),
         has_left_consul=bool(serving) and len(absent) == len(serving),
