@@ -40,7 +40,7 @@ ps: ## List its processes.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider ps $(ARGS); fi
 	@if $(HAS_CONTAINERS); then docker compose ps; fi
 
-test: lint programs ## Run lint, the fast tests and one end-to-end test, in five minutes. Of one folder: ARGS=tests/compose
+test: lint programs ## Run lint, the fast tests and one end-to-end test. Of one folder: ARGS=tests/compose
 	@$(BIN)/pytest -rs $(if $(filter tests%,$(ARGS)),-m "not proof",-m "not slow and not proof" $(FAST_WORKERS)) $(ARGS)
 
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
