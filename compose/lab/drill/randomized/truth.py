@@ -316,9 +316,17 @@ class GroupTruth:
         A drain can replace a live allocation with one of the canary's release, which is live before the promotion.
         """
         live_at = self._record.live_at.get(alloc, math.inf)
-        own = (act for act in self.acts if act.kind is Kind.CANARY_WAITS and act.undoing <= live_at)
-        its = (act for act in own if act.part == str(self._allocs[alloc][0].release))
+        its = (act for act in self._previews(alloc) if act.undoing <= live_at)
         return Spans((act.began, act.undoing if is_sure else act.ended + _CHECK_LAG) for act in its)
+
+    def _previews(self, alloc: str) -> list[Act]:
+        """Return the steps in which the allocation's release waited for its promotion."""
+        release = str(self._allocs[alloc][0].release)
+        return [act for act in self.acts if act.kind is Kind.CANARY_WAITS and act.part == release]
+
+    def _spared(self, alloc: str) -> Spans:
+        """Return when `Witness.previewing` let the allocation pass its checks, whether or not it was a canary."""
+        return Spans((act.began, act.ended) for act in self._previews(alloc))
 
     def _surely(self, alloc: str) -> Spans:
         """Return when an allocation served, and Nomad had no reason to doubt it."""
@@ -343,8 +351,8 @@ class GroupTruth:
         allocs = {alloc: spans - self._waiting(alloc, is_sure=True) for alloc, spans in allocs.items()}
         serving = union(allocs.values())
         for service, fails in failing.items():
-            passing = (spans for alloc, spans in allocs.items() if _offers(self._allocs[alloc][0].index, service))
-            serving &= union(passing) - fails
+            offering = (alloc for alloc in allocs if _offers(self._allocs[alloc][0].index, service))
+            serving &= union(allocs[alloc] - (fails - self._spared(alloc)) for alloc in offering)
         return serving
 
     # Grace.

@@ -126,7 +126,7 @@ class Witness:
 
     @contextmanager
     def previewing(self, job: str, release: int) -> Iterator[None]:
-        """Keep all faults away from the canaries of a release in this context."""
+        """Keep all faults away from the allocations of a release in this context."""
         self._previews.add((job, release))
         try:
             yield

@@ -221,6 +221,18 @@ def test_the_canarys_release_serves_before_the_promotion_only_with_the_live_tag(
     assert ([RESOLVED] if is_false else []) == found
 
 
+@pytest.mark.parametrize(("release", "is_false"), [(7, False), (0, True)])
+def test_a_failing_check_spares_the_canarys_release_also_on_a_live_allocation(release, is_false):
+    """Seed 190208: Nomad replaced a lost allocation with the new release, whose checks the drill lets pass."""
+    canary = life(60, END, alloc="canary", release=7)
+    lives = [life(0, 150), canary, life(150, 320, alloc="moved", release=release)]
+    acts = [of_web(Kind.CANARY_WAITS, 58, 300, part="7"), of_web(Kind.CHECK_FAILS, 100, 250, part="web")]
+
+    found = broken(CHECKED, lives, acts=acts, messages=[page(140), over(195)], live_at={"moved": 151})
+
+    assert ([RESOLVED] if is_false else []) == found
+
+
 def test_an_instance_that_leaves_consul_does_not_serve():
     left = [of_web(Kind.LEAVES_CONSUL, 100, 200, part="web")]
 
