@@ -24,7 +24,7 @@ class Rating(Enum):
     DOWN = "down"
     FORGIVEN = "a replacement that has not failed"
     DOUBTFUL = "a replacement that may have succeeded unseen, or of a group that may have been down already"
-    UNKNOWN = "a disconnected client, or checks that cannot be read or have never passed"
+    UNKNOWN = "a disconnected client, or checks that were not read or have never passed"
 
 
 class Gap(NamedTuple):
@@ -186,7 +186,24 @@ def _unknown_since(verdict: Verdict, situation: Situation) -> float:
     if verdict.state is GroupState.SERVING and timeline.services.all_fail and not timeline.services.broken:
         # Either the job or its checks have never worked. A later version may have added the checks.
         return situation.now if timeline.version.number else verdict.served_from or situation.now
+    if verdict.state is GroupState.DOWN and (replaced_at := _replaced_unread_at(situation)) != OPEN:
+        return replaced_at
     is_confirmed_by_other_checks = verdict.state.is_paged and situation.now <= timeline.services.known_until < OPEN
     if is_confirmed_by_other_checks:
         return OPEN
     return min(unreadable_providers(timeline, situation.now).values(), default=OPEN)
+
+
+def _replaced_unread_at(situation: Situation) -> float:
+    """Return when Nomad stopped an allocation that may have recovered unseen, while its replacement starts; or `OPEN`.
+
+    The page stays open. But the start is down time only if the allocation had not recovered, and nobody knows that.
+    """
+    timeline = situation.timeline
+    unread = (each for each in timeline.allocations if each.id in timeline.services.presumed_failing and each.ran)
+    stopped_at = max((each.ran[-1].end for each in unread if each.was_stopped_at(each.ran[-1].end)), default=OPEN)
+    if not timeline.wanted or not stopped_at <= situation.now < stopped_at + timeline.version.update_deadline_seconds:
+        return OPEN
+    has_run = any(run.end > stopped_at for run in timeline.runs)
+    has_failed = any(stopped_at <= allocation.failed_at < OPEN for allocation in timeline.allocations)
+    return OPEN if has_run or has_failed else stopped_at

@@ -128,6 +128,8 @@ class Services(NamedTuple):
     """The serving allocations whose checks were requested."""
     unread: frozenset[str] = frozenset()
     """The serving allocations without a current result from each of their providers."""
+    presumed_failing: frozenset[str] = frozenset()
+    """The allocations whose checks failed for an earlier process, and which this process has not read."""
     unreadable_since: Mapping[str, float] = {}
     """The providers whose last read failed for every serving allocation."""
     has_current_result: bool = False

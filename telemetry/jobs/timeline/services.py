@@ -69,6 +69,7 @@ def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
         unread=frozenset(
             name for name, own in by_allocation.items() if sum(map(_is_current, own)) < len(checks.providers)
         ),
+        presumed_failing=frozenset(each.allocation for each in checks.saved_failures if checks.was_saved_in_outage),
         unreadable_since=_unreadable_since(checks, serving),
         has_current_result=any(map(_is_current, all_results)),
         known_from=checks.first_read_at if checks.is_watched and checks.passed else 0.0,

@@ -24,6 +24,7 @@ SEEDS = (
     213,
     1009,
     1019,
+    190218,
     353091,
     *range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // 5),
 )
