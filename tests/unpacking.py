@@ -5,7 +5,7 @@ import sys
 import tarfile
 from pathlib import Path
 
-LAST_RELEASE = "2e06d74f"
+LAST_RELEASE = "d8d04147"
 
 
 def unpack(archive: Path, folder: Path) -> None:

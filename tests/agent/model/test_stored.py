@@ -146,7 +146,9 @@ def test_a_typed_block_registers_as_its_plain_data_does():
     assert data == typed
 
 
-WITH_TYPED_BLOCKS = [pytest.param(commit, marks=pytest.mark.slow) for commit in ("df76fb2c", "d34599e1", "2e06d74f")]
+WITH_TYPED_BLOCKS = [
+    pytest.param(commit, marks=pytest.mark.slow) for commit in ("df76fb2c", "d34599e1", "2e06d74f", "d8d04147")
+]
 
 
 @pytest.fixture(scope="module", params=["28eb2f2", "6adc53b", *WITH_TYPED_BLOCKS])
