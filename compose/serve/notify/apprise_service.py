@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
 from compose.serve.notify.notifications import Notification, State
-from compose.serve.notify.service import NotSent, keep_urls_out_of_the_log
+from compose.serve.notify.service import Failure, NotSent, keep_urls_out_of_the_log
 
 ANSWER_SECONDS = 20
 """A service that answers later gets the message again."""
@@ -104,17 +104,14 @@ class AppriseService:
         # The escapes that Apprise adds count towards the limit.
         self._bytes_max = plugin.body_maxlen * 4 // 5 if is_markdown else plugin.body_maxlen
 
-    def send(self, notification: Notification, *, may_simplify: bool = False) -> None:
+    def send(self, notification: Notification, *, is_short: bool = False) -> None:
         """Return once the service has accepted *notification*. Raises NotSent."""
         closes_incidents = self.is_pager and not notification.state.is_firing
         for key in notification.keys if closes_incidents else notification.keys[-1:]:
-            try:
-                self._post(notification, key, fitted(notification, self._markup, self._bytes_max))
-            except NotSent as error:
-                # One message that a service rejects must not block all later ones.
-                if error.status not in _OF_CONTENT and not may_simplify:
-                    raise
+            if is_short:
                 self._post(replace(notification, alerts=()), key, plainest(notification))
+            else:
+                self._post(notification, key, fitted(notification, self._markup, self._bytes_max))
 
     def _post(self, notification: Notification, key: str, text: Fitted) -> None:
         try:
@@ -125,7 +122,7 @@ class AppriseService:
                 text.body, text.title, _type_of(notification), apprise.NotifyFormat.TEXT, log_level=logging.DEBUG
             )
         except Exception as error:  # noqa: BLE001
-            raise NotSent(f"Apprise failed with {type(error).__name__}") from None
+            raise NotSent(f"Apprise failed with {type(error).__name__}", Failure.REFUSED) from None
         with result:
             if not result:
                 raise _failure(result)
@@ -175,7 +172,9 @@ def _failure(result: apprise.AppriseResult) -> NotSent:
         if entry.level != "DEBUG" or entry.message.startswith("Socket Exception")
     )
     if found := _STATUS.search(told):
-        return NotSent(f"it answers with HTTP status {found[1]}", int(found[1]))
-    return NotSent(
-        next((reason for word, reason in _REASONS.items() if word in told.lower()), "it did not accept the message")
-    )
+        failure = Failure.REFUSED if int(found[1]) in _OF_CONTENT else Failure.UNAVAILABLE
+        return NotSent(f"it answers with HTTP status {found[1]}", failure)
+    for word, reason in _REASONS.items():
+        if word in told.lower():
+            return NotSent(reason, Failure.UNANSWERED if word == "timed out" else Failure.UNAVAILABLE)
+    return NotSent("it did not accept the message", Failure.REFUSED)

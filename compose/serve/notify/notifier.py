@@ -11,7 +11,7 @@ from compose.serve.notify import texts
 from compose.serve.notify.backlog import Backlog
 from compose.serve.notify.grouping import Groups
 from compose.serve.notify.notifications import Stored, encoded
-from compose.serve.notify.service import NotifyService, NotSent
+from compose.serve.notify.service import NotifyService, NotSent, deliver
 from telemetry.jobs.sight import Blindness
 from telemetry.judging.causes import counted
 from telemetry.judging.records import duration
@@ -109,7 +109,7 @@ class Notifier:
         if not delay.reason:
             self.save()  # After a crash, a pager must get the same key again.
         try:
-            service.send(notification, may_simplify=is_lasting)
+            deliver(service, notification)
         except NotSent as error:
             if str(error) != delay.reason:
                 log.warning("cannot notify, will try again service=%r error=%r", service.name, str(error))

@@ -5,7 +5,7 @@ from compose.serve.delivery.outbox import Outbox
 from compose.serve.delivery.sender import Source
 from compose.serve.notify.notifications import Stored, decoded
 from compose.serve.notify.notifier import Notifier
-from compose.serve.notify.service import NotSent
+from compose.serve.notify.service import Failure, NotSent
 from compose.settings.file import parse_settings
 from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.memory import Memory
@@ -36,7 +36,7 @@ class Recorder:
 
     def send(self, notification, **_):
         if self.refuses:
-            raise NotSent("it answers with HTTP status 429")
+            raise NotSent("it answers with HTTP status 429", Failure.UNAVAILABLE)
         self.got.append(notification)
         self.times.append(self.clock.now)
         if self.kills:
