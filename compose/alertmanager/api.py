@@ -18,6 +18,7 @@ from compose.alertmanager.conditions import Condition
 from compose.settings.login_advice import login_remedy, tls_remedy
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
+from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 
 CONNECT_SECONDS = 3.0
 """How long to wait for a connection before trying the next Alertmanager."""
@@ -217,6 +218,8 @@ class Alertmanagers:
             try:
                 with self._credentials.session() as session:
                     session.trust_env = True  # An operator's Alertmanager may need a proxy, or a login from .netrc.
+                    if method != "GET":
+                        session.hooks["response"] = [refuse_lossy_redirect]
                     answer = session.request(
                         method,
                         url + path,
@@ -230,6 +233,8 @@ class Alertmanagers:
                         data = body_of(answer, ANSWER_BYTES_MAX)
             except PrometheusFailure as error:
                 raise AlertmanagerError(str(error)) from None
+            except LossyRedirect as error:
+                raise AlertmanagerRefused(f"{url} {error}") from None
             except AnswerTooLarge as error:
                 raise AlertmanagerRefused(f"Alertmanager at {url}: {error}; is this its address?") from None
             except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
@@ -242,10 +247,6 @@ class Alertmanagers:
                 if answer.status_code == requests.codes.unauthorized:
                     excerpt += f"; {login_remedy(_LOGIN)}"
                 raise AlertmanagerRefused(f"Alertmanager at {url} refused with {answer.status_code}: {excerpt}")
-            if answer.request.method != method:
-                raise AlertmanagerRefused(
-                    f"{url} redirects the request, and so drops its content; use the final address"
-                )
             return data
         raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): {remedy}")
 

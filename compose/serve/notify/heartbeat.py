@@ -11,6 +11,7 @@ import requests
 from compose.serve.notify.service import keep_urls_out_of_the_log
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.answer_time import new_session
+from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 
 log = logging.getLogger("outrider.serve")
 
@@ -75,8 +76,11 @@ class Heartbeat:
             try:
                 with new_session() as session:
                     session.trust_env = True  # It needs the same proxy as the notifications.
+                    session.hooks["response"] = [refuse_lossy_redirect]
                     with session.request(method, self._url, timeout=_ANSWER_SECONDS, stream=True) as answer:
                         status = answer.status_code
+            except LossyRedirect as error:
+                return f"the dead man's switch {error}"
             except (requests.RequestException, ValueError) as error:
                 return f"the dead man's switch cannot be reached ({type(error).__name__})"
             if status < HTTPStatus.MULTIPLE_CHOICES:
