@@ -7,6 +7,7 @@ its caller forever.
 import http.client
 import io
 import socket
+from collections.abc import Iterator
 from typing import Any, cast
 
 import requests
@@ -85,6 +86,9 @@ class _SecuredPool(HTTPSConnectionPool):
     ConnectionCls = _SecuredConnection
 
 
+_POOLS = {"http": _Pool, "https": _SecuredPool}
+
+
 class TimelyAdapter(HTTPAdapter):
     """An adapter whose timeout covers the whole response. Verifies certificates against *server_name*, if set."""
 
@@ -97,7 +101,14 @@ class TimelyAdapter(HTTPAdapter):
         if self._server_name:
             kwargs["server_hostname"] = self._server_name
         super().init_poolmanager(*args, **kwargs)
-        self.poolmanager.pool_classes_by_scheme = {"http": _Pool, "https": _SecuredPool}
+        self.poolmanager.pool_classes_by_scheme = _POOLS
+
+    def proxy_manager_for(self, proxy: str, **options: Any) -> Any:
+        """Use the same CAs and time limit behind an HTTP proxy. A SOCKS proxy needs its own pools."""
+        manager = super().proxy_manager_for(proxy, **options)
+        if isinstance(manager, urllib3.ProxyManager):
+            manager.pool_classes_by_scheme = _POOLS
+        return manager
 
 
 def use_in(session: requests.Session, server_name: str = "") -> None:
@@ -132,6 +143,20 @@ def cause_of(error: BaseException) -> str:
     while error.__context__ is not None:
         error = error.__context__
     return str(getattr(error, "strerror", None) or type(error).__name__)
+
+
+def causes_of(error: BaseException) -> Iterator[BaseException]:
+    """Yield the exceptions in the chain of *error*, outermost first, except those from `requests`."""
+    seen: set[int] = set()
+    pending: list[object] = [error]
+    while pending:
+        found = pending.pop(0)
+        if not isinstance(found, BaseException) or id(found) in seen:
+            continue
+        seen.add(id(found))
+        if not isinstance(found, requests.RequestException):
+            yield found
+        pending += [getattr(found, "reason", None), found.__cause__, found.__context__, *found.args]
 
 
 def take_slowly(answer: requests.Response) -> None:

@@ -71,13 +71,14 @@ class ApiUnreachable(ApiFailure):
     @property
     def is_refused(self) -> bool:
         """Whether the host answered that nothing listens on the port."""
-        return any(isinstance(cause, ConnectionRefusedError) for cause in _causes(self))
+        return any(isinstance(cause, ConnectionRefusedError) for cause in answer_time.causes_of(self))
 
     @property
     def is_about_tls(self) -> bool:
         """Whether the port is open but TLS failed."""
         return any(
-            isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError) for cause in _causes(self)
+            isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError)
+            for cause in answer_time.causes_of(self)
         )
 
 
@@ -324,7 +325,7 @@ class NomadApi:
             try:
                 answer = self.get(path, {**(params or {}), **paging}, decode=decode)
             except ApiUnreachable as error:
-                if not any(isinstance(cause, LineTooLong) for cause in _causes(error)):
+                if not any(isinstance(cause, LineTooLong) for cause in answer_time.causes_of(error)):
                     raise
                 break
             items = _items(answer, path)
@@ -423,8 +424,12 @@ class NomadApi:
         if self.settings.token_header != _NOMAD_HEADER:
             return ""
         is_bare = self.settings.address.startswith("https:") and not self.settings.client_cert
-        ended = any(isinstance(cause, ConnectionError | ssl.SSLEOFError) for cause in _causes(error))
-        if not is_bare or not ended or any(isinstance(cause, ConnectionRefusedError) for cause in _causes(error)):
+        ended = any(isinstance(cause, ConnectionError | ssl.SSLEOFError) for cause in answer_time.causes_of(error))
+        if (
+            not is_bare
+            or not ended
+            or any(isinstance(cause, ConnectionRefusedError) for cause in answer_time.causes_of(error))
+        ):
             return ""
         return (
             " (no client certificate was sent: if the agent asks for one, set NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY)"
@@ -546,7 +551,7 @@ def _reason(error: BaseException, url: str) -> str:
         return "context deadline exceeded"
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
-    for cause in _causes(error):
+    for cause in answer_time.causes_of(error):
         match cause:
             case socket.gaierror():
                 return f"dial tcp: lookup {parts.hostname}: no such host"
@@ -565,17 +570,3 @@ def _reason(error: BaseException, url: str) -> str:
             case _:
                 continue
     return "EOF" if "RemoteDisconnected" in repr(error) else str(error)
-
-
-def _causes(error: BaseException) -> Iterator[BaseException]:
-    """Yield the exceptions in the chain of *error*, outermost first, except those from `requests`."""
-    seen: set[int] = set()
-    pending: list[object] = [error]
-    while pending:
-        found = pending.pop(0)
-        if not isinstance(found, BaseException) or id(found) in seen:
-            continue
-        seen.add(id(found))
-        if not isinstance(found, requests.RequestException):
-            yield found
-        pending += [getattr(found, "reason", None), found.__cause__, found.__context__, *found.args]
