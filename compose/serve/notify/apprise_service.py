@@ -4,10 +4,10 @@ A URL is a secret. No text of Apprise or of an exception leaves this module, bec
 """
 
 import hashlib
-import logging
 import re
+import threading
 from collections.abc import Mapping
-from http import HTTPStatus
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, urlencode
@@ -15,14 +15,20 @@ from urllib.parse import parse_qsl, urlencode
 import apprise
 import msgspec
 from apprise.plugins.custom_json import NotifyJSON
+from apprise.plugins.email import NotifyEmail
+from apprise.plugins.jira import NotifyJira
+from apprise.plugins.matrix import NotifyMatrix
 from apprise.plugins.ntfy import NotifyNtfy
+from apprise.plugins.opsgenie import NotifyOpsgenie
 from msgspec.structs import replace
 
+from compose.serve.notify.attempt import attempt
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
 from compose.serve.notify.notifications import Notification, State
-from compose.serve.notify.service import Failure, NotSent, keep_urls_out_of_the_log
+from compose.serve.notify.opsgenie import close_by_alias
+from compose.serve.notify.service import keep_urls_out_of_the_log
 
-ANSWER_SECONDS = 20
+ANSWER_SECONDS = 60
 """A service that answers later gets the message again."""
 
 
@@ -53,16 +59,6 @@ _KEY_PARAMETERS = ("dedup", "alias", "entity_id")
 """The names that pagers have for the key of an incident."""
 _NTFY_TOPIC = re.compile(r"[\w-]{1,64}", re.ASCII)
 """Apprise takes a host without a topic for a topic on the public server."""
-_STATUS = re.compile(r"error=([345]\d\d)")
-_OF_CONTENT = {HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY}
-_REASONS = {
-    "certificate": "its TLS certificate is not accepted",
-    "ssl": "TLS fails (for plain HTTP, drop the last s of the scheme, as in ntfy://)",
-    "timed out": "it does not answer in time",
-    "resolve": "its host name is not found",
-    "connection": "it cannot be reached",
-}
-"""Words in the log of Apprise, the most telling first."""
 
 
 class AppriseService:
@@ -70,7 +66,6 @@ class AppriseService:
 
     def __init__(self, url: str, number: int, folder: Path | None) -> None:
         keep_urls_out_of_the_log()
-        logging.getLogger("apprise").setLevel(logging.DEBUG)
         self._url = url
         self._given = {name.lower() for name, _ in parse_qsl(url.partition("?")[2])}
         self._asset = apprise.AppriseAsset(
@@ -103,9 +98,14 @@ class AppriseService:
         self._markup = _MARKUPS.get(self._kind, Markup.MENTIONS if is_markdown else Markup.PLAIN)
         # The escapes that Apprise adds count towards the limit.
         self._bytes_max = plugin.body_maxlen * 4 // 5 if is_markdown else plugin.body_maxlen
+        # SMTP has one timeout for all steps.
+        self._timeout_parameter = "cto" if isinstance(plugin, NotifyEmail) else "rto"
+        # Apprise numbers the messages of a Matrix user in its store, and Matrix drops a repeated number.
+        has_session = isinstance(plugin, NotifyMatrix) and bool(plugin.user and plugin.password)
+        self._turn: AbstractContextManager[object] = threading.Lock() if has_session else nullcontext()
 
     def send(self, notification: Notification, *, is_short: bool = False) -> None:
-        """Return once the service has accepted *notification*. Raises NotSent."""
+        """Return once the service has accepted *notification*. Thread-safe. Raises NotSent."""
         closes_incidents = self.is_pager and not notification.state.is_firing
         for key in notification.keys if closes_incidents else notification.keys[-1:]:
             if is_short:
@@ -114,22 +114,22 @@ class AppriseService:
                 self._post(notification, key, fitted(notification, self._markup, self._bytes_max))
 
     def _post(self, notification: Notification, key: str, text: Fitted) -> None:
-        try:
-            plugin = self._plugin(self._parameters(notification, key))
-            if isinstance(plugin, NotifyJSON):
-                plugin.payload_extras.update(key=notification.keys[0], alerts=msgspec.to_builtins(notification.alerts))
-            result = apprise.Apprise(plugin, asset=self._asset).notify(
-                text.body, text.title, _type_of(notification), apprise.NotifyFormat.TEXT, log_level=logging.DEBUG
-            )
-        except Exception as error:  # noqa: BLE001
-            raise NotSent(f"Apprise failed with {type(error).__name__}", Failure.REFUSED) from None
-        with result:
-            if not result:
-                raise _failure(result)
+        with self._turn:
+            attempt(lambda: self._notify(notification, key, text))
+
+    def _notify(self, notification: Notification, key: str, text: Fitted) -> bool:
+        plugin = self._plugin(self._parameters(notification, key))
+        if isinstance(plugin, NotifyOpsgenie | NotifyJira) and not notification.state.is_firing:
+            return close_by_alias(plugin, text.body)
+        if isinstance(plugin, NotifyJSON):
+            plugin.payload_extras.update(key=notification.keys[0], alerts=msgspec.to_builtins(notification.alerts))
+        sender = apprise.Apprise(plugin, asset=self._asset)
+        with sender.notify(text.body, text.title, _type_of(notification), apprise.NotifyFormat.TEXT) as result:
+            return bool(result)
 
     def _parameters(self, notification: Notification, key: str) -> dict[str, str]:
         """The URL can choose its own timeout, and how loud a page is."""
-        defaults = {"rto": str(ANSWER_SECONDS)}
+        defaults = {self._timeout_parameter: str(ANSWER_SECONDS)}
         fixed = {"overflow": "truncate"}
         if volume := _VOLUMES.get(self._kind):
             defaults[volume.parameter] = volume.loud
@@ -162,19 +162,3 @@ def _type_of(notification: Notification) -> apprise.NotifyType:
         return apprise.NotifyType.SUCCESS
     is_page = notification.state is State.CRITICAL and not notification.is_outdated
     return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING
-
-
-def _failure(result: apprise.AppriseResult) -> NotSent:
-    # The other lines of the log quote the message, which can have any word.
-    told = " ".join(
-        entry.message
-        for entry in result.logs()
-        if entry.level != "DEBUG" or entry.message.startswith("Socket Exception")
-    )
-    if found := _STATUS.search(told):
-        failure = Failure.REFUSED if int(found[1]) in _OF_CONTENT else Failure.UNAVAILABLE
-        return NotSent(f"it answers with HTTP status {found[1]}", failure)
-    for word, reason in _REASONS.items():
-        if word in told.lower():
-            return NotSent(reason, Failure.UNANSWERED if word == "timed out" else Failure.UNAVAILABLE)
-    return NotSent("it did not accept the message", Failure.REFUSED)

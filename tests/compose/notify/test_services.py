@@ -5,6 +5,8 @@ import json
 import logging
 import re
 import socket
+import time
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qsl
 
 import pytest
@@ -19,7 +21,7 @@ from compose.lab.drill.randomized.firewall import own_network
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
 from compose.serve.notify.notifications import ListedAlert, Notification, State
-from compose.serve.notify.service import NotSent
+from compose.serve.notify.service import Failure, NotSent, deliver
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError
 
@@ -28,6 +30,8 @@ TELEGRAM = "tgram://123456789:s3cret_hijklmnop/123"
 DISCORD = f"discord://{'1' * 24}/s3cret{'t' * 58}"
 SLACK = "slack://T1/B1/s3cret"
 PAGERDUTY = "pagerduty://s3cret@key"
+OPSGENIE = "opsgenie://s3cret"
+JIRA = "jira://s3cret"
 PUSHOVER = "pover://user@s3cret"
 GOTIFY = "gotifys://gotify.invalid/s3cret"
 PAGE = Notification(keys=("k1",), at=0, state=State.CRITICAL, subject="web", lines=("It failed.",), is_loud=True)
@@ -41,16 +45,21 @@ class Wire:
     def __init__(self):
         self.requests = []
         self.answers = []
+        self.body = {}
+        self.seconds = 0.0
 
     def send(self, request, **_):
         self.requests.append(request)
         answer = self.answers.pop(0) if self.answers else 200
+        time.sleep(self.seconds)
         if not isinstance(answer, int):
             raise answer(f"{request.url} timed out")
         response = requests.Response()
         response.status_code = answer
         response.request = request
-        body = {"ok": answer == 200, "error": request.url, "description": request.url}
+        response.url = request.url
+        response.headers["Location"] = request.url
+        body = {"ok": answer == 200, "error": request.url, "description": request.url, "requestId": "r", **self.body}
         response.raw = io.BytesIO(b"ok" if "slack" in request.url else json.dumps(body).encode())
         return response
 
@@ -74,7 +83,7 @@ def wire(monkeypatch):
 def send(url, *notifications):
     [service] = services_of(given_urls([url], None, {}))
     for notification in notifications:
-        service.send(notification)
+        deliver(service, notification)
 
 
 @pytest.mark.parametrize(
@@ -105,6 +114,43 @@ def test_pagerduty_closes_each_incident_that_it_has_opened(wire, url):
     assert ["trigger"] * 3 + ["resolve"] * 2 == wire.fields("event_action")
     assert ["k1", "k2", "k2", "k1", "k2"] == wire.fields("dedup_key")
     assert ["warning", "critical", "warning"] == [each["severity"] for each in wire.fields("payload")[:3]]
+
+
+@pytest.mark.parametrize("url", [OPSGENIE, f"{OPSGENIE}?region=eu", JIRA])
+def test_opsgenie_and_jira_close_by_alias_after_a_restart(wire, url):
+    send(url, replace(PAGE, keys=("k1", "k/2")))
+    send(url, replace(PAGE, keys=("k1", "k/2"), state=State.RESOLVED))
+
+    opened, *closed = wire.requests
+    assert "k/2" == json.loads(opened.body)["alias"]
+    assert [f"{opened.url}/{alias}/close?identifierType=alias" for alias in ("k1", "k%2F2")] == [
+        request.url for request in closed
+    ]
+    assert {"GenieKey s3cret"} == {request.headers["Authorization"] for request in wire.requests}
+
+
+@pytest.mark.parametrize("url", [NTFY, TELEGRAM, DISCORD, SLACK, PAGERDUTY, PUSHOVER, GOTIFY, OPSGENIE])
+@pytest.mark.parametrize("state", [State.CRITICAL, State.RESOLVED])
+def test_a_redirect_fails_with_every_plugin(wire, url, state):
+    wire.answers = [302]
+
+    with pytest.raises(NotSent, match=r"redirects the request .* use the final address") as raised:
+        send(url, replace(PAGE, state=state))
+
+    assert (Failure.UNAVAILABLE, 1) == (raised.value.failure, len(wire.requests))
+
+
+def test_two_messages_of_a_matrix_user_never_share_an_id(wire, tmp_path):
+    wire.body = {"access_token": "t", "user_id": "@me:chat.invalid", "room_id": "!r:chat.invalid"}
+    url = "matrixs://me:s3cret@chat.invalid/!r:chat.invalid?e2ee=no&discovery=no"
+    [service] = services_of(given_urls([url], None, {}), tmp_path)
+    service.send(PAGE)
+    wire.requests.clear()
+    wire.seconds = 0.1
+    with ThreadPoolExecutor(2) as threads:
+        list(threads.map(service.send, [PAGE, WARNING]))
+
+    assert 2 == len({request.url for request in wire.requests if "/send/" in request.url})
 
 
 @pytest.mark.parametrize(
@@ -170,7 +216,7 @@ def test_a_webhook_with_a_small_limit_gets_the_title_without_the_alerts(wire):
 )
 def test_a_failure_has_a_reason_and_no_secret(wire, caplog, capsys, url, answer, reason):
     caplog.set_level(logging.DEBUG)
-    wire.answers = [answer]
+    wire.answers = [answer] * 2
 
     with pytest.raises(NotSent) as raised:
         send(url, PAGE)
@@ -221,6 +267,29 @@ def test_alert_test_fails_if_a_service_refuses(wire):
     result = run()
     assert 1 == result.exit_code
     assert re.search(r"ntfy \(URL 1\) failed: .* 401", result.output)
+
+
+@pytest.mark.parametrize(
+    ("settings", "home"), [("", "http://127.0.0.1:4650"), ("serve: {url: 'https://o.invalid'}", "https://o.invalid")]
+)
+def test_alert_test_has_the_shape_of_a_real_message(wire, monkeypatch, tmp_path, settings, home):
+    monkeypatch.chdir(tmp_path)
+    if settings:
+        (tmp_path / "outrider.yaml").write_text(settings)
+
+    assert 0 == CliRunner().invoke(alert_group, ["test", "--notify", NTFY]).exit_code
+    *lines, link = wire.fields("message")[0].splitlines()
+    assert link.startswith(f"Incident: {home}/incident?alert=")
+    assert "`nomad job status" in lines[-1]
+
+
+def test_alert_test_says_that_only_the_short_form_arrives(wire):
+    wire.answers = [400]
+
+    result = CliRunner().invoke(alert_group, ["test", "--notify", NTFY])
+
+    assert 0 == result.exit_code
+    assert re.search(r"accepted only the short form .* 400", result.output)
 
 
 def test_the_heartbeat_needs_working_notifications_and_reports_its_own_failure(wire):
