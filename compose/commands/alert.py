@@ -117,7 +117,8 @@ def test_command(notify: tuple[str, ...], notify_file: Path | None, severity: st
         if urls and (options["alertmanager"] or options["labels"] or options["cluster"]):
             raise click.UsageError("--alertmanager, --label and --cluster do not work with --notify or OUTRIDER_NOTIFY")
         if urls:
-            send_test_notifications(urls, is_page=severity == Severity.CRITICAL.value, waits=not options["no_wait"])
+            is_page = severity == Severity.CRITICAL.value
+            send_test_notifications(urls, is_page=is_page, waits=not options["no_wait"], file=options["file"])
         elif options["file"] == DEFAULT_FILE and not DEFAULT_FILE.exists():
             fail(
                 f"Error: {DEFAULT_FILE}: there is no such file; give a service with --notify URL, or the settings with -f"

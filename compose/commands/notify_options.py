@@ -10,9 +10,13 @@ from uuid import uuid4
 import click
 from msgspec.structs import replace
 
+from compose.commands.shared import DEFAULT_FILE, note
 from compose.serve.notify.notifications import Notification, State
-from compose.serve.notify.service import NotifyService, NotSent
+from compose.serve.notify.service import NotifyService, NotSent, deliver
 from compose.serve.notify.urls import VARIABLE, GivenUrl, services_of
+from compose.settings.serve import ServeSettings, read_serve
+from compose.settings.topology import read_text
+from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail, say
 
@@ -34,28 +38,31 @@ def with_notify(command: Callable[..., None]) -> Callable[..., None]:
     )(command)
 
 
-def send_test_notifications(given: Sequence[GivenUrl], *, is_page: bool, waits: bool) -> None:
-    """Send a test and its end to each service. Exit with 1 if one refuses. Raises SettingsError."""
-    test = Notification(
-        keys=(f"outrider-test-{uuid4().hex}",),
-        at=SystemClock().wall(),
-        state=State.CRITICAL if is_page else State.WARNING,
-        subject="Test of Outrider's notifications",
-        lines=("Nothing is wrong. `outrider alert test` has sent this message.",),
-        is_loud=is_page,
-    )
+def send_test_notifications(
+    given: Sequence[GivenUrl], *, is_page: bool, waits: bool, file: Path = DEFAULT_FILE
+) -> None:
+    """Send a test and its end to each service. Exit with 1 if one fails. Raises SettingsError.
+
+    The link of the test leads to the `serve` of the settings in *file*.
+    """
+    test = _test_notification(_serve_in(file).home, is_page=is_page)
     end = replace(test, state=State.RESOLVED, lines=("The test is over.",), is_loud=False)
 
     def passes(service: NotifyService) -> bool:
         try:
-            service.send(test)
-            say(f"{service.name} accepted the test.")
+            if refusal := deliver(service, test):
+                say(
+                    f"{service.name} accepted only the short form of the test. For the full text, {refusal}. Real"
+                    " notifications may arrive with only their title, and without the cause and the link."
+                )
+            else:
+                say(f"{service.name} accepted the test.")
             pause_seconds = service.pause_seconds
             if service.is_pager and waits:
                 say(f"Its incident closes in {PAGER_SECONDS:.0f} s.")
                 pause_seconds = PAGER_SECONDS
             Event().wait(pause_seconds)
-            service.send(end)
+            deliver(service, end)
         except NotSent as error:
             say(f"{service.name} failed: {error}.", err=True)
             return False
@@ -67,3 +74,32 @@ def send_test_notifications(given: Sequence[GivenUrl], *, is_page: bool, waits: 
         fail("Error: not every service accepted the test; check its URL, and that this machine reaches it")
     if not is_page:
         say("A warning is quiet. To test a loud page, add --severity critical.")
+
+
+def _serve_in(file: Path) -> ServeSettings:
+    """Read only the section `serve`, because the settings for --notify need not list any servers."""
+    if file == DEFAULT_FILE and not file.exists():
+        return ServeSettings()
+    try:
+        return read_serve(read_sections(read_text(file), str(file))) or ServeSettings()
+    except SettingsError as error:
+        note(f"the link of the test has the default address, because the settings are not used: {error}")
+        return ServeSettings()
+
+
+def _test_notification(home: str, *, is_page: bool) -> Notification:
+    """A filter must treat the test like a real notification, so it has several lines, a command and a link."""
+    now = SystemClock().wall()
+    return Notification(
+        keys=(f"outrider-test-{uuid4().hex}",),
+        at=now,
+        state=State.CRITICAL if is_page else State.WARNING,
+        subject="Test of Outrider's notifications",
+        lines=(
+            "Nothing is wrong. `outrider alert test` has sent this message.",
+            "A real notification names the cause here, and links to its incident.",
+            "It also has a command, such as `nomad job status -namespace=default outrider-test`.",
+        ),
+        link=f"{home}/incident?alert=NomadJobDown&namespace=default&exported_job=outrider-test&fired={int(now)}",
+        is_loud=is_page,
+    )
