@@ -2,9 +2,10 @@
 
 from urllib.parse import quote
 
-import requests
 from apprise.plugins.jira import JIRA_API_LOOKUP, NotifyJira
 from apprise.plugins.opsgenie import OPSGENIE_API_LOOKUP, NotifyOpsgenie
+
+from telemetry.apis.answer_time import new_session
 
 
 def close_by_alias(plugin: NotifyOpsgenie | NotifyJira, note: str) -> bool:
@@ -13,13 +14,15 @@ def close_by_alias(plugin: NotifyOpsgenie | NotifyJira, note: str) -> bool:
     body = {"source": plugin.app_desc, "note": note}
     if plugin.user:
         body["user"] = plugin.user
-    answer = requests.post(
-        f"{addresses[str(plugin.region_name)]}/{quote(plugin.alias, safe='')}/close",
-        params={"identifierType": "alias"},
-        json=body,
-        headers={"Authorization": f"GenieKey {plugin.apikey}", "User-Agent": plugin.app_id},
-        verify=plugin.verify_certificate,
-        timeout=plugin.request_timeout,
-        allow_redirects=plugin.redirects,
-    )
+    with new_session() as session:
+        session.trust_env = True  # It needs the same proxy and CAs as Apprise.
+        answer = session.post(
+            f"{addresses[str(plugin.region_name)]}/{quote(plugin.alias, safe='')}/close",
+            params={"identifierType": "alias"},
+            json=body,
+            headers={"Authorization": f"GenieKey {plugin.apikey}", "User-Agent": plugin.app_id},
+            verify=plugin.verify_certificate,
+            timeout=plugin.request_timeout,
+            allow_redirects=plugin.redirects,
+        )
     return answer.ok
