@@ -17,9 +17,12 @@ from compose.serve.delivery.trial import PATH, Trial
 from compose.settings.file import Settings
 from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.job_login import own_login
+from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable
+from telemetry.apis.serve_api import NotOutrider, require_outrider
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import printable
 
+CONNECT_SECONDS = 3.0
 SERVE_SECONDS = 30.0
 RECEIVER_SECONDS = 30.0
 """The time for a receiver's answer, and for the second Alertmanager of a pair to take over."""
@@ -39,15 +42,20 @@ def send_through_serve(settings: Settings, trial: Trial) -> list[str]:
     failures = []
     for address in settings.serve.addresses:
         try:
+            if user:
+                require_outrider(ApiSettings(address=f"http://{address}", timeout_seconds=CONNECT_SECONDS))
             with new_session() as session:
                 answer = session.post(
                     f"http://{address}{PATH}",
                     data=msgspec.json.encode(trial),
                     auth=HTTPBasicAuth(user.encode(), password.encode()) if user else None,
-                    timeout=(3.0, SERVE_SECONDS),
+                    timeout=(CONNECT_SECONDS, SERVE_SECONDS),
                     allow_redirects=False,
                 )
-        except requests.RequestException as error:
+        except NotOutrider as error:
+            failures.append(str(error))
+            continue
+        except (requests.RequestException, ApiUnreachable) as error:
             failures.append(f"{address}: {cause_of(error)}")
             continue
         for failure in failures:

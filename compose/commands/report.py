@@ -17,7 +17,8 @@ from compose.locating.request import NotLocated, Request
 from compose.settings.serve import is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import USER
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable
+from telemetry.apis.serve_api import connect_to_serve
 from telemetry.apis.tokens import TOKEN_BYTES_MAX
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.saved_text import NoText, read_saved
@@ -215,7 +216,7 @@ def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict
     )
     reports: Reports | None = None
     try:
-        with NomadApi(serve) as api:
+        with connect_to_serve(serve) as api:
             params = {name: value for name, value in query.items() if value}
             reports = api.get("/report", params, decode=decode_reports).value
     except ApiError as error:

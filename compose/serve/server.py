@@ -14,6 +14,7 @@ from compose.serve.service import Service
 from compose.serve.web.site import HTML, STYLE, Site, Visit
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
+from telemetry.apis.serve_api import IDENTITY_PATH
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.http_server import HttpServer, Lane, Request, Response
@@ -52,7 +53,7 @@ class Server(HttpServer):
         if request.path in _FOR_MONITORING:
             with suppress(ValueError):  # `respond` logs it
                 return super().lane_of(request) if self._admits(request.path, request) else None
-        if request.path in {"/livez", "/style.css"}:
+        if request.path in {"/livez", "/style.css", IDENTITY_PATH}:
             return None
         if request.path == "/targets":
             return self._discovery
@@ -89,7 +90,7 @@ class Server(HttpServer):
             case _ if f"{path}/".startswith(f"{RUNBOOKS_PATH}/"):
                 response = self._runbook(request)
             case _:
-                response = Response(HTTPStatus.NOT_FOUND, _PATHS.encode())
+                response = Response(HTTPStatus.OK if path == IDENTITY_PATH else HTTPStatus.NOT_FOUND, _PATHS.encode())
         return response
 
     def _admits(self, path: str, request: Request) -> bool:

@@ -9,6 +9,7 @@ from compose.locating.fingerprint import fingerprint_of
 from compose.locating.identity import Agents
 from compose.settings.serve import is_loopback
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
+from telemetry.apis.serve_api import connect_to_serve
 from telemetry.history.records import History
 from telemetry.shared.compiled import compiled
 
@@ -44,40 +45,41 @@ class HistorySource:
         """Return the history of a job. If it cannot be read, it is empty and has a note."""
         failures = []
         for source in self.in_turn():
+            if objection := source.objection(nomad):
+                return noted(objection)
+            exposure = []
+            # Send only the token: the login and the certificates are for Nomad.
+            serve = ApiSettings(
+                address=source.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS
+            )
             try:
-                return source._read(nomad, region, namespace, job)  # noqa: SLF001, the same class
+                with connect_to_serve(serve) as api:
+                    exposure = source._exposure(nomad)  # noqa: SLF001, the same class
+                    history = source._read(api, nomad, region, namespace, job)  # noqa: SLF001
             except ApiUnreachable as error:
-                failures.append(f"The job history was not read: {error}")
-                failures += source._exposure(nomad)  # noqa: SLF001
+                failures += [f"The job history was not read: {error}", *exposure]
+            else:
+                history.notes.extend(exposure)
+                return history
         return noted(*failures)
 
-    def _read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
-        if objection := self.objection(nomad):
-            return noted(objection)
+    def _read(self, api: NomadApi, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
         place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
         # `serve` may watch other clusters with the same names.
         place |= fingerprint_of([Agents([nomad])]).as_query()
+        params = {name: value for name, value in place.items() if value}
         try:
-            # Send only the token: the login and the certificates are for Nomad.
-            with NomadApi(
-                ApiSettings(address=self.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS)
-            ) as api:
-                params = {name: value for name, value in place.items() if value}
-                history: History = api.get(
-                    "/history", params, decode=msgspec.json.Decoder(compiled(History)).decode
-                ).value
+            history: History = api.get("/history", params, decode=msgspec.json.Decoder(compiled(History)).decode).value
         except ApiError as error:
-            history = noted(f"The job history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
+            return noted(f"The job history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
         except ApiUnreachable:
             raise
         except ApiFailure:
-            history = noted(
+            return noted(
                 f"The job history was not read: {self.url} sent an unexpected response. Check that `outrider serve`"
                 " listens at that address."
             )
-        history = history or noted(f"The job history was not read: {self.url} sent an empty answer.")
-        history.notes.extend(self._exposure(nomad))
-        return history
+        return history or noted(f"The job history was not read: {self.url} sent an empty answer.")
 
     def _exposure(self, nomad: ApiSettings) -> list[str]:
         return [f"Your token was sent unencrypted to {self.url}."] if self._is_clear_text(nomad) else []

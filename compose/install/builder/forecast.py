@@ -18,8 +18,9 @@ from compose.settings.file import Settings
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.job_login import own_login
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus
+from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
 from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import watcher
@@ -34,7 +35,7 @@ def scrape_of(settings: Settings, region: Region, target: Target) -> Scrape:
     """Return the series of one `serve`. Raises ApiFailure, NotAnExposition or ValueError."""
     login = own_login(settings.description.serve_password_file)
     place = {"cluster": region.cluster or settings.cluster, "region": region.name}
-    with NomadApi(
+    with connect_to_serve(
         ApiSettings(address=f"http://{target.address}", timeout_seconds=_ANSWER_SECONDS, http_auth=login)
     ) as api:
         return read_exposition(api.get_text("/metrics", place))

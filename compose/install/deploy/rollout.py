@@ -164,7 +164,7 @@ def ready(
 
         def complaint() -> str:
             for name, address in addresses.items():
-                answer = _answer(session, urls[name] + _READY_PATHS[name])
+                answer = _answer(session, urls[name] + _READY_PATHS[name], logs_in=name != SERVE.name)
                 if answer is None or answer.status_code != HTTPStatus.OK:
                     excerpt = "no answer" if answer is None else " ".join(answer.text.split())[:300]
                     return f"{name} at {address} is not ready ({excerpt}); see `nomad alloc logs -stderr -job {JOB} {name}`"
@@ -189,9 +189,10 @@ def unscraped(targets: list[Body], addresses: Mapping[str, str], client: str) ->
     return ""
 
 
-def _answer(session: requests.Session, url: str) -> requests.Response | None:
+def _answer(session: requests.Session, url: str, *, logs_in: bool = True) -> requests.Response | None:
+    headers = {} if logs_in else {"Authorization": None}  # None removes a header of the session.
     try:
-        return session.get(url, timeout=_ANSWER_SECONDS, allow_redirects=False)
+        return session.get(url, headers=headers, timeout=_ANSWER_SECONDS, allow_redirects=False)
     except requests.exceptions.SSLError as error:
         raise DeployError(
             f"{url}: {cause_of(error)}. Prometheus then cannot send alerts either. `deploy.cert_file` must be valid for"

@@ -10,7 +10,8 @@ from contextlib import suppress
 from urllib.parse import urlsplit
 
 from telemetry.apis.job_login import own_login
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings
+from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.board import Board
@@ -95,7 +96,7 @@ def _read(url: str, password_file: str, **query: str) -> Memory:
     parts, login = urlsplit(url), own_login(password_file)
     try:
         peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=login)
-        with NomadApi(peer) as api:
+        with connect_to_serve(peer) as api:
             return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
     except ApiFailure as error:
         raise ValueError(str(error)) from None

@@ -229,7 +229,7 @@ def test_a_prometheus_that_listens_late_is_waited_for(monkeypatch, refusals, not
     target = {"labels": {"instance": "s1"}, "discoveredLabels": {"__address__": "s:1"}, "health": "down"}
     body = {"data": {"activeTargets": [target | {"lastError": "refused"}]}}
     answers = chain([None] * refusals, repeat(SimpleNamespace(status_code=200, json=lambda: body)))
-    monkeypatch.setattr(rollout, "_answer", lambda session, url: next(answers))
+    monkeypatch.setattr(rollout, "_answer", lambda session, url, **_: next(answers))
 
     [said] = rollout.ready({"prometheus": "h:1"}, "", waiting())
 

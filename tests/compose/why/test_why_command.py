@@ -29,6 +29,7 @@ def nomad():
 def other():
     """Stands in for `outrider serve`, Alertmanager or Prometheus."""
     fake = FakeNomad("other")
+    fake.answers["/outrider"] = 404, b"Outrider: see /, /jobs and /metrics."  # As release 0.5.0 answers.
     yield fake
     fake.close()
 

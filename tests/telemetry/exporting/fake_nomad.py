@@ -214,7 +214,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    do_PUT = do_DELETE = do_GET  # noqa: N815 - the name http.server looks for
+    do_PUT = do_POST = do_DELETE = do_GET  # noqa: N815 - the name http.server looks for
 
     def _stream(self, fake):
         """Send events as they come, and heartbeats, as a Nomad does that frames nothing."""
