@@ -47,6 +47,7 @@ class AllocSync:
         self._updates: dict[AllocID, Allocation] = {}
         self._updated = asyncio.Event()
         self._failures = 0
+        self._is_leaving = False
 
     @property
     def runners(self) -> Mapping[AllocID, AllocRunner]:
@@ -121,9 +122,10 @@ class AllocSync:
                     del self._updates[alloc_id]
 
     async def stop_all(self, timeout_seconds: float) -> None:
-        """Stop every task, and wait up to *timeout_seconds* for it."""
+        """Stop every task, and wait up to *timeout_seconds* for it. No allocation starts from now on."""
+        self._is_leaving = True
         for runner in self._runners.values():
-            runner.kill()
+            runner.interrupt()
         await self._until(lambda: all(runner.done for runner in self._runners.values()), timeout_seconds)
 
     def detach(self) -> None:
@@ -181,19 +183,15 @@ class AllocSync:
         runner = self._runners.get(alloc.id)
         if runner is not None:
             runner.update(alloc)
-            if runner.done and not alloc.client_terminal:
+            if runner.is_interrupted:
+                self._context.background.spawn(
+                    f"client-alloc-settle:{alloc.id[:8]}", lambda: self._settle(runner, alloc)
+                )
+            elif runner.done and not alloc.client_terminal:
                 # The servers have forgotten that it ended: an older snapshot was restored. Report it again.
                 self.queue(runner.alloc)
         elif not alloc.terminal:
-            self._logger.info("allocation received: alloc=%s job=%s group=%s", alloc.id, alloc.job_id, alloc.task_group)
-            others = (
-                self._runners.values()
-                if alloc.ports or alloc.previous_allocation or alloc.preempted_allocations
-                else ()
-            )
-            before = [other for other in others if other.is_in_the_way_of(alloc)]
-            self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
-            runner.start(before)
+            self._start(alloc)
         elif alloc.desired_status != DesiredStatus.RUN and not alloc.client_terminal:
             # It was stopped before it started here. The servers still wait for a terminal status.
             description = "Stopped before this client had begun it"
@@ -202,6 +200,27 @@ class AllocSync:
                     alloc, client_status=ClientStatus.COMPLETE, client_description=description, task_states={}
                 )
             )
+
+    def _start(self, alloc: Allocation) -> None:
+        if self._is_leaving:
+            return
+        self._logger.info("allocation received: alloc=%s job=%s group=%s", alloc.id, alloc.job_id, alloc.task_group)
+        may_wait = alloc.ports or alloc.previous_allocation or alloc.preempted_allocations
+        before = [other for other in self._runners.values() if other.is_in_the_way_of(alloc)] if may_wait else []
+        self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
+        runner.start(before)
+
+    async def _settle(self, runner: AllocRunner, alloc: Allocation) -> None:
+        """Run an interrupted allocation again if the servers still want it. Otherwise report how its tasks ended."""
+        await runner.until_cleaned_up()
+        if self._runners.get(alloc.id) is not runner or runner.alloc_modify_index != alloc.alloc_modify_index:
+            return  # The servers have changed it again.
+        if alloc.terminal:
+            self.queue(runner.alloc)
+        elif not self._is_leaving:
+            del self._runners[alloc.id]
+            self._context.store.remove(alloc.id)
+            self._start(alloc)
 
     def _remove(self, alloc_id: AllocID) -> None:
         """Stop an allocation that the servers no longer know, and remove its data once its tasks are dead."""

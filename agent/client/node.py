@@ -149,7 +149,7 @@ class ClientAgent:
         """Stop. Tasks keep running, and the next agent of this data directory finds them.
 
         With *leave*, and under -dev, tasks are stopped and the servers learn that the node is down, so that its work
-        moves at once.
+        moves at once. The next agent runs again what the servers have not moved.
         """
         if self._sync is None or self._allocs is None:
             return

@@ -45,7 +45,7 @@ from agent.client.task_vault import TaskVault
 from agent.client.template.watcher import TemplateWatcher
 from agent.config.units import format_duration
 from agent.errors import RequestRefused
-from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, TaskState, TaskStateInfo
+from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, DesiredStatus, TaskState, TaskStateInfo
 from agent.model.blocks import Check, Update
 from agent.model.groups import identities_of
 from agent.model.health import verdict
@@ -92,11 +92,14 @@ class AllocRunner:
         self._predecessors: Sequence[AllocRunner] = ()
         self._killed = alloc.terminal
         self._ended = asyncio.Event()
+        self._cleanups: list[asyncio.Task[None]] = []
 
     @property
     def alloc(self) -> Allocation:
         """The allocation with the current status, task states and services."""
         status, description = alloc_runner.client_status(self.states)
+        if self.is_interrupted and status in {ClientStatus.COMPLETE, ClientStatus.FAILED}:
+            status, description = ClientStatus.LOST, "Stopped because the client left"
         services = tuple(offer.registration for offer in self._offered() if not offer.in_consul)
         return msgspec.structs.replace(
             self._alloc,
@@ -120,6 +123,16 @@ class AllocRunner:
     async def until_ended(self) -> None:
         """Return once all tasks are dead."""
         await self._ended.wait()
+
+    async def until_cleaned_up(self) -> None:
+        """Return once all tasks are dead, and their secrets and network are removed."""
+        await self.until_ended()
+        await asyncio.wait(self._cleanups)
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether a leaving client has stopped the tasks, although the servers wanted them to run."""
+        return self._alloc.client_status == ClientStatus.LOST and self._alloc.desired_status == DesiredStatus.RUN
 
     @property
     def alloc_modify_index(self) -> int:
@@ -190,6 +203,9 @@ class AllocRunner:
 
     def update(self, alloc: Allocation) -> None:
         """Apply a newer version from the servers; a stop or an eviction stops the tasks."""
+        if self.is_interrupted:
+            self._alloc = msgspec.structs.replace(self._alloc, alloc_modify_index=alloc.alloc_modify_index)
+            return
         before, self._alloc = self._alloc, alloc
         self._group = _group_of(alloc)
         self._tasks |= {task.name: task for task in self._group.tasks}
@@ -210,6 +226,14 @@ class AllocRunner:
         if self._offers:
             self._publish()
         self._advance()
+
+    def interrupt(self) -> None:
+        """Stop the tasks because the client leaves. Unless they were ending anyway, their work is not done."""
+        if not self._killed and alloc_runner.to_rerun(self._group, self._lives):
+            # With the index 0, the next agent asks the servers about this allocation.
+            self._alloc = msgspec.structs.replace(self._alloc, client_status=ClientStatus.LOST, alloc_modify_index=0)
+            self._save()
+        self.kill()
 
     async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
         """Return the command that runs *words* inside *task*; raises RequestRefused and DriverError."""
@@ -309,9 +333,9 @@ class AllocRunner:
                 self.post(name, event)
         if self.done and not self._ended.is_set():
             self._ended.set()
-            self._spawn("", "secrets", self._preparation.remove_secrets)
+            self._cleanups.append(self._spawn("", "secrets", self._preparation.remove_secrets))
             if self._preparation.network.is_isolated:
-                self._spawn("", "network", self._preparation.remove_network)
+                self._cleanups.append(self._spawn("", "network", self._preparation.remove_network))
 
     def _kill_after_delay(self, name: str, kill: Kill) -> None:
         # The group's delay has passed once any of its tasks was killed.
@@ -366,7 +390,7 @@ class AllocRunner:
         wall, group = self._context.clock.wall, self._group
         rules = (group.update if deployment_id else group.migrate or group.update) or Update()
         began = int(wall() * SECOND_NS)
-        while self._alloc.healthy is None and self._alloc.deployment_id == deployment_id:
+        while self._alloc.healthy is None and self._alloc.deployment_id == deployment_id and not self.is_interrupted:
             healthy = verdict(group, rules, self.states, began, self._checks.passing_since, int(wall() * SECOND_NS))
             if healthy is False or (healthy and not self._killed):
                 self._set_health(healthy=healthy)
@@ -537,7 +561,10 @@ class AllocRunner:
                 consul_services.registration(each, canary=self._alloc.canary) for each in offered if each.in_consul
             )
             self._context.consul.want(self._alloc.id, listed)
-        self._context.on_change(self.alloc)
+        alloc = self.alloc
+        # The servers replace an allocation only if it is still live when its node goes down.
+        if not (self.is_interrupted and alloc.client_terminal):
+            self._context.on_change(alloc)
 
     def _log_change(self, name: str, before: TaskLife, after: TaskLife) -> None:
         if before.phase is after.phase or not after.info.events:

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from agent.client.drivers.proc import stat_of
 from agent.client.heartbeat import RENEW_EARLIEST
@@ -69,14 +70,30 @@ async def test_a_client_keeps_its_id_and_registers_again_when_forgotten(tmp_path
             assert first == agent.node().id
 
 
-async def test_a_client_that_leaves_ends_its_tasks_and_says_that_it_is_down(tmp_path):
-    """On leaving, tasks end and their end is told before the node is called down."""
-    leader = Leader()
-    async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
-        alloc = allocation(agent.node().id, shell("exec sleep 300"))
-        await leader.run(alloc)
-        await agent.stop(leave=True)
-        assert ("complete", "down") == (leader.told[alloc.id].client_status, leader.heartbeats[-1][1])
+@pytest.mark.parametrize(("job_type", "is_replaced"), [("service", False), ("batch", False), ("batch", True)])
+async def test_a_client_that_leaves_strands_no_task(tmp_path, job_type, is_replaced):
+    """The servers replace only a live allocation. If they have not, the client runs it again when it returns."""
+    leader, pids = Leader(), tmp_path / "pid"
+    async with serving(leader) as address:
+        async with client(settings_for(tmp_path), address) as agent:
+            alloc = allocation(agent.node().id, shell(f"echo $$ >{pids}; exec sleep 300"), job_type=job_type)
+            await leader.run(alloc)
+            first = await pid_in(pids)
+            await agent.stop(leave=True)
+        assert (False, "down") == (alive(first), leader.heartbeats[-1][1])
+        pids.unlink()
+        if is_replaced:
+            await leader.put(replace(alloc, desired_status="stop", client_status="lost"))
+
+        async with client(settings_for(tmp_path), address) as agent:
+            if is_replaced:
+                assert "Killed" == event_types(await leader.until_status(alloc.id, "lost"))[-1]
+                assert not pids.exists()
+            else:
+                assert alive(await pid_in(pids))
+                await agent.stop(leave=True)
+
+    assert {told.client_status for told in leader.history}.isdisjoint({"complete", "failed"})
 
 
 async def test_a_task_runs_with_its_environment_and_completes(tmp_path):
