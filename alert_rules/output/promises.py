@@ -22,7 +22,8 @@ These times hold with `outrider serve`, direct delivery, three or more servers a
 
 A group serves while one allocation [that users can reach](../jobs/judging.md) runs all its main tasks, and each service passes its checks on some allocation.
 Checks that never passed are ignored. When a deployment or drain replaces a healthy group, the 30 s start at the replacement's first failure or
-`healthy_deadline`. After [a reboot](../on-call/incidents.md#reboots), they start 90 s after the boot.
+`healthy_deadline`. They start at once if an earlier replacement of that deployment or drain has failed.
+After [a reboot](../on-call/incidents.md#reboots), they start 90 s after the boot.
 
 Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see.
 It [expires](../on-call/ends.md) if Outrider cannot see for a day. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once, and its updates can

@@ -7,7 +7,6 @@ from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
 from telemetry.jobs.spans import OPEN
-from telemetry.jobs.timeline.gaps import replacements_of
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
 from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.records import duration
@@ -57,13 +56,15 @@ def wait_of(timeline: Timeline) -> str:
 
 
 def missed_deadline(timeline: Timeline, since: float) -> str:
-    """Say what was missing when an allocation's `healthy_deadline` passed after *since*; "" if none has."""
+    """Say what was missing when an allocation's `healthy_deadline` passed in the outage from *since*; "" if none has."""
+    if failure := timeline.failed_replacements.get(since):
+        since = min(since, failure.at)
     late = (each for each in timeline.allocations if since <= each.unhealthy_at < OPEN and not each.faults.failures)
     allocation = max(late, key=lambda each: each.unhealthy_at, default=None)
-    if allocation is None or not timeline.spec.is_deployed:
+    if allocation is None or not (timeline.spec.is_deployed or allocation.drained_from):
         return ""
     version = timeline.version_numbered(allocation.version) or timeline.version
-    deadline = version.update_deadline_seconds
+    deadline = version.deadline_seconds(is_drain=bool(allocation.drained_from))
     if allocation.unhealthy_at - allocation.created_at < deadline - SKEW_SECONDS:
         return ""
     services = version.health_services.intersection(timeline.services.failing) or version.health_services
@@ -118,9 +119,10 @@ def _last_ending(timeline: Timeline, since: float) -> str:
     if last.at > since:
         return last.sentence
     # If a replacement failed before the old tasks had stopped, that explains more than the stop.
-    stopped = (allocation for allocation in timeline.allocations if allocation.was_stopped_at(since))
-    failed = (each for each in replacements_of(stopped, timeline.allocations) if each.faults.failures)
-    return max((ending for each in failed for ending in _endings(each, since)), default=last).sentence
+    failure = timeline.failed_replacements.get(since)
+    if failure is None or not failure.allocation.faults.failures:
+        return last.sentence
+    return max(_endings(failure.allocation, since), default=last).sentence
 
 
 def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_Ending]:

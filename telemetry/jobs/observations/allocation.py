@@ -29,6 +29,8 @@ class Reach(NamedTuple):
     barred: tuple[Span, ...] = ()
     """The periods with a barrier."""
     promoted_at: float = 0.0
+    reconnected_at: float = 0.0
+    """When its client was last reached again after `Barrier.DISCONNECTED`."""
     is_client_silent: bool = False
     """Whether its client did not answer the last probe. Nomad needs up to 30 s to notice a dead client."""
 
@@ -91,6 +93,8 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     replacement: str = ""
     is_rescheduled: bool = False
     is_migrated: bool = False
+    drained_from: str = ""
+    """The ID of the drained client whose allocation it replaces, directly or after failed attempts."""
     is_canary: bool = False
     healthy_at: float = OPEN
     unhealthy_at: float = OPEN

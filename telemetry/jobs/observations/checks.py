@@ -136,6 +136,10 @@ class Checks:
         found = (self.results.get(Source(allocation, provider)) for provider in PROVIDERS)
         return [results for results in found if results is not None]
 
+    def passing(self) -> set[str]:
+        """Return the allocations on which a service passed at the last read."""
+        return {source.allocation for source, results in self.results.items() if any(results.passes.values())}
+
     def results_from(self, source: Source) -> Results:
         """Return the results of *source*, which are empty before its first read."""
         if source not in self.results:

@@ -10,5 +10,7 @@ PAUSE_SECONDS = 2 * RESULT_SECONDS
 """A longer time between two reads can hide a successful start."""
 STARTUP_SECONDS = 60.0
 """If the first result of a check is a failure and the allocation is younger than this, the check never passed."""
+NEXT_MIGRATION_SECONDS = 60.0
+"""A drain stops the next allocation at most this long after a replacement's result. It needs seconds, or an election."""
 REGISTRATION_SECONDS = 30.0
 """A running allocation is expected in Nomad's catalog after this long."""

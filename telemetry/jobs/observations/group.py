@@ -229,6 +229,7 @@ class Observations:
             if known.is_paused and self.checks.of(known.id):
                 self.checks.keep_only(self.allocations.keys() - {known.id})
                 self.revision += 1
+        self._follow_drains()
         if self.versions.earlier:
             self.specify_checks()
         if self.kind == "system":
@@ -255,6 +256,17 @@ class Observations:
         if self.allocations.get(allocation.id) is not allocation:
             self.allocations[allocation.id] = allocation
             self.revision += 1
+
+    def _follow_drains(self) -> None:
+        if not any(each.is_migrated or each.drained_from for each in self.allocations.values()):
+            return
+        last_in_slot: dict[str, str] = {}
+        for known in sorted(self.allocations.values(), key=lambda each: each.created_index):
+            if known.is_canary:
+                continue
+            if known.slot in last_in_slot:
+                self._put(updates.placed_after(known, self.allocations[last_in_slot[known.slot]]))
+            last_in_slot[known.slot] = known.id
 
     def _version_at_placement(self, body: Allocation) -> int:
         """Infer the version of a new allocation. Events do not state it; the next list does."""

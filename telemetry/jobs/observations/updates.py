@@ -61,6 +61,9 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
     if reach.barrier is Barrier.CANARY:
         # A promotion has no timestamp. If it is noticed late, the canary may have served all along.
         reach = reach._replace(barred=(), promoted_at=now)
+    elif reach.barrier is Barrier.DISCONNECTED:
+        # Such tasks go on without their client. As after Nomad's status "unknown", their events say when they ran.
+        reach = reach._replace(barred=reach.barred[:-1], reconnected_at=now)
     elif reach.barrier is not None:
         lifted = Span(reach.barred[-1].start, now)
         reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted))
@@ -83,6 +86,16 @@ def replaced(known: ObservedAllocation, placed_at: float) -> ObservedAllocation:
     if known.end.is_loss_undated and placed_at < known.changed_at:
         known = replace(known, changed_at=placed_at, ran=_cut(known.ran, placed_at - LOST_SECONDS))
     return known
+
+
+def placed_after(known: ObservedAllocation, previous: ObservedAllocation) -> ObservedAllocation:
+    """Record whether it continues a drain. Nomad may collect *previous*, the last allocation in its slot."""
+    client = ""
+    if previous.is_migrated and previous.desired != "run":
+        client = previous.node
+    elif known.is_rescheduled and not previous.was_healthy:
+        client = previous.drained_from
+    return replace(known, drained_from=client) if client and not known.drained_from else known
 
 
 def client_gone(known: ObservedAllocation, noticed_at: float) -> ObservedAllocation:

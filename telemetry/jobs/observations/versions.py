@@ -31,10 +31,9 @@ class Version:
         """The `healthy_deadline` of an update."""
         return _deadline_seconds(self.spec.Update)
 
-    @property
-    def migrate_deadline_seconds(self) -> float:
-        """The `healthy_deadline` of a drain."""
-        return _deadline_seconds(self.spec.Migrate)
+    def deadline_seconds(self, *, is_drain: bool) -> float:
+        """Return the `healthy_deadline` of a drain or of an update."""
+        return _deadline_seconds(self.spec.Migrate if is_drain else self.spec.Update)
 
 
 def _deadline_seconds(strategy: Strategy | None) -> float:

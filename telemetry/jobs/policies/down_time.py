@@ -6,16 +6,14 @@ replaced the group on purpose and the replacement succeeded within its grace per
 
 from collections.abc import Iterator
 from enum import Enum
-from itertools import takewhile
 from typing import NamedTuple
 
-from telemetry.jobs.policies.durations import UNPLACED_SECONDS
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.page import GroupState, Situation, Verdict
 from telemetry.jobs.policies.shortfall import unreadable_providers
 from telemetry.jobs.policies.steadiness import has_served, is_steady, steady_at
 from telemetry.jobs.spans import OPEN, Span, overlap, union
-from telemetry.jobs.timeline.model import Reason, Timeline
+from telemetry.jobs.timeline.model import Timeline
 
 
 class Rating(Enum):
@@ -109,9 +107,9 @@ def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, set
 def _with_unwatched_start(account: Account, situation: Situation) -> Account:
     """Split the gap of a replacement that has just failed. It may have succeeded while its checks were not read."""
     gap = account.current
-    if gap is None or gap.rating is not Rating.DOWN or _had_no_room(Span(gap.start, gap.end), situation):
+    if gap is None or gap.rating is not Rating.DOWN:
         return account
-    grace = grace_after(situation.timeline, gap.start, situation.down_after_seconds, situation.now)
+    grace = grace_after(situation.timeline, gap.start, situation.now)
     until = min(grace.until, situation.timeline.services.resumed_at)
     if not gap.start < until < gap.end:
         return account
@@ -155,11 +153,9 @@ def _confirmed_runs(timeline: Timeline) -> list[Span]:
 
 def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation) -> Rating:
     """Prefer what was decided about the gap, because Nomad may have forgotten how it began."""
-    if _had_no_room(gap, situation):
-        return Rating.DOWN
     if verdict.state is not GroupState.SERVING and gap.start <= verdict.stopped_at < gap.end:
         return Rating.DOWN if verdict.state.is_outage else Rating.FORGIVEN
-    grace = grace_after(situation.timeline, gap.start, situation.down_after_seconds, situation.now)
+    grace = grace_after(situation.timeline, gap.start, situation.now)
     if grace.until == gap.start or grace.until < min(gap.end, situation.now):
         return Rating.DOWN
     if last is not None and last.start == gap.start:
@@ -169,13 +165,6 @@ def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation)
     if verdict.state.is_paged and verdict.since < known_from and gap.start < steady_at(known_from):
         return Rating.DOUBTFUL
     return Rating.FORGIVEN
-
-
-def _had_no_room(gap: Span, situation: Situation) -> bool:
-    """A replacement that had to wait for a client is not forgiven, even if the wait was too short to page."""
-    spans = takewhile(lambda span: span.start < gap.end, situation.timeline.spans_from(gap.start))
-    waits = (min(span.end, situation.now) - span.start for span in spans if span.reason is Reason.NOT_PLACED)
-    return any(seconds > UNPLACED_SECONDS for seconds in waits)
 
 
 def _unknown_since(verdict: Verdict, situation: Situation) -> float:
@@ -200,10 +189,10 @@ def _replaced_unread_at(situation: Situation) -> float:
     The page stays open. But the start is down time only if the allocation had not recovered, and nobody knows that.
     """
     timeline = situation.timeline
-    unread = (each for each in timeline.allocations if each.id in timeline.services.presumed_failing and each.ran)
-    stopped_at = max((each.ran[-1].end for each in unread if each.was_stopped_at(each.ran[-1].end)), default=OPEN)
-    if not timeline.wanted or not stopped_at <= situation.now < stopped_at + timeline.version.update_deadline_seconds:
+    if not timeline.after_unread_stop:
         return OPEN
-    has_run = any(run.end > stopped_at for run in timeline.runs)
-    has_failed = any(stopped_at <= allocation.failed_at < OPEN for allocation in timeline.allocations)
-    return OPEN if has_run or has_failed else stopped_at
+    stopped_at = timeline.after_unread_stop[0].start
+    if any(run.end > stopped_at for run in timeline.runs):
+        return OPEN
+    grace = grace_after(timeline._replace(spans=timeline.after_unread_stop), stopped_at, situation.now)
+    return stopped_at if stopped_at <= situation.now < grace.until else OPEN

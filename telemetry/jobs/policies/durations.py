@@ -19,6 +19,8 @@ DOWN_AFTER_SECONDS = 30.0
 
 It is long enough for one task restart: Nomad waits 15 s plus up to 25 % jitter.
 """
+UNPLACED_SECONDS = 10.0
+"""A replacement that waits longer for a client gets no grace period. With room, the scheduler places it at once."""
 REBOOT_SECONDS = 90.0
 """A page waits this much longer after a reboot. All tasks start at once, and some fail until those that they need are up.
 
@@ -52,8 +54,6 @@ ROLLED_BACK_SECONDS = 3_600.0
 
 UNREADABLE_SECONDS = 60.0
 """Checks that cannot be read for this long warn, and make the time unknown. A dead client is marked lost sooner."""
-UNPLACED_SECONDS = 10.0
-"""A replacement that waits longer for a client causes down time. With room, the scheduler places it at once."""
 
 # Causes, in alerts and in `why`.
 

@@ -1,10 +1,12 @@
 """The grace period of a group that Nomad replaces on purpose. The page and the down time share it. Pure.
 
-It lasts while a replacement is placed, nothing has failed, and the job's `healthy_deadline` has not passed.
+Grace is for a replacement that may still work. An outage has one deadline: the job's `healthy_deadline`, counted from
+when the service stopped. The grace ends earlier if a replacement fails or finds no client, as the timeline reports it.
 """
 
 from typing import NamedTuple
 
+from telemetry.jobs.policies.durations import UNPLACED_SECONDS
 from telemetry.jobs.policies.steadiness import has_served, is_steady, steady_at
 from telemetry.jobs.timeline.model import Reason, Timeline
 
@@ -21,10 +23,10 @@ class Grace(NamedTuple):
     until: float
 
 
-def grace_after(timeline: Timeline, stopped_at: float, down_after_seconds: float, now: float) -> Grace:
+def grace_after(timeline: Timeline, stopped_at: float, now: float) -> Grace:
     """Return the grace period of a working group that stopped serving at *stopped_at*."""
     since = stopped_at
-    until = _end_of_grace(timeline, since, down_after_seconds)
+    until = _end_of_grace(timeline, stopped_at, since)
     for run in timeline.runs:
         if run.start < since:
             continue
@@ -32,29 +34,27 @@ def grace_after(timeline: Timeline, stopped_at: float, down_after_seconds: float
             break
         if run.end > now or is_steady(run.seconds):
             return Grace(stopped_at, since, until=steady_at(run.start))
-        # The replacement started in time and has ended, so the next gap has its own grace period or none.
         if has_served(timeline, run, now):
-            stopped_at = run.end
+            stopped_at = run.end  # The replacement succeeded, so the next gap is a new outage.
         since = run.end
-        until = _end_of_grace(timeline, since, down_after_seconds)
+        until = _end_of_grace(timeline, stopped_at, since)
     return Grace(stopped_at, since, until)
 
 
-def _end_of_grace(timeline: Timeline, since: float, down_after_seconds: float) -> float:
-    """Return how much of the gap that begins at *since* is covered."""
-    spans = [span for span in timeline.spans_from(since) if span.reason is not Reason.NO_RECORD]
+def _end_of_grace(timeline: Timeline, stopped_at: float, since: float) -> float:
+    """Return until when a replacement may still work, in the gap from *since* of the outage from *stopped_at*."""
     until = since
-    for span in spans:
-        is_placed_soon = span.reason is Reason.NOT_PLACED and span.end - span.start < down_after_seconds
+    for span in timeline.spans_from(since):
+        is_placed_soon = span.reason is Reason.NOT_PLACED and span.end - span.start <= UNPLACED_SECONDS
         if span.reason in _REPLACING:
-            deadline = spans[0].start + _deadline_seconds(timeline, span.reason)
-            until = max(until, min(span.end, deadline))
-        elif not is_placed_soon:
+            until = span.end
+        elif span.reason is not Reason.NO_RECORD and not is_placed_soon:
             break
-    return until
+    return max(since, min(until, _deadline(timeline, stopped_at)))
 
 
-def _deadline_seconds(timeline: Timeline, reason: Reason) -> float:
-    if reason is Reason.DRAIN:
-        return timeline.version.migrate_deadline_seconds
-    return timeline.version.update_deadline_seconds
+def _deadline(timeline: Timeline, stopped_at: float) -> float:
+    """Return the deadline of an outage. Its first replacement decides whether `update` or `migrate` applies."""
+    spans = [span for span in timeline.spans_from(stopped_at) if span.reason is not Reason.NO_RECORD]
+    reason = next((span.reason for span in spans if span.reason in _REPLACING), None)
+    return spans[0].start + timeline.version.deadline_seconds(is_drain=reason is Reason.DRAIN)

@@ -204,7 +204,7 @@ def _with_outage_times(verdict: Verdict, situation: Situation) -> Verdict:
             stopped_at = verdict.stopped_at
         else:
             return verdict
-    grace = grace_after(timeline, stopped_at, situation.down_after_seconds, situation.now)
+    grace = grace_after(timeline, stopped_at, situation.now)
     counted_from = max(grace.until, _disconnected_until(timeline, grace.since))
     return replace(
         verdict,

@@ -39,8 +39,9 @@ def _trusted_since(timeline: Timeline, now: float) -> float:
     start = runs[-1].start
     serving = [allocation for allocation in trusted if allocation.serves]
     promoted_at = min((allocation.reach.promoted_at for allocation in serving), default=0.0)
+    reconnected_at = min((allocation.reach.reconnected_at for allocation in serving), default=0.0)
     sidecars_failed_at = min(map(_last_sidecar_failure, serving), default=OPEN)
-    return max(start, promoted_at, min(sidecars_failed_at, start + SIDECAR_SECONDS))
+    return max(start, promoted_at, reconnected_at, min(sidecars_failed_at, start + SIDECAR_SECONDS))
 
 
 def _has_reliable_times(allocation: ObservedAllocation) -> bool:

@@ -11,6 +11,7 @@ from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.spans import OPEN, Span, overlap, union, without
 from telemetry.jobs.timeline.gaps import Gaps, labelled
 from telemetry.jobs.timeline.model import Blocked, Counts, Reason, Services, StatusSpan, Timeline
+from telemetry.jobs.timeline.replacements import Replacements
 from telemetry.jobs.timeline.services import check_outages, outages_despite_disconnection, services_of
 
 _NO_CLIENT = "no ready and eligible client matches its datacenters, node pool and constraints"
@@ -26,7 +27,10 @@ def timeline_of(observed: Observations) -> Timeline:
     began_at = min(map(_recorded_from, allocations), default=observed.placement.first_failed_at)
     disconnected_at = min((allocation.disconnected_at for allocation in allocations), default=OPEN)
 
-    spans = _spans(observed, allocations, runs, began_at)
+    replacements = Replacements(allocations, observed.versions, observed.checks.passing())
+    gaps = Gaps(allocations, observed.checks.broken_at, replacements)
+    after_unread_stop = gaps.after_last_stop(services.presumed_failing)
+    spans = _spans(observed, gaps, runs, began_at)
     spans = _with_disconnection(spans, observed, disconnected_at)
     spans = _with_unreadable_checks(spans, services)
 
@@ -40,6 +44,8 @@ def timeline_of(observed: Observations) -> Timeline:
     return Timeline(
         spans=tuple(spans),
         runs=tuple(runs),
+        failed_replacements=gaps.failed_replacements,
+        after_unread_stop=tuple(after_unread_stop),
         began_at=began_at,
         disconnected_at=disconnected_at,
         has_served_unrecorded=_has_served_unrecorded(observed, allocations),
@@ -60,14 +66,11 @@ def timeline_of(observed: Observations) -> Timeline:
     )
 
 
-def _spans(
-    observed: Observations, allocations: Sequence[ObservedAllocation], runs: Sequence[Span], began_at: float
-) -> list[StatusSpan]:
+def _spans(observed: Observations, gaps: Gaps, runs: Sequence[Span], began_at: float) -> list[StatusSpan]:
     if not observed.spec.Count:
         return [StatusSpan(-OPEN, OPEN, Reason.SCALED_TO_ZERO)]
-    if not allocations and began_at == OPEN:
+    if began_at == OPEN and not observed.counted():
         return [StatusSpan(-OPEN, OPEN, Reason.NOT_PLACED)]
-    gaps = Gaps(allocations, observed.checks.broken_at)
     first_run_at = runs[0].start if runs else OPEN
     spans = labelled([Span(-OPEN, min(began_at, first_run_at))], Reason.NO_RECORD)
     if began_at < first_run_at:

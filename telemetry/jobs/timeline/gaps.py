@@ -1,11 +1,14 @@
 """Gives a reason to each part of the time between two runs of a group. Pure."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
 
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.spans import OPEN, Span, overlap, union, without
 from telemetry.jobs.timeline.model import Reason, StatusSpan
+from telemetry.jobs.timeline.replacements import FailedReplacement, Replacements
+from telemetry.nomad.job_bodies import STEADY_SECONDS
 
 
 def labelled(periods: Iterable[Span], reason: Reason) -> list[StatusSpan]:
@@ -13,15 +16,27 @@ def labelled(periods: Iterable[Span], reason: Reason) -> list[StatusSpan]:
     return [StatusSpan(start, end, reason) for start, end in periods if start < end]
 
 
-class Gaps:
-    """Explains the gaps of one group. *broken_at* are the times at which a passing check began to fail."""
+class _Stop(NamedTuple):
+    """Nomad stopped the last serving allocations on purpose."""
 
-    def __init__(self, allocations: Sequence[ObservedAllocation], broken_at: Sequence[float]) -> None:
+    at: float
+    allocations: Sequence[ObservedAllocation]
+
+
+class Gaps:
+    """Explains the gaps of one group, oldest first. *broken_at* are the times at which a passing check began to fail."""
+
+    def __init__(
+        self, allocations: Sequence[ObservedAllocation], broken_at: Sequence[float], replacements: Replacements
+    ) -> None:
+        self.failed_replacements: dict[float, FailedReplacement] = {}
+        """For the start of each explained gap, the first replacement of its rollout or drain that failed."""
         self._allocations = allocations
-        self._failure_times = list(broken_at)
+        self._broken_at = broken_at
+        self._replacements = replacements
+        self._last_stop: _Stop | None = None
         self._served_until: dict[float, list[ObservedAllocation]] = defaultdict(list)
         for allocation in allocations:
-            self._failure_times += (failure.seconds for failure in allocation.faults.failures)
             for run in allocation.served:
                 self._served_until[run.end].append(allocation)
 
@@ -38,21 +53,40 @@ class Gaps:
         if any(each.end.has_vanished and each.changed_at == gap.start for each in ended):
             return self.after_unknown_end(gap)
         stopped = [allocation for allocation in ended if allocation.was_stopped_at(gap.start)]
+        if stopped:
+            self._last_stop = _Stop(gap.start, stopped)
+            return self._after_stop(gap, stopped)
+        if self._last_stop and self._is_old_crash_loop(self._last_stop, gap.start):
+            spans = self._after_stop(Span(self._last_stop.at, gap.end), self._last_stop.allocations)
+            return [span._replace(start=max(span.start, gap.start)) for span in spans if span.end > gap.start]
+        self._last_stop = None
+        return labelled([gap], _failure_reason(ended, gap))
+
+    def after_last_stop(self, among: Collection[str]) -> list[StatusSpan]:
+        """Explain the time since Nomad last stopped one of these allocations on purpose, as if it had served."""
+        ran = [each for each in self._allocations if each.id in among and each.ran]
+        stopped = [each for each in ran if each.was_stopped_at(each.ran[-1].end)]
         if not stopped:
-            return labelled([gap], _failure_reason(ended, gap))
+            return []
+        last = max(stopped, key=lambda each: each.ran[-1].end)
+        return sorted(self._after_stop(Span(last.ran[-1].end, OPEN), [last]))
+
+    def _is_old_crash_loop(self, stop: _Stop, until: float) -> bool:
+        """Return whether the run that ended at *until* was only a short attempt in a slot that was broken at *stop*."""
+        ignored = _broken_slots(self._allocations, stop.at) - {each.slot for each in stop.allocations}
+        runs = [(each.slot, run) for each in self._allocations for run in each.served if run.start < until <= run.end]
+        return bool(runs) and all(slot in ignored and run.seconds < STEADY_SECONDS for slot, run in runs)
+
+    def _after_stop(self, gap: Span, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
         is_migrated = any(allocation.is_migrated for allocation in stopped)
         return self._until_failure(gap, Reason.DRAIN if is_migrated else Reason.UPDATE, stopped)
 
     def _until_failure(self, gap: Span, reason: Reason, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
-        """Give *reason* to the time in which a new allocation was placed and nothing in the group had failed."""
+        """Give *reason* to the time in which a new allocation was placed and may still have worked."""
         slots = {allocation.slot for allocation in stopped}
         new = [allocation for allocation in self._allocations if _is_new(allocation, gap.start, slots)]
-        failures = [at for at in self._failure_times if at >= gap.start]
-        failures += (allocation.failed_at for allocation in new)
-        # A replacement can fail while the old tasks are still stopping.
-        failures += (max(gap.start, allocation.failed_at) for allocation in replacements_of(stopped, self._allocations))
-        failures += (max(gap.start, allocation.tasks.blocked_at) for allocation in new if allocation.is_wanted)
-        failed_at = min([gap.end, *failures])
+        failed_at = min(self._replacement_failed_at(gap, stopped), self._group_failed_at(gap, new, slots))
+        failed_at = min(max(gap.start, failed_at), gap.end)
         until_failure = [Span(gap.start, failed_at)]
         placed = union(map(_time_placed, new))
         return [
@@ -61,13 +95,38 @@ class Gaps:
             *labelled([Span(failed_at, gap.end)], Reason.START_FAILED),
         ]
 
+    def _replacement_failed_at(self, gap: Span, stopped: Sequence[ObservedAllocation]) -> float:
+        """Return when a replacement of the present rollout or drain first failed. That can be before the gap."""
+        failure = self._replacements.first_failure(stopped, gap.start)
+        if failure is None:
+            return OPEN
+        self.failed_replacements[gap.start] = failure
+        return failure.at
 
-def replacements_of(
-    stopped: Iterable[ObservedAllocation], allocations: Iterable[ObservedAllocation]
-) -> list[ObservedAllocation]:
-    """Return the *allocations* that took the places of the *stopped* ones."""
-    ids = {allocation.replacement for allocation in stopped}
-    return [allocation for allocation in allocations if allocation.id in ids]
+    def _group_failed_at(self, gap: Span, new: Sequence[ObservedAllocation], freed_slots: set[str]) -> float:
+        """Return when anything else broke during the gap. A slot that was broken before it does not count."""
+        ignored = _broken_slots(self._allocations, gap.start) - freed_slots if freed_slots else set()
+        times = list(self._broken_at)
+        times += (
+            failure.seconds
+            for allocation in self._allocations
+            if allocation.slot not in ignored
+            for failure in allocation.faults.failures
+        )
+        failures = [at for at in times if at >= gap.start]
+        for allocation in new:
+            if allocation.slot not in ignored:
+                failures.append(allocation.failed_at)
+            if allocation.is_wanted:
+                failures.append(allocation.tasks.blocked_at)
+        return min(failures, default=OPEN)
+
+
+def _broken_slots(allocations: Sequence[ObservedAllocation], moment: float) -> set[str]:
+    """Return the slots in which a task had failed before *moment*, and in which nothing ran then."""
+    failed = {each.slot for each in allocations if each.faults.failures and each.faults.failures[0].seconds < moment}
+    running = {each.slot for each in allocations if any(run.start <= moment <= run.end for run in each.ran)}
+    return failed - running
 
 
 def _is_new(allocation: ObservedAllocation, moment: float, freed_slots: set[str]) -> bool:

@@ -9,6 +9,7 @@ from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.group import Placement, Rollout
 from telemetry.jobs.observations.versions import Version
 from telemetry.jobs.spans import OPEN, Span
+from telemetry.jobs.timeline.replacements import FailedReplacement
 from telemetry.nomad.job_bodies import TaskGroup
 
 __all__ = [
@@ -180,6 +181,10 @@ class Timeline(NamedTuple):
     """They cover all time, in order and without gaps."""
     runs: tuple[Span, ...]
     """The periods in which the group served. While checks cannot be read, their last results count."""
+    failed_replacements: Mapping[float, FailedReplacement]
+    """For the start of each gap that began on purpose, the first replacement of its rollout or drain that failed."""
+    after_unread_stop: tuple[StatusSpan, ...]
+    """The spans since Nomad stopped an allocation that is presumed failing, if it had in fact recovered."""
     began_at: float
     """From when the allocations that Nomad still has can show an outage; `OPEN` if they cannot."""
     disconnected_at: float

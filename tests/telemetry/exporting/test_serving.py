@@ -165,9 +165,9 @@ def test_the_grace_ends_when_the_replacement_fails():
     assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (30, 3)]
 
 
-@pytest.mark.parametrize("runs_seconds", [3, 23])
-def test_a_replacement_that_is_replaced_in_turn_gets_a_grace_of_its_own(runs_seconds):
-    """The first grace ended when it served."""
+@pytest.mark.parametrize(("runs_seconds", "grace_left"), [(3, DEADLINE - 73), (23, DEADLINE)])
+def test_a_replacement_that_is_replaced_in_turn_gets_a_new_grace_only_if_it_has_served(runs_seconds, grace_left):
+    """A run of three seconds is a part of the same outage."""
     stage = Stage()
     stage.nomad.start_seconds = 70
     stage.nomad.replace(is_drain=False)
@@ -175,7 +175,7 @@ def test_a_replacement_that_is_replaced_in_turn_gets_a_grace_of_its_own(runs_sec
     stage.nomad.start_seconds = NEVER
     stage.nomad.replace(is_drain=True)
 
-    assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 1, 32)]
+    assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (grace_left - 1, 32)]
 
 
 def test_a_replacement_that_is_stopped_during_its_start_does_not_end_the_grace():
