@@ -7,9 +7,10 @@ import os
 
 import pytest
 
+from compose.lab.drill.randomized.margins import MARGIN, SERVED
 from compose.lab.drill.randomized.report_judge import WITHIN
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, SERVED, STEADY
+from compose.lab.drill.randomized.truth import STEADY
 from telemetry.history.availability import Kind
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.test_availability import recording

@@ -9,10 +9,11 @@ from itertools import pairwise
 from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE
 from compose.lab.drill.randomized.record import CRITICAL, NO_QUORUM, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, RESOLVED_WITHIN, Sight, during, promised, surely_during
+from compose.lab.drill.randomized.truth import RECOVERY, RESOLVED_WITHIN, Sight, during, promised, surely_during
 from compose.lab.drill.randomized.violations import Excuse, Promise, Violation
 
 QUORUM_LOST, ZONE_DOWN, BLIND = "NomadQuorumLost", "NomadZoneDown", "OutriderBlind"

@@ -12,9 +12,10 @@ from operator import and_
 
 from msgspec.structs import replace
 
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.record import NO_QUORUM, WITH_LEADER, Host, Kind, Listing, Record
 from compose.lab.drill.randomized.spans import Spans, union
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, Sight, during, surely_during
+from compose.lab.drill.randomized.truth import RECOVERY, Sight, during, surely_during
 
 _MANY = 2
 _SHARE = 0.2

@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from compose.lab.drill.randomized import warning_judge
 from compose.lab.drill.randomized.cluster_judge import WARNED_WITHIN, ClusterJudge
 from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.pages import JOB_DOWN, names
 from compose.lab.drill.randomized.record import PROMETHEUS_AWAY, Kind, Record
 from compose.lab.drill.randomized.spans import Spans, union
 from compose.lab.drill.randomized.truth import (
-    MARGIN,
     RECOVERY,
     RESOLVED_WITHIN,
     STEADY,

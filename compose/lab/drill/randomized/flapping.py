@@ -4,9 +4,10 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, STEADY, GroupTruth, Outage, Sight
+from compose.lab.drill.randomized.truth import RECOVERY, STEADY, GroupTruth, Outage, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
 
 RELAPSE = 300.0

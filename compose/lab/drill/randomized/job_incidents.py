@@ -4,10 +4,11 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from compose.lab.drill.randomized.incidents import Incident
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.pages import JOB_DOWN
 from compose.lab.drill.randomized.record import CRITICAL, WARNING, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
-from compose.lab.drill.randomized.truth import MARGIN, RECOVERY, GroupTruth
+from compose.lab.drill.randomized.truth import RECOVERY, GroupTruth
 from compose.lab.drill.randomized.violations import Excuse, Promise, Violation
 
 _EARLIEST_PAGE = 30.0 - MARGIN

@@ -17,13 +17,13 @@ from compose.lab.drill.randomized.cluster_judge import (
 )
 from compose.lab.drill.randomized.direct_judge import DirectJudge
 from compose.lab.drill.randomized.incidents import Incident, incidents_of
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page, Reader, Thread, names, silenced_labels, words
 from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
 from compose.lab.drill.randomized.scenes import ROUND_SECONDS
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import (
     EXPORTER_BLIND,
-    MARGIN,
     ONE_SERVE_AWAY,
     RESOLVED_WITHIN,
     STEADY,

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from compose.lab.drill.randomized.margins import MARGIN, SERVED
 from compose.lab.drill.randomized.record import Kind, Record, Reported
 from compose.lab.drill.randomized.spans import Spans, union
-from compose.lab.drill.randomized.truth import MARGIN, SERVED, GroupTruth, Sight
+from compose.lab.drill.randomized.truth import GroupTruth, Sight
 from compose.lab.drill.randomized.violations import Promise, Violation
 
 WITHIN = 10.0

@@ -6,8 +6,9 @@ ntfy refuses at times, and the webhook never does. Both must end up with the sam
 from collections.abc import Iterator, Sequence
 from itertools import pairwise, zip_longest
 
+from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.record import CRITICAL, Kind, Message, Record
-from compose.lab.drill.randomized.truth import MARGIN, Sight, during, surely_during
+from compose.lab.drill.randomized.truth import Sight, during, surely_during
 from compose.lab.drill.randomized.violations import Promise, Violation
 
 _LATE = "This message is late."

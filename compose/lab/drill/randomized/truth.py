@@ -8,9 +8,11 @@ import math
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import pairwise
 
 from alert_rules.promised import PROMISES
+from compose.lab.drill.randomized.margins import MARGIN, ROLLING, SAME_MOMENT, SERVED
 from compose.lab.drill.randomized.record import (
     CHECK_SECONDS,
     CLIENTS,
@@ -27,19 +29,17 @@ from compose.lab.drill.randomized.record import (
     Life,
     Record,
 )
+from compose.lab.drill.randomized.replacements import DEPLOYING, REPLACING, Replacements
 from compose.lab.drill.randomized.spans import Spans, union
 from compose.lab.drill.randomized.violations import DIRECT_EXCUSES, EXCUSES, Excuse
 
-MARGIN = 5.0
-"""Tolerance for clocks and load, on either side of a promised limit."""
-SERVED = 10.0
 STEADY = 30.0
 LOST_BEFORE = 15.0
 RECOVERY = 15.0
 """The promises' limits, in seconds.
 
-A group counts as working once it has served for SERVED. An outage ends once the group has served for STEADY. The loss
-of an allocation is backdated by LOST_BEFORE. After a fault, Outrider needs RECOVERY to see the cluster again.
+An outage ends once the group has served for STEADY. The loss of an allocation is backdated by LOST_BEFORE. After a
+fault, Outrider needs RECOVERY to see the cluster again.
 """
 LOST_WITH_LEADER = 100.0
 """A job that died with the leader pages within this time."""
@@ -61,20 +61,13 @@ _HANDOVER = 0.5
 """A task reports its start slightly after Nomad does, so a shorter gap between allocations may not be real."""
 _RECONNECT = 20.0
 """After a cut, a client of Nomad 1.11.3 took this long to report again."""
-_SAME_MOMENT = 1.5
 _PLACED = 20.0
 """A replacement that was placed starts a task within this time."""
-_ROLLING = 180.0
-"""An operation may stop allocations this long after it was made."""
 
 _UNWANTED = {Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP}
-_DEPLOYING = {
-    Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF, Kind.SEVERITY, Kind.CANARY_WAITS,
-}  # fmt: skip
 _UNREACHABLE = {Kind.CHECK_FAILS, Kind.LEAVES_CONSUL}
 """Faults that keep users from a service whose tasks run."""
-_OF_WHOLE_JOB = {*_DEPLOYING, Kind.STOP, Kind.PURGE}
-_REPLACING = {*_DEPLOYING, Kind.ALLOC_STOP, Kind.DRAIN}
+_OF_WHOLE_JOB = {*DEPLOYING, Kind.STOP, Kind.PURGE}
 _CLIENT_AWAY = {Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED}
 EXPORTER_BLIND = {Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED}
 ONE_SERVE_AWAY = (Kind.ONE_SERVE_KILLED, Kind.STATE_LOST)
@@ -181,6 +174,7 @@ class GroupTruth:
         self._lost_with_leader = {} if job.disconnects else _lost_with_leader(record, sight)
         self._unseen, self._leaderless = sight.unseen, sight.leaderless
         self._any_away = union(self._away.values())
+        self._unsure = self._unseen | self._any_away
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
         """Periods in which the group need not page: Outrider is blind, or the allocations' status may be `unknown`."""
@@ -188,9 +182,9 @@ class GroupTruth:
         self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
         self.released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
         """When a person may have ended the group's alerts."""
-        self.serving = self._serving(
-            {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
-        )
+        running = {alloc: self._running(alloc) for alloc in self._allocs}
+        self._replacements = Replacements(job, group.tasks, self.lives, self.acts, running)
+        self.serving = self._serving(running, self._failing(lambda act: (act.made, act.undoing)))
         """When the group served, judging only by its tasks."""
         self.certain = self._certain(
             lambda alloc: self._excused(alloc, LOST_BEFORE), lambda alloc: self._excused(alloc, 0.0)
@@ -206,7 +200,7 @@ class GroupTruth:
     @property
     def doubtful(self) -> Spans:
         """When the group may not have served, even during a grace period."""
-        return Spans([(0.0, self._record.seconds)]) - self._surely_serving()
+        return Spans([(0.0, self._record.seconds)]) - self._surely_serving
 
     def was_away(self, start: float, end: float) -> bool:
         """Return whether any client was killed, paused or marked down between *start* and *end*."""
@@ -227,7 +221,7 @@ class GroupTruth:
         serving = self._serving({alloc: serves(alloc) for alloc in self._allocs}, failing)
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
-        proof = self._surely_serving().within(self._record.watched, math.inf)
+        proof = self._surely_serving.within(self._record.watched, math.inf)
         # Nomad reports a dead client's tasks as running until it marks the client down. That time can look like a
         # recovery and end an outage.
         reported = self._serving({alloc: recovers(alloc) for alloc in self._allocs}, failing)
@@ -238,7 +232,7 @@ class GroupTruth:
         released = Spans((act.made, act.undoing) for act in self.acts if act.kind in _UNWANTED)
         running = union(self._maybe(alloc, 0.0) for alloc in self._allocs)
         return self._outages(
-            released, running, SERVED - MARGIN, self._surely_serving(), STEADY + MARGIN, self._least_grace
+            released, running, SERVED - MARGIN, self._surely_serving, STEADY + MARGIN, self._least_grace
         )
 
     def _outages(
@@ -333,10 +327,11 @@ class GroupTruth:
         away = self._away.get(self._allocs[alloc][0].client, Spans())
         if self.job.disconnects:
             # A process on a paused client lives on when Nomad stops its allocation.
-            changes = Spans((act.began, act.ended + _ROLLING) for act in self.acts if act.kind in _REPLACING)
+            changes = Spans((act.began, act.ended + ROLLING) for act in self.acts if act.kind in REPLACING)
             return self._running(alloc) - Spans(span for span in away if changes.within(*span))
         return (self._running(alloc) - away).within(0.0, self._marked(alloc) - LOST_BEFORE - MARGIN)
 
+    @cached_property
     def _surely_serving(self) -> Spans:
         lag = _CHECK_LAG if self.group.services else 0.0
         failing = self._failing(lambda act: (act.began, act.ended + lag))
@@ -358,9 +353,34 @@ class GroupTruth:
     # Grace.
 
     def most_grace(self, stopped: float) -> float:
-        """Return the latest end of the grace period for a service that stopped at *stopped*; without grace, *stopped*."""
+        """Return the latest end of the grace period for a service that stopped at *stopped*; without grace, *stopped*.
+
+        An outage gets one grace period. A replacement that was stopped at its start does not begin a new outage,
+        and neither does the crash loop of a slot that was broken before.
+        """
+        began = stopped
+        for (_, earlier_end), (start, end) in reversed(list(pairwise(self.serving))):
+            if end != began:
+                continue
+            has_crashed = any(self._crashes(end - SAME_MOMENT, end + SAME_MOMENT))
+            is_crash = has_crashed and end - start < SERVED + MARGIN
+            if is_crash or self._was_stopped_at_its_start(earlier_end, start, end):
+                began = earlier_end
+        crashes = self._crashes(began - SAME_MOMENT, stopped + SAME_MOMENT)
+        if began == stopped or not all(self._replacements.is_in_broken_slot(life, began) for life in crashes):
+            return self._most_grace_from(stopped)
+        return max(stopped, self._most_grace_from(began))
+
+    def _was_stopped_at_its_start(self, down_from: float, start: float, end: float) -> bool:
+        """Return whether Outrider saw that the run from *start* to *end* was too short to be a success."""
+        stopped = self._replacements.stopped_at(end)
+        is_short = bool(stopped) and all(end - life.start < SERVED - MARGIN for life in stopped)
+        is_seen = start - down_from >= MARGIN and not self._unsure.within(down_from - MARGIN, end)
+        return is_short and end - start < SERVED - MARGIN and is_seen
+
+    def _most_grace_from(self, stopped: float) -> float:
         is_away = self.was_away(stopped - MARGIN, stopped + _PLACED)
-        is_replaced = any(act.began - _PLACED * is_away <= stopped <= act.ended + _ROLLING for act in self._replacing())
+        is_replaced = any(act.began - _PLACED * is_away <= stopped <= act.ended + ROLLING for act in self._replacing())
         if not is_replaced or not (is_away or self._was_stopped(stopped)):
             return stopped
         limit = self.job.healthy_deadline + MARGIN
@@ -374,8 +394,13 @@ class GroupTruth:
         for start in self._starts(stopped - limit):
             if start < end:
                 end = max(end, start + limit)
+        # A later start counts only if Outrider may have taken the replacement before it for a success.
+        if not is_held and not self._unsure.within(stopped, stopped + limit):
+            end = min(end, stopped + limit)
+        end = min(end, max(stopped, self._replacements.surely_failed(stopped, self._unsure)))
         # The process of a lost allocation may live on and crash, but it is not part of the group.
         crashes = (life for life in self._crashes(stopped, end) if life.end < self._marked(life.alloc))
+        crashes = (life for life in crashes if not self._replacements.is_in_broken_slot(life, stopped))
         return min([end, *(life.end for life in crashes if life.task != SIDECAR)])
 
     def _certain_grace(self, time: float) -> float:
@@ -401,7 +426,11 @@ class GroupTruth:
 
     def _least_grace(self, stopped: float) -> float:
         """Return the earliest end of the grace period."""
-        end = stopped + self.job.healthy_deadline - 2 * MARGIN
+        began = stopped
+        for (_, earlier_end), (start, until) in reversed(list(pairwise(self._surely_serving))):
+            if until == began and until - start < SERVED + MARGIN:
+                began = earlier_end  # The run may have been too short to end the earlier gap.
+        end = began + self.job.healthy_deadline - 2 * MARGIN
         is_sure = (
             self._was_stopped(stopped)
             and any(act.began <= stopped <= act.made + _PLACED for act in self._replacing())
@@ -413,17 +442,21 @@ class GroupTruth:
         ends = [life.end for life in self.lives if life.start > stopped and self._is_main(life)]
         ends += [life.end for life in self._crashes(stopped, end)]
         ends += [act.began for act in self.acts if act.kind in _UNREACHABLE and act.began > stopped]
-        return min([end, *ends]) if is_sure else stopped
+        if not is_sure:
+            return stopped
+        failing = union(self._failing(lambda act: (act.began, act.ended + _CHECK_LAG)).values())
+        working = {alloc: self._surely(alloc) - failing for alloc in self._allocs}
+        ends.append(self._replacements.possibly_failed(stopped, self._any_away, working))
+        return max(stopped, min([end, *ends]))
 
     def _replacing(self) -> Iterator[Act]:
-        return (act for act in self.acts if act.kind in _REPLACING)
+        return (act for act in self.acts if act.kind in REPLACING)
 
     def _is_main(self, life: Life) -> bool:
         return life.task in self.group.tasks
 
     def _was_stopped(self, time: float) -> bool:
-        ended = [life for life in self.lives if self._is_main(life) and abs(life.end - time) <= _SAME_MOMENT]
-        return bool(ended) and not any(life.crashed for life in ended)
+        return bool(self._replacements.stopped_at(time))
 
     def _starts(self, since: float) -> list[float]:
         """Return when allocations started their first task, from *since* on."""
