@@ -31,10 +31,10 @@ class Replacements:
         """
         members = self._members(stopped, stopped_at)
         healthy_at = max((each.healthy_at for each in members.values() if each.healthy_at <= stopped_at), default=-OPEN)
-        for old in stopped:
-            members.pop(old.id, None)  # It served until the stop.
         failures: list[FailedReplacement] = []
         for member in members.values():
+            if any(member.slot == old.slot and member.created_index <= old.created_index for old in stopped):
+                continue  # Its slot has served since.
             times = self._failure_times(member, stopped_at)
             failures += (FailedReplacement(at, member) for at in times if healthy_at < at < OPEN)
         return min(failures, key=lambda failure: failure.at, default=None)
@@ -77,7 +77,8 @@ class Replacements:
         is_dead = allocation.client_status == "failed" and allocation.desired == "run" and not allocation.was_healthy
         if is_dead and allocation.drained_from == client:
             return OPEN  # The drain waits for its successor, or until the drain's own deadline.
-        return min(allocation.healthy_at, allocation.unhealthy_at, self._deadline(allocation))
+        result_at = min(allocation.healthy_at, allocation.unhealthy_at, self._deadline(allocation))
+        return min(result_at, allocation.end.stopped_at)
 
     def _failure_times(self, allocation: ObservedAllocation, stopped_at: float) -> Iterator[float]:
         yield allocation.failed_at
