@@ -44,23 +44,28 @@ class Backlog:
         if len(self.unsent) > UNSENT_MAX:
             self._drop_one()
 
-    def first(self, service: str) -> Unsent | None:
-        """Return the next message for *service*."""
-        return next((unsent for unsent in self.unsent if service in unsent.services), None)
+    def waiting(self, service: str) -> dict[str, list[Unsent]]:
+        """Return the messages that *service* lacks, by incident. Both are in the order in which they were written."""
+        incidents: dict[str, list[Unsent]] = {}
+        for unsent in self.unsent:
+            if service in unsent.services:
+                incidents.setdefault(unsent.notification.incident, []).append(unsent)
+        return incidents
 
     def count(self, service: str) -> int:
         """Return how many messages wait for *service*."""
         return sum(service in unsent.services for unsent in self.unsent)
 
-    def accepted(self, sent: Unsent, service: str) -> None:
-        """Note that *service* has a message."""
-        sent.services = [other for other in sent.services if other != service]
+    def remove(self, done: Iterable[Unsent], service: str) -> None:
+        """Note that *service* no longer needs these messages."""
+        for unsent in done:
+            unsent.services = [other for other in unsent.services if other != service]
         self.unsent = [unsent for unsent in self.unsent if unsent.services]
 
     def _drop_one(self) -> None:
         """Drop the oldest message about an alert that has ended. An open alert is never dropped."""
-        ended = {unsent.notification.keys[0] for unsent in self.unsent if not unsent.notification.state.is_firing}
-        oldest = next((unsent for unsent in self.unsent if unsent.notification.keys[0] in ended), None)
+        ended = {unsent.notification.incident for unsent in self.unsent if not unsent.notification.state.is_firing}
+        oldest = next((unsent for unsent in self.unsent if unsent.notification.incident in ended), None)
         if oldest is not None:
             log.error("too many unsent messages, dropping title=%r", oldest.notification.title)
             self.unsent.remove(oldest)

@@ -63,11 +63,16 @@ class Groups:
             if notification := self._next(group, members, moment):
                 yield notification
 
-    def is_over(self, notification: Notification) -> bool:
-        """Return whether every outage in the group of *notification* has ended."""
-        group = next((group for group, last in self.open.items() if last.keys[0] == notification.keys[0]), None)
-        members = (entry for entry in self._outbox.entries.values() if _group_of(entry) == group)
-        return not any(map(self._outbox.is_down, members))
+    def going_on(self) -> set[str]:
+        """Return the notified incidents with an outage that has not ended."""
+        down = {_group_of(entry) for entry in self._outbox.entries.values() if self._outbox.is_down(entry)}
+        return {last.incident for group, last in self.open.items() if group in down}
+
+    def is_down_again(self, end: Notification) -> bool:
+        """Return whether a subject of the ended incident is in a later outage."""
+        outbox = self._outbox
+        down = {outbox.subject_of(entry.labels) for entry in outbox.entries.values() if not entry.record.ended_at}
+        return any(outbox.subject_of(alert.labels) in down for alert in end.alerts)
 
     def _next(self, group: str, members: Sequence[Entry], moment: _Moment) -> Notification | None:
         last = self.open.get(group)

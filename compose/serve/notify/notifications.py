@@ -46,6 +46,11 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     alerts: tuple[ListedAlert, ...] = ()
 
     @property
+    def incident(self) -> str:
+        """The key that all messages of one incident share."""
+        return self.keys[0]
+
+    @property
     def title(self) -> str:
         """The state and the subject."""
         return f"{self.state.value}: {self.subject}"

@@ -2,16 +2,21 @@
 
 import logging
 import threading
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
+
+import msgspec
 
 from compose.serve.delivery.sender import ENTRIES_PER_SECOND, STEP_SECONDS, Source
 from compose.serve.notify import texts
 from compose.serve.notify.backlog import Backlog
 from compose.serve.notify.grouping import Groups
-from compose.serve.notify.notifications import Stored, encoded
-from compose.serve.notify.service import NotifyService, NotSent, deliver
+from compose.serve.notify.notifications import Notification, Stored, Unsent, encoded
+from compose.serve.notify.schedule import Attempt, Schedule
+from compose.serve.notify.service import Failure, NotifyService, NotSent, deliver
 from telemetry.jobs.sight import Blindness
 from telemetry.judging.causes import counted
 from telemetry.judging.records import duration
@@ -19,13 +24,10 @@ from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
 
-RETRY_SECONDS = 5.0
-PATIENT_SECONDS = 300.0
-SLOW_RETRY_SECONDS = 30.0
-"""The pause between attempts once a service has failed for `PATIENT_SECONDS`. Some services ban an eager sender."""
 HUNG_SECONDS = 10.0
 SAVE_SECONDS = 10.0
 """How often the file is written if no message was added or sent."""
+_UNEXPECTED = "an unexpected error occurred; see the log"
 
 
 class Trouble(NamedTuple):
@@ -35,24 +37,27 @@ class Trouble(NamedTuple):
     seconds: float
 
 
-class _Delay(NamedTuple):
-    """A message that a service has not accepted yet. *reason* is empty during the first attempt."""
-
-    since: float
-    reason: str = ""
-
-
 class Notifier:
-    """One thread repeats `write`, and one for each service repeats `send`. *store* replaces the file."""
+    """One thread repeats `write`, and one for each service repeats `send`.
 
-    def __init__(self, source: Source, stored: Stored, store: Callable[[bytes], object]) -> None:
+    *store* replaces the file. *request* calls a function that talks to a service, and may return before a slow one ends.
+    """
+
+    def __init__(
+        self,
+        source: Source,
+        stored: Stored,
+        store: Callable[[bytes], object],
+        request: Callable[[Callable[[], None]], object],
+    ) -> None:
         self.services: Sequence[NotifyService] = ()
         self.names_cluster = False
         """Whether commands name the cluster, which only a settings file can confirm."""
         self._source = source
         self._groups = Groups(source.outbox, stored.open_groups, source.clock.wall())
         self._backlog = Backlog(stored.unsent, stored.services)
-        self._delays: dict[str, _Delay] = {}
+        self._schedules = defaultdict[str, Schedule](Schedule)
+        self._request = request
         self._is_removed = False
         self._store = store
         self._saving = threading.Lock()
@@ -95,32 +100,54 @@ class Notifier:
         self.write()
 
     def send(self, service: NotifyService) -> float:
-        """Send the oldest message that *service* lacks. Return the seconds until the next call."""
+        """Send the next message that is due for *service*. Return the seconds until the next call."""
         source = self._source
         with source.lock:
-            unsent = self._backlog.first(service.id)
-            if unsent is None:
-                self._delays.pop(service.id, None)
+            waiting = self._backlog.waiting(service.id)
+            going_on = self._groups.going_on() if waiting else set()
+            paging = [name for name, messages in waiting.items() if name in going_on and _has_loud(messages)]
+            attempt = self._schedules[service.id].begin(waiting, paging, source.clock.monotonic())
+            if attempt is None:
                 return STEP_SECONDS
-            is_over = self._groups.is_over(unsent.notification)
-        notification = texts.as_sent(unsent.notification, source.clock.wall(), is_over=is_over)
-        delay = self._delays.setdefault(service.id, _Delay(source.clock.monotonic()))
-        is_lasting = source.clock.monotonic() - delay.since >= PATIENT_SECONDS
-        if not delay.reason:
-            self.save()  # After a crash, a pager must get the same key again.
+            notification = self._as_sent(attempt, is_over=attempt.incident not in going_on)
+        self._request(partial(self._deliver, service, attempt, notification, is_page=attempt.incident in paging))
+        return service.pause_seconds
+
+    def _as_sent(self, attempt: Attempt, *, is_over: bool) -> Notification:
+        notification = attempt.unsent.notification
+        is_end = not notification.state.is_firing
+        if _has_loud(attempt.overtaken) and not is_end:
+            notification = msgspec.structs.replace(notification, is_loud=True)
+        is_down_again = is_end and self._groups.is_down_again(notification)
+        return texts.as_sent(notification, self._source.clock.wall(), is_over=is_over, is_down_again=is_down_again)
+
+    def _deliver(self, service: NotifyService, attempt: Attempt, notification: Notification, *, is_page: bool) -> None:
         try:
-            deliver(service, notification)
+            self.save()  # After a crash, a pager must get the same key again.
+            refusal = deliver(service, notification)
         except NotSent as error:
-            if str(error) != delay.reason:
-                log.warning("cannot notify, will try again service=%r error=%r", service.name, str(error))
-            self._delays[service.id] = _Delay(delay.since, str(error))
-            return SLOW_RETRY_SECONDS if is_lasting else RETRY_SECONDS
-        with source.lock:
-            self._backlog.accepted(unsent, service.id)
-            self._delays.pop(service.id, None)
+            self._note_failure(service, attempt, error, is_page=is_page)
+            return
+        except Exception:
+            self._note_failure(service, attempt, NotSent(_UNEXPECTED, Failure.REFUSED), is_page=is_page)
+            raise
+        with self._source.lock:
+            self._backlog.remove([*attempt.overtaken, attempt.unsent], service.id)
+            self._schedules[service.id].succeeded(attempt)
         self.save()
         log.info("notified service=%r title=%r", service.name, notification.title)
-        return service.pause_seconds
+        if refusal:
+            log.warning("only the title was accepted service=%r error=%r", service.name, refusal)
+        for unsent in attempt.overtaken:
+            log.warning(
+                "a later message replaces this one service=%r title=%r", service.name, unsent.notification.title
+            )
+
+    def _note_failure(self, service: NotifyService, attempt: Attempt, error: NotSent, *, is_page: bool) -> None:
+        with self._source.lock:
+            is_new = self._schedules[service.id].failed(attempt, error, self._source.clock.monotonic(), is_page=is_page)
+        if is_new:
+            log.warning("cannot notify, will try again service=%r error=%r", service.name, str(error))
 
     def save(self) -> None:
         """Write the file if it has changed. A full disk delays no notification."""
@@ -150,6 +177,12 @@ class Notifier:
         """Whether a service lacks a message."""
         return any(self._backlog.count(service.id) for service in self.services)
 
+    @property
+    def is_sending(self) -> bool:
+        """Whether a request to a service has not ended yet."""
+        with self._source.lock:
+            return any(schedule.is_sending for schedule in self._schedules.values())
+
     def troubles(self) -> Iterator[Trouble]:
         """Yield each reason why notifications may not arrive."""
         now = self._source.clock.monotonic()
@@ -158,7 +191,8 @@ class Notifier:
         if self._save_problem:
             yield Trouble(self._save_problem, 0.0)
         for service in self.services:
-            delay = self._delays.get(service.id)
+            with self._source.lock:
+                delay = self._schedules[service.id].longest_delay()
             if delay is None or not (delay.reason or now - delay.since >= HUNG_SECONDS):
                 continue
             seconds = now - delay.since
@@ -167,3 +201,7 @@ class Notifier:
             yield Trouble(
                 f"{service.name} has been failing for {duration(seconds)}: {reason}. Unsent: {unsent}", seconds
             )
+
+
+def _has_loud(messages: Sequence[Unsent]) -> bool:
+    return any(unsent.notification.is_loud for unsent in messages)

@@ -2,6 +2,7 @@
 
 import socket
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -17,10 +18,13 @@ from compose.serve.state import RegionState
 from compose.settings.file import Settings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import Clock
+from telemetry.shared.region_log import log_for
 from telemetry.shared.whole_files import File, Way, write_files
 
 STOP_SECONDS = 5.0
 """How long a stop waits for a request, whose message would otherwise be sent again."""
+SLOW_SECONDS = 2.0
+"""After this long, a request goes on in the background, and the service gets the messages of other incidents."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,7 +49,7 @@ class RegionNotifications:
         outbox = Outbox(self._messages(settings), stored.entries, is_standalone=True)
         outbox.instance = socket.gethostname()
         self._source = Source(outbox=outbox, board=exporter.board, clock=exporter.clock, host_clock=clock)
-        self.notifier = Notifier(self._source, stored, self._store)
+        self.notifier = Notifier(self._source, stored, self._store, self._request)
         self._senders: dict[str, threading.Thread] = {}
         self._writer: threading.Thread | None = None
         self._is_stopped = False
@@ -76,6 +80,8 @@ class RegionNotifications:
         self._is_stopped = True
         for thread in self._senders.values():
             thread.join(max(0.0, deadline - clock.monotonic()))
+        while self.notifier.is_sending and clock.monotonic() < deadline:
+            threading.Event().wait(STEP_SECONDS)
         self.notifier.save()
 
     def problems(self) -> list[str]:
@@ -90,6 +96,15 @@ class RegionNotifications:
         """The thread of a removed service stays idle, so that two threads never send to one service."""
         service = next((service for service in self.notifier.services if service.id == service_id), None)
         return self.notifier.send(service) if service else STEP_SECONDS
+
+    def _request(self, send: Callable[[], None]) -> None:
+        def run() -> None:
+            log_for(self._state.cluster, self._state.region)
+            send()
+
+        thread = threading.Thread(target=run, name="notification", daemon=True)
+        thread.start()
+        thread.join(SLOW_SECONDS)
 
     def _is_running(self) -> bool:
         return not self._is_stopped

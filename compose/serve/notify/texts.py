@@ -22,6 +22,7 @@ ALERTS_MAX = 100
 DESCRIBED_MAX = 3
 """How many groups of a job get their own text."""
 LATE_SECONDS = 60.0
+DOWN_AGAIN = "earlier alert only, failing again:"
 _NAME_LETTERS_MAX = 200
 _COMMANDS = re.compile(r"(?<=\. )`(?:outrider why|nomad) .*", re.DOTALL)
 _WITHOUT_INSTALLATION = {
@@ -177,12 +178,18 @@ def expiry_of(last: Notification, now: float) -> Notification:
     return replace(last, at=now, state=State.EXPIRED, lines=(HAS_EXPIRED,), is_loud=False, alerts=())
 
 
-def as_sent(notification: Notification, now: float, *, is_over: bool) -> Notification:
-    """Return *notification* as it goes out at *now*. An outage that is already over wakes nobody."""
+def as_sent(notification: Notification, now: float, *, is_over: bool, is_down_again: bool) -> Notification:
+    """Return *notification* as it goes out at *now*.
+
+    An outage that is already over wakes nobody. An end can arrive after the next page, and must not read as its end.
+    """
     late = f"This message is late. It was written at {_minute(notification.at)}"
     if notification.state.is_firing and is_over:
         lines = (f"{late}, and the alert has ended.", *notification.lines)
         return replace(notification, lines=lines, is_loud=False, is_outdated=True)
+    if is_down_again:
+        lines = (f"{late}, and a new alert has opened.", *notification.lines)
+        return replace(notification, subject=f"{DOWN_AGAIN} {notification.subject}", lines=lines)
     if now - notification.at > LATE_SECONDS:
         return replace(notification, lines=(f"{late}.", *notification.lines))
     return notification

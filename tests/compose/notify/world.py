@@ -71,7 +71,10 @@ class World(world.World):
         stored = decoded(self.file) if self.file else Stored()
         outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
         self.notifier = Notifier(
-            Source(outbox=outbox, board=self.board, clock=self, host_clock=self), stored, self._store
+            Source(outbox=outbox, board=self.board, clock=self, host_clock=self),
+            stored,
+            self._store,
+            lambda send: send(),
         )
         self.notifier.follow(self.services)
         return self

@@ -1,0 +1,129 @@
+"""Decides which message a service gets next, and when a failed one is tried again. Pure, and not thread-safe.
+
+Order matters only within an incident, so each incident waits by itself. Times are monotonic seconds.
+"""
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from compose.serve.notify.notifications import Unsent
+from compose.serve.notify.service import Failure, NotSent
+
+RETRY_SECONDS = 5.0
+PATIENT_SECONDS = 300.0
+SLOW_RETRY_SECONDS = 30.0
+"""The pause between attempts once they have failed for `PATIENT_SECONDS`. Some services ban an eager sender."""
+BACKOFF_SECONDS = 30.0
+"""The shortest pause after a time-out. The message may have arrived, so the pause doubles with each attempt."""
+PAGE_BACKOFF_SECONDS_MAX = 300.0
+BACKOFF_SECONDS_MAX = 1_800.0
+
+
+class Attempt(NamedTuple):
+    """A message to send. If the service takes it, it replaces the *overtaken* messages of its incident."""
+
+    incident: str
+    unsent: Unsent
+    overtaken: Sequence[Unsent] = ()
+
+
+class Delay(NamedTuple):
+    """A message that a service has not accepted yet. *reason* is empty during the first attempt."""
+
+    since: float
+    reason: str
+
+
+@dataclass(slots=True, kw_only=True)
+class _Trying:
+    """An incident whose oldest message is being sent, or has failed."""
+
+    since: float
+    tried_at: float
+    newest: Unsent
+    """The incident's newest message at the last attempt."""
+    is_sending: bool = True
+    reason: str = ""
+    retry_at: float = -math.inf
+    may_overtake: bool = False
+    """Whether the oldest message has just failed in a way that a later one may not."""
+
+
+class Schedule:
+    """The attempts to reach one service."""
+
+    def __init__(self) -> None:
+        self._trying: dict[str, _Trying] = {}
+        self._retry_at = -math.inf
+        """While the service fails, all incidents share one pause between their retries."""
+
+    def begin(self, waiting: Mapping[str, Sequence[Unsent]], paging: Iterable[str], now: float) -> Attempt | None:
+        """Return the next attempt, if one is due.
+
+        *waiting* has each incident's messages, the oldest first. The incidents in *paging* go first.
+        """
+        self._trying = {name: each for name, each in self._trying.items() if name in waiting}
+        due = [name for name in dict.fromkeys((*paging, *waiting)) if self._is_due(name, waiting[name], now)]
+        if not due:
+            return None
+        is_failing = self._retry_at > -math.inf
+        incident = min(due, key=self._turn) if is_failing else due[0]
+        messages = waiting[incident]
+        trying = self._trying.setdefault(incident, _Trying(since=now, tried_at=now, newest=messages[-1]))
+        trying.tried_at = now
+        trying.newest = messages[-1]
+        trying.is_sending = True
+        if trying.may_overtake:
+            return Attempt(incident, messages[-1], overtaken=messages[:-1])
+        return Attempt(incident, messages[0])
+
+    def succeeded(self, attempt: Attempt) -> None:
+        """Note that the service has taken the message."""
+        self._trying.pop(attempt.incident, None)
+        self._retry_at = -math.inf
+
+    def failed(self, attempt: Attempt, error: NotSent, now: float, *, is_page: bool) -> bool:
+        """Schedule the next attempt. Return whether the reason is new."""
+        trying = self._trying.get(attempt.incident)
+        if trying is None:
+            return False
+        is_new = all(other.reason != str(error) for other in self._trying.values())
+        failing_seconds = now - trying.since
+        trying.is_sending = False
+        trying.reason = str(error)
+        trying.may_overtake = error.failure is not Failure.UNAVAILABLE and attempt.unsent is not trying.newest
+        if error.failure is Failure.UNANSWERED:
+            longest = PAGE_BACKOFF_SECONDS_MAX if is_page else BACKOFF_SECONDS_MAX
+            trying.retry_at = now + min(max(BACKOFF_SECONDS, failing_seconds), longest)
+        else:
+            trying.retry_at = now + (SLOW_RETRY_SECONDS if failing_seconds >= PATIENT_SECONDS else RETRY_SECONDS)
+            self._retry_at = trying.retry_at
+        return is_new
+
+    @property
+    def is_sending(self) -> bool:
+        """Whether a request has not ended yet."""
+        return any(trying.is_sending for trying in self._trying.values())
+
+    def longest_delay(self) -> Delay | None:
+        """Return since when a message is delayed, with the latest reason for any failure."""
+        if not self._trying:
+            return None
+        latest = max(self._trying.values(), key=lambda trying: (bool(trying.reason), trying.tried_at))
+        return Delay(min(trying.since for trying in self._trying.values()), latest.reason)
+
+    def _is_due(self, incident: str, messages: Sequence[Unsent], now: float) -> bool:
+        trying = self._trying.get(incident)
+        if trying is None:
+            return True
+        if trying.is_sending:
+            return False
+        has_news = messages[-1] is not trying.newest
+        return trying.may_overtake or has_news or now >= max(trying.retry_at, self._retry_at)
+
+    def _turn(self, incident: str) -> float:
+        """Let the incidents take turns, so that one which always fails cannot use up every retry."""
+        trying = self._trying.get(incident)
+        return -math.inf if trying is None or trying.may_overtake else trying.tried_at
