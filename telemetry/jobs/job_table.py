@@ -3,7 +3,7 @@
 import math
 import threading
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -11,13 +11,13 @@ from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.losses import HasTrace, Losses, SeenJob, losses_of
 from telemetry.jobs.offers import Stop, offers_of
 from telemetry.jobs.owner import Default, Owner, owner_of
-from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
-from telemetry.jobs.vanished import VanishedGroup
+from telemetry.jobs.vanished import VanishedGroup, VanishedGroups
 from telemetry.judging import alerts
 from telemetry.judging.records import Ending
 from telemetry.nomad.job_bodies import (
@@ -65,7 +65,7 @@ class JobTable:
         self._defaults = defaults
         self._stored = {each.key: each for each in stored}
         """The stored groups of namespaces that have not been read yet."""
-        self._vanished = {each.key: each for each in vanished}
+        self._vanished = VanishedGroups(vanished)
         self._stored_runs = {each.key: each for each in runs}
         """The stored batch jobs that have not been read yet, and the periodic jobs that Nomad has lost."""
         self._ends: dict[JobKey, Ending] = {}
@@ -119,7 +119,7 @@ class JobTable:
     def vanished(self) -> list[VanishedGroup]:
         """Return the groups that Nomad has lost."""
         with self._lock:
-            return list(self._vanished.values())
+            return list(self._vanished)
 
     def stored(self) -> list[StoredGroup]:
         """Return the state to keep across a restart."""
@@ -144,36 +144,56 @@ class JobTable:
 
     # Updates from Nomad.
 
-    def indexed(self, index: int, stubs: Iterable[JobStub], now: float) -> None:
-        """Record the job list and its Raft index, before `load`. If the index decreased, Nomad has lost data."""
+    def indexed(self, index: int, stubs: Iterable[JobStub], now: float, has_trace: HasTrace) -> None:
+        """Record the job list and its Raft index, before `load`. Notice the jobs that Nomad has lost."""
         listed = {(stub.Namespace, stub.ID): stub for stub in stubs}
-        if 0 < index < self.index:
-            self._note_lost_data(listed, now)
-        stopped = {key for key, stub in listed.items() if stub.Stop}
+        has_older_index = 0 < index < self.index
+        losses = losses_of(self._seen_jobs(), listed, has_trace, has_older_index=has_older_index)
+        if losses.lost or losses.older or has_older_index:
+            self._note_losses(losses, listed, now)
         expired_until = now - alerts.MEMORY_SECONDS
         with self._lock:
             self.index = index
             self._stops = {key: stop for key, stop in self._stops.items() if stop.at > expired_until}
-            for group in list(self._vanished.values()):
-                if group.key[:2] in stopped or group.since <= expired_until:
-                    del self._vanished[group.key]
+            if gone := losses.purged | losses.lost:
+                self._stored = {key: group for key, group in self._stored.items() if key[:2] not in gone}
+            if has_older_index:
+                self._stored = {}
+            self._vanished.follow(listed, self._is_read, now)
             for runs in list(self._stored_runs.values()):
-                if runs.key in stopped or 0 < runs.vanished_at <= expired_until:
+                is_stopped = runs.key in listed and listed[runs.key].Stop
+                is_outdated = not runs.vanished_at and (has_older_index or runs.key in losses.purged)
+                if is_stopped or is_outdated or 0 < runs.vanished_at <= expired_until:
                     del self._stored_runs[runs.key]
 
-    def _note_lost_data(self, listed: Collection[JobKey], now: float) -> None:
-        """Remember the groups that had served, and the periodic jobs, that are no longer *listed*."""
+    def _seen_jobs(self) -> dict[JobKey, SeenJob]:
+        """Return the jobs that only a person can remove."""
+        with self._lock:
+            seen = {key[:2]: SeenJob(group.floor or group.index, group.index) for key, group in self._stored.items()}
+            for key, runs in self._stored_runs.items():
+                if runs.owner and not runs.vanished_at:
+                    seen[key] = SeenJob(runs.index, runs.index)
+            for key, known in self._jobs.items():
+                if not known.may_vanish:
+                    seen[key] = SeenJob(known.created or known.modified, known.modified)
+            return seen
+
+    def _note_losses(self, losses: Losses, listed: Mapping[JobKey, JobStub], now: float) -> None:
+        """Remember the groups that had served, and the periodic jobs, that Nomad no longer runs."""
         groups = self.stored()
-        lost_runs = [runs for runs in self.stored_runs() if runs.owner and runs.key not in listed]
+        missing = losses.lost - listed.keys()
+        lost_runs = [runs for runs in self.stored_runs() if runs.owner and runs.key in missing]
         with self._lock:
             self._lost_data_at = now
-            self._stored = {}
-            self._stored_runs = {runs.key: replace(runs, vanished_at=runs.vanished_at or now) for runs in lost_runs}
+            self._stored_runs |= {runs.key: replace(runs, vanished_at=now) for runs in lost_runs}
             for group in groups:
                 job = group.key[:2]
                 owner = self._jobs[job].owner if job in self._jobs else owner_of(*job, {}, self._defaults)
-                if job not in listed and owner.alerts and group.verdict.state is not GroupState.STARTING:
-                    self._vanished[group.key] = VanishedGroup(group.key, now, owner.labels)
+                self._vanished.note(group, owner, losses, listed.get(job), now)
+
+    def _is_read(self, stub: JobStub) -> bool:
+        known = self._jobs.get((stub.Namespace, stub.ID))
+        return known is not None and known.modified == stub.JobModifyIndex
 
     def unreadable(self, key: JobKey, now: float) -> None:
         """Skip a job that cannot be read although other jobs can."""
@@ -249,6 +269,7 @@ class JobTable:
             self._collect(is_listed, present_jobs, present_ids, now)
             news.update(deployment.ID for deployment in ordered if self._deployed(deployment, now))
             self._drop_unclaimed_state(is_listed)
+            self._vanished.confirm_rolled_back()
             self._listed_at = now
         return news - streamed
 
@@ -350,6 +371,8 @@ class JobTable:
                             self._forget(key)
                             if event.Type == "JobDeregistered":
                                 self._ends[key] = Ending.STOPPED if payload.job.Stop else Ending.PURGED
+                                self._vanished.forget(key)  # The list can be faster than the event.
+                                self._stored_runs.pop(key, None)
                     case payload if payload.allocation is not None:
                         self._allocated(payload.allocation, now, is_forced=True)
                     case payload if payload.deployment is not None:
@@ -446,8 +469,8 @@ class JobTable:
         for name, group in known.groups.items():
             if stored := self._stored.pop((*key, name), None):
                 known.restore(stored)
-            if vanished := self._vanished.pop((*key, name), None):
-                vanished.hand_over(group)
+            if group.spec.Count:
+                self._vanished.hand_over((*key, name), group)
             if group.spec.registrations:
                 self._registering.add(key)
         self._watch_checks(key)

@@ -1,34 +1,85 @@
-"""Groups that had served, and periodic jobs, that disappeared because Nomad lost data. Pure.
+"""Groups that had served, and periodic jobs, that disappeared because Nomad lost data. Pure."""
 
-A purge increases the Raft index of the job list. If a job disappears and that index decreases, it was not purged.
-"""
-
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 import msgspec
 
 from telemetry.jobs.groups import Group, GroupKey
+from telemetry.jobs.jobs import JobKey
+from telemetry.jobs.losses import Losses
+from telemetry.jobs.owner import Owner
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.runs import StoredRuns
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.judging.causes import Cause, CauseKind
 from telemetry.judging.records import Basis, Finding
+from telemetry.nomad.job_bodies import JobStub
 
-_CAUSE = "The job is gone from Nomad, but nobody purged it. The servers lost their data, or got an older snapshot."
+_CAUSE = (
+    "The job is gone from Nomad, which has no record of a purge. The servers have probably lost their data, or got an"
+    " older snapshot."
+)
 
 
-class VanishedGroup(msgspec.Struct, frozen=True):
+class VanishedGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     """The saved state of a vanished group. *owner* has team, severity and runbook."""
 
     key: GroupKey
     since: float
     owner: tuple[str, str, str]
+    restored_index: int = 0
+    """The job version that a restore has brought back, and that does not run the group. 0 if the job is gone."""
 
-    def hand_over(self, group: Group) -> None:
-        """Mark the resubmitted *group* as down, so that the page stays open until the group serves."""
-        if group.spec.Count:
-            group.verdict = Verdict(GroupState.DOWN, self.since, self.since + DOWN_AFTER_SECONDS)
+
+class VanishedGroups:
+    """The groups that Nomad has lost, until a person submits or stops their job. Not thread-safe."""
+
+    def __init__(self, stored: Iterable[VanishedGroup]) -> None:
+        self._groups = {group.key: group for group in stored}
+        self._rolled_back: dict[GroupKey, VanishedGroup] = {}
+        """The groups of jobs that are back at an earlier version, which has not been read yet."""
+
+    def __iter__(self) -> Iterator[VanishedGroup]:
+        return iter(self._groups.values())
+
+    def note(self, group: StoredGroup, owner: Owner, losses: Losses, stub: JobStub | None, now: float) -> None:
+        """Add *group* if it had served, and is among the *losses*. *stub* is its job as Nomad lists it now."""
+        if not owner.alerts or group.verdict.state is GroupState.STARTING:
+            return
+        job = group.key[:2]
+        if stub is not None and job in losses.older:
+            groups = self._groups if stub.Stop else self._rolled_back
+            groups[group.key] = VanishedGroup(group.key, now, owner.labels, stub.JobModifyIndex)
+        elif job in losses.lost and (stub is None or group.verdict.state.is_paged):
+            self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels))
+
+    def hand_over(self, key: GroupKey, group: Group) -> None:
+        """Note that Nomad wants *group*. If it had vanished, its page stays open until it serves."""
+        self._rolled_back.pop(key, None)
+        if vanished := self._groups.pop(key, None):
+            group.verdict = Verdict(GroupState.DOWN, vanished.since, vanished.since + DOWN_AFTER_SECONDS)
+
+    def confirm_rolled_back(self) -> None:
+        """Note that all jobs have been read. A group that its restored version does not run has vanished."""
+        self._groups |= self._rolled_back
+        self._rolled_back = {}
+
+    def follow(self, listed: Mapping[JobKey, JobStub], is_read: Callable[[JobStub], bool], now: float) -> None:
+        """Drop the groups that have expired, or whose job a person has changed after the loss."""
+        for group in list(self):
+            stub = listed.get(group.key[:2])
+            if stub is None:
+                is_changed = bool(group.restored_index)
+            else:
+                is_changed = stub.JobModifyIndex != group.restored_index and (stub.Stop or is_read(stub))
+            if is_changed or group.since <= now - MEMORY_SECONDS:
+                del self._groups[group.key]
+
+    def forget(self, job: JobKey) -> None:
+        """Drop the groups of a job that a person has stopped or purged."""
+        self._groups = {key: group for key, group in self._groups.items() if key[:2] != job}
 
 
 def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:

@@ -332,7 +332,7 @@ class Workload(JobTable):
         cases = [JobCase(key, job, moment) for key, job in troubled.items() if job.owner.alerts]
         # A page that waits for the boot times must not look like a recovery.
         is_warm = now - self._first_judged_at >= self._warm_up_seconds and not moment.signs.awaits_boot_times(now)
-        lost_groups = vanished_findings(self._vanished.values(), now)
+        lost_groups = vanished_findings(self._vanished, now)
         down = judge_pages(cases, register, moment, self.ledger, is_complete=is_warm, lost=lost_groups)
         lost_schedules = vanished_schedules(self._stored_runs.values(), now)
         is_complete = is_warm or not self.ledger.awaits_peer
@@ -347,7 +347,7 @@ class Workload(JobTable):
 
     def _record(self, seen: Iterable[JobKey], sight: Sight | None, now: float) -> None:
         """Pass the jobs that were judged, and those that have changed otherwise, to the history."""
-        vanished = {key[:2]: each for key, each in self._vanished.items()}
+        vanished = {each.key[:2]: each for each in self._vanished}
         keys, self._unrecorded = self._unrecorded.union(seen, vanished), set(vanished)
         if self.recorder is None:
             return

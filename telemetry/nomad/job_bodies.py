@@ -420,6 +420,7 @@ class JobStub(msgspec.Struct, frozen=True, gc=False):
     Status: str = ""
     ModifyIndex: int = 0
     Type: str = ""
+    CreateIndex: int = 0
 
 
 class DeploymentGroup(msgspec.Struct, frozen=True, gc=False):

@@ -114,7 +114,7 @@ class JobLists:
         listed = list(self._pages("/v1/jobs", JobStub))
         if (index := self._index("/v1/jobs")) < workload.index <= self._index("/v1/jobs", stale=False):
             raise NoLeader("the server has not caught up with its leader")
-        workload.indexed(index, listed, now)
+        workload.indexed(index, listed, now, partial(self._has_trace, namespaces))
         stubs = [stub for stub in listed if stub.Namespace in namespaces]
         jobs = self._jobs(workload, workload.changed(stubs, now), now)
         allocations = self._pages("/v1/allocations", Allocation, meanwhile)
@@ -127,6 +127,13 @@ class JobLists:
                     workload.take(self._of_job(key, "/allocations", partial(decode_list, Allocation)) or [], now)
         self._explain(workload, stubs, now)
         return news
+
+    def _has_trace(self, namespaces: Collection[str], key: JobKey, indexes: range) -> bool | None:
+        """Nomad keeps the evaluations of a purged job until its next garbage collection."""
+        if key[0] not in namespaces and not self.allows(key[0]):
+            return None
+        evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
+        return any(evaluation.CreateIndex in indexes for evaluation in evaluations)
 
     def read_job_into(self, workload: Workload, key: JobKey, now: float) -> bool:
         """Update one job and its allocations. Return False if that takes the lists.

@@ -11,10 +11,14 @@ from telemetry.judging.ledger import Ledger
 
 
 def merged(mine: Memory, theirs: Memory) -> Memory:
-    """Return what both know. Nothing is dropped because the peer lacks it."""
+    """Return what both know. Nothing is dropped only because the peer lacks it."""
     ledger = Ledger(mine.records)
     ledger.learn(theirs.records, 0.0)
     groups, runs = {each.key: each for each in mine.groups}, {each.key: each for each in mine.runs}
+    for key in groups.keys() - {each.key for each in theirs.groups}:
+        # The peer has watched this group serve. So it knows whether it was purged, which Nomad soon forgets.
+        if theirs.groups and 0 < theirs.started_at < groups[key].verdict.served_from:
+            del groups[key]
     groups |= {each.key: _group(groups.get(each.key), each) for each in theirs.groups}
     runs |= {each.key: _runs(runs.get(each.key), each) for each in theirs.runs}
     drivers = {node: tuple(sorted({*each, *mine.drivers.get(node, ())})) for node, each in theirs.drivers.items()}

@@ -250,7 +250,7 @@ def test_a_restart_keeps_the_warning_until_a_read_ends_it(name):
 
 
 def emptied(workload, index, now):
-    workload.indexed(index, [], now)
+    workload.indexed(index, [], now, lambda *_: index == NOW)
     workload.load([], [], [], [], now)
     for at in range(now, now + 35):
         workload.judge(at)
@@ -262,7 +262,7 @@ def test_a_job_that_vanishes_with_nomads_data_pages_until_it_serves_again(restar
     workload = watched(scene(job(), runs()))
     workload = after_restart(workload) if restarts else workload
 
-    assert "JobDown: The job is gone from Nomad, but nobody purged it" in emptied(workload, 1, NOW)
+    assert "JobDown: The job is gone from Nomad, which has no record of a purge" in emptied(workload, 1, NOW)
     workload = after_restart(workload)
     assert "JobDown" in emptied(workload, 7, NOW + 40)
     again = allocation(-100, [event("Started", -100)], "running", changed=-100)
