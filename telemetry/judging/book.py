@@ -212,11 +212,11 @@ class Book:
         if (basis, unknown_since) != (record.basis, record.unknown_since):
             self.open[subject] = replace(record, basis=basis, unknown_since=unknown_since)
 
-    def expire(self, now: float, *, is_starting: bool) -> None:
+    def expire(self, now: float, *, may_expire: bool) -> None:
         """End the records whose time is over, also while the alert cannot be judged."""
         for record in list(self.open.values()):
             is_due = 0 < record.basis.expires_at <= now or 0 < record.unknown_since <= now - MEMORY_SECONDS
-            if is_due and not is_starting:
+            if is_due and may_expire:
                 self.end(replace(record, ended_at=now, ending=Ending.EXPIRED))
             elif not record.unknown_since and now - self.judged_at > GAP_SECONDS:
                 self.open[record.subject] = replace(record, unknown_since=now)

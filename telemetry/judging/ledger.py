@@ -44,6 +44,8 @@ class Ledger:
         self._expired_at = -math.inf
         self.awaits_peer = False
         """Whether this process has peers, and none of them has answered yet."""
+        self.is_clock_doubtful = False
+        """Whether the clock may be ahead. Nothing expires then."""
         self.older_seen_at = -math.inf
         """When a process that started earlier last answered."""
         for record in (each for each in stored if each.is_known):
@@ -90,9 +92,10 @@ class Ledger:
         if abs(now - self._expired_at) < GAP_SECONDS:
             return
         self._expired_at = now
+        may_expire = now - self._first_judged_at >= STARTING_SECONDS and not self.is_clock_doubtful
         for book in self._books.values():
             book.forget(now)
-            book.expire(now, is_starting=now - self._first_judged_at < STARTING_SECONDS)
+            book.expire(now, may_expire=may_expire)
 
     def _placed(
         self, book: Book, due: list[Finding], found: Sequence[Judgement], early: Sequence[Trouble], now: float

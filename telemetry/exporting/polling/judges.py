@@ -27,6 +27,7 @@ class ClusterJudge:
         """Evaluate the cluster alerts once."""
         reading = self._reading
         reading.board.sight.repeats_the_past = reading.region_clock.repeats_the_past
+        reading.board.ledger.is_clock_doubtful = reading.region_clock.may_be_ahead
         if reading.region_clock.is_set:
             reading.board.judge(reading.clock.monotonic(), reading.clock.wall())
         return CLUSTER_SECONDS
@@ -41,6 +42,7 @@ class JobsJudge(ClusterJudge):
         if not self._reading.region_clock.is_set:
             return CLUSTER_SECONDS
         began = clock.monotonic()
+        board.ledger.is_clock_doubtful = self._reading.region_clock.may_be_ahead
         board.judge_sight(clock.wall())
         if board.workload is None:
             board.jobs_judged_at = began
