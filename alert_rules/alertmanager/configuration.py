@@ -9,10 +9,10 @@ from typing import Any
 from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.routes import EQUAL_LABELS, equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.alerts import SPECS, inhibitions
+from alert_rules.alerts import INHIBITING, SPECS, inhibitions
 from alert_rules.choices.receivers import Existing, MuteInterval, MuteTime
 from alert_rules.choices.settings import NOBODY, RuleSettings
-from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY
+from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INHIBITOR, INHIBITS_AS
 from alert_rules.queries.matchers import equal, one_of
 from alert_rules.queries.series import subject_of
 
@@ -45,7 +45,11 @@ def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[
     """Return the `inhibit_rules` list. *mark* is an extra source matcher for every rule."""
     marks = [] if mark is None else [mark]
     region = equal_labels(settings)
-    rules = [_inhibit_rule(*pair, region, marks) for pair in inhibitions().items()]
+    rules = [
+        {"source_matchers": [*source, *marks], "target_matchers": [one_of("alertname", silenced)], "equal": region}
+        for cause, silenced in inhibitions().items()
+        for source in _sources(settings, cause)
+    ]
     if settings.is_direct:
         rules += _fallback_inhibitions(settings, marks)
     return rules
@@ -56,23 +60,26 @@ def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, A
     return [_time_interval(mute, prefix) for mute in settings.mute_times]
 
 
-def _inhibit_rule(cause: str, silenced: tuple[str, ...], same: list[str], marks: list[str]) -> dict[str, Any]:
-    return {
-        "source_matchers": [equal("alertname", cause), *marks],
-        "target_matchers": [one_of("alertname", silenced)],
-        "equal": same,
-    }
+def _sources(settings: RuleSettings, alert: str) -> list[list[str]]:
+    """Return the matchers of each form in which *alert* inhibits. An alert that `serve` sends outlives it, and does not."""
+    if settings.is_direct and alert in INHIBITING:
+        return [_of_running_serve(alert), [equal("alertname", alert), equal(DECIDED_BY, BY_PROMETHEUS)]]
+    return [[equal("alertname", alert)]]
+
+
+def _of_running_serve(alert: str) -> list[str]:
+    return [equal("alertname", INHIBITOR), equal(INHIBITS_AS, alert)]
 
 
 def _fallback_inhibitions(settings: RuleSettings, marks: list[str]) -> Iterator[dict[str, Any]]:
-    """Yield the rules by which an alert of `serve` inhibits the fall-backs for the same fault.
+    """Yield the rules by which a running `serve` inhibits the fall-backs for the same fault.
 
     No fall-back is a source here, so two of them cannot inhibit each other.
     """
 
     def rule(source: str, target: str, same: tuple[str, ...]) -> dict[str, Any]:
         return {
-            "source_matchers": [equal("alertname", source), equal(DECIDED_BY, ""), *marks],
+            "source_matchers": [*_of_running_serve(source), *marks],
             "target_matchers": [equal("alertname", target), equal(DECIDED_BY, BY_PROMETHEUS)],
             "equal": settings.dialect.grouping(same),
         }

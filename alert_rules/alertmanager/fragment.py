@@ -14,7 +14,8 @@ from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entri
 from alert_rules.alertmanager.name_lists import name_lists
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
-from alert_rules.choices.settings import PREFIX, WATCHDOG, RuleSettings, Severity
+from alert_rules.choices.settings import NOBODY, PREFIX, WATCHDOG, RuleSettings, Severity
+from alert_rules.queries.dialect import INHIBITOR
 from alert_rules.queries.matchers import equal, one_of
 
 MARK_LABEL = "outrider_merged_by"
@@ -56,13 +57,16 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
     """Return the fragment's parts, keyed by the list in alertmanager.yml that each belongs to.
 
     The keys of *alerts* are the alerts to route. Each value says whether the alert always has a `cluster` label. Alerts
-    that may not, such as those about Prometheus itself, are matched by name alone. Without receivers the fragment has
-    no route, and the operator's routes apply.
+    that may not, such as those about Prometheus itself, are matched by name alone. Without receivers, the operator's
+    routes apply to all alerts but the inhibitors of `serve`, which must notify nobody.
     """
     prefix = prefix_of(settings)
+    routes = list(_parents(settings, alerts)) if settings.receivers else []
+    if settings.is_direct:
+        routes.append({"receiver": prefix + NOBODY, "matchers": [equal("alertname", INHIBITOR)]})
     parts: dict[str, Any] = {
-        "routes": list(_parents(settings, alerts)) if settings.receivers else [],
-        "receivers": receiver_entries(settings, prefix) if settings.receivers else [],
+        "routes": routes,
+        "receivers": receiver_entries(settings, prefix) if routes else [],
         "inhibit_rules": [
             rule | {side: rule[side] + own_matchers(settings) for side in ("source_matchers", "target_matchers")}
             for rule in inhibit_rules(settings, mark_of(settings))
@@ -82,7 +86,7 @@ def fragment_comment(parts: dict[str, Any]) -> str:
         "No alert that is not ours is touched.",
         *(
             []
-            if "routes" in parts
+            if any("routes" in route for route in parts.get("routes", ()))
             else ["There is no receiver in outrider.yaml, so your own routes decide who is told."]
         ),
     ]

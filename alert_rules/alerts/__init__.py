@@ -62,6 +62,12 @@ def inhibitions(specs: Iterable[AlertSpec] = SPECS) -> dict[str, tuple[str, ...]
     return {cause: tuple(silenced) for cause, silenced in found.items()}
 
 
+INHIBITING = frozenset(
+    spec.alert for spec in SPECS if spec.judged is not None and (spec.fallback or spec.alert in inhibitions())
+)
+"""The alerts of `serve` that inhibit another alert, or their own fall-back."""
+
+
 def causes_first(specs: Iterable[AlertSpec]) -> list[AlertSpec]:
     """Sort *specs* so that each alert follows all that inhibit it, keeping the order otherwise.
 

@@ -17,6 +17,7 @@ import urllib3
 from compose.alertmanager.conditions import Condition
 from compose.settings.login_advice import login_remedy, tls_remedy
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
+from telemetry.apis.nomad_api import time_of_date_header
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 
@@ -68,13 +69,19 @@ class ListedAlert(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return bool(self.status.inhibited_by or self.status.silenced_by)
 
 
-class _Process(msgspec.Struct):
-    uptime: str
-    """In spite of its name, the time of the start."""
+class _Configuration(msgspec.Struct, frozen=True):
+    original: str = ""
+
+
+class ProcessStatus(msgspec.Struct, frozen=True):
+    """A running Alertmanager. It loses its alerts when it restarts."""
+
+    started_at: str = msgspec.field(name="uptime")
+    config: _Configuration = _Configuration()
 
 
 _ALERTS = msgspec.json.Decoder(list[ListedAlert])
-_PROCESS = msgspec.json.Decoder(_Process)
+_PROCESS = msgspec.json.Decoder(ProcessStatus)
 T = TypeVar("T")
 
 
@@ -119,7 +126,7 @@ class Silence:
 class Alertmanagers:
     """The Alertmanagers of one configuration, tried in order until one responds.
 
-    *last* is the address that responded most recently.
+    *last* is the address that responded most recently, and *served_at* is the time on its clock then.
     """
 
     def __init__(self, urls: Iterable[str], credentials: Credentials | None = None) -> None:
@@ -127,6 +134,7 @@ class Alertmanagers:
         # Users may omit the scheme, but the HTTP client needs it.
         self._urls = [(url if "://" in url else f"http://{url}").rstrip("/") for url in urls]
         self.last = self._urls[0]
+        self.served_at: float | None = None
 
     def send_alert(
         self, labels: Mapping[str, str], annotations: Mapping[str, str], start: datetime, end: datetime
@@ -145,9 +153,9 @@ class Alertmanagers:
         query = urlencode({"filter": f'alertname=~"{pattern}"'})
         return self._read(f"/api/v2/alerts?{query}", _ALERTS)
 
-    def started_at(self) -> str:
-        """Return when the process started. An Alertmanager loses its alerts when it restarts."""
-        return self._read("/api/v2/status", _PROCESS).uptime
+    def process(self) -> ProcessStatus:
+        """Return when the process started, and its configuration."""
+        return self._read("/api/v2/status", _PROCESS)
 
     def add_silence(self, silence: Silence) -> str:
         """Post a silence and return its id."""
@@ -242,6 +250,7 @@ class Alertmanagers:
                 remedy = tls_remedy(error, _LOGIN) or remedy
                 continue
             self.last = url
+            self.served_at = time_of_date_header(answer.headers.get("Date"))
             if answer.status_code >= _NO_CONTENT_TO_SHOW:
                 excerpt = " ".join(data.decode("utf-8", "replace").split())[:300]
                 if answer.status_code == requests.codes.unauthorized:

@@ -522,13 +522,13 @@ def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], A
         known_leader=None if known is None else known == "true",
         last_contact_seconds=_number(raw.headers.get("X-Nomad-Lastcontact")) / 1000,
         next_token=raw.headers.get("X-Nomad-Nexttoken", ""),
-        served_at=_moment(raw.headers.get("Date")),
+        served_at=time_of_date_header(raw.headers.get("Date")),
         headers=raw.headers,
     )
 
 
 @lru_cache(maxsize=8)
-def _moment(text: str | None) -> float | None:
+def time_of_date_header(text: str | None) -> float | None:
     """Return a Date header as Unix seconds, or None if it is missing or invalid."""
     try:
         return parsedate_to_datetime(text).timestamp() if text else None

@@ -59,10 +59,11 @@ def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> Non
     """Expire each silence from `silence_leftovers` whose alert *merged* routes again. Raises AlertmanagerError."""
     prefix, api = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials())
     routes = _our_routes(merged.text, prefix)
+    has_receivers = any(items_at(route, "routes") for route in routes)
     for silence in api.silences():
         labels = {each.name: each.value for each in silence.matchers}
         # Without routes of ours, the operator's routes deliver our alerts.
-        if silence.created_by == prefix and (not routes or _take(routes, labels)):
+        if silence.created_by == prefix and (not has_receivers or _take(routes, labels)):
             api.end_silence(silence.id)
 
 

@@ -35,7 +35,7 @@ def _obstacle(sending: Sending | None, found: Found) -> str:
         return "Prometheus has a login or TLS files for Alertmanager, which belong under `alertmanager_login`"
     for address in _others(sending, found):
         try:
-            Alertmanagers([watcher(address).url]).started_at()
+            Alertmanagers([watcher(address).url]).process()
         except (AlertmanagerError, ValueError):
             return f"this host cannot reach the Alertmanager at {address}"
     return ""

@@ -4,12 +4,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from msgspec.structs import replace
+
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.messages import AFFECTED_JOBS, Messages
 from alert_rules.queries.dialect import FOR_TEAM
 from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.delivery import timing
 from compose.serve.delivery.entries import Entry, Fingerprint
+from compose.serve.delivery.inhibitors import VALID_SECONDS
 from compose.serve.delivery.outbox import Outbox
 from compose.serve.delivery.stamps import STAMP, Signature, stamp_of
 from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
@@ -20,6 +23,7 @@ NEW, OVER = "new", "over"
 NEW_SECONDS = 120.0
 """How long a job counts as new. A later message is a repeat."""
 
+_OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which notifies nobody."
 _RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
 
 
@@ -54,20 +58,22 @@ def order(entry: Entry) -> tuple[bool, int]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Writer:
-    """Writes alerts. *now* is the time of this host, which Alertmanager is more likely to share than Nomad's."""
+    """Writes alerts. *now* is the time on Alertmanager's clock, which decides whether an alert has ended."""
 
     messages: Messages
     thresholds: Thresholds
     place: Place
     instance: str
     now: float
+    host_time: float
+    """The same moment on this host. A proxy can misreport *now*, so a firing alert outlasts both."""
     record_time: float
     """The same moment on the clock of the records."""
 
     def alert(self, entry: Entry, change: str) -> PostedAlert:
         """Return the alert of a firing or resolved *entry*."""
         starts_at = min(entry.starts_at, self.now)
-        ends_at = self.now + MEMORY_SECONDS
+        ends_at = max(self.now, self.host_time) + MEMORY_SECONDS
         if entry.resolved_at is not None:
             ends_at = max(starts_at, min(entry.record.ended_at, self.now))
         return PostedAlert(
@@ -76,6 +82,22 @@ class Writer:
             starts_at=_moment(starts_at),
             ends_at=_moment(ends_at),
             generator_url=f"{self.messages.settings.links.serve_url}/",
+        )
+
+    def short_alert(self, entry: Entry) -> PostedAlert:
+        """Return the alert of *entry* without any text that a proxy may have refused."""
+        summary = f"{entry.record.alert}. Its full text was refused. Run outrider why"
+        return replace(self.alert(entry, ""), annotations={"summary": summary}, generator_url="")
+
+    def inhibitor(self, fingerprint: Fingerprint, *, is_firing: bool) -> PostedAlert:
+        """Return an inhibitor, or its end."""
+        starts_at = self.now - VALID_SECONDS
+        ends_at = self.now + VALID_SECONDS if is_firing else starts_at
+        return PostedAlert(
+            labels=dict(sorted(fingerprint)),
+            annotations={"summary": _OF_INHIBITOR},
+            starts_at=_moment(starts_at),
+            ends_at=_moment(ends_at),
         )
 
     def end_of_fallback(self, fallback: ListedAlert) -> PostedAlert:
@@ -97,6 +119,9 @@ class Writer:
             annotations["incident_start"] = f"{_moment(record.shared.opened_at):%Y-%m-%d %H:%M} UTC"
             if record.ended_at:
                 annotations["incident_duration"] = go_duration(record.ended_at - record.shared.opened_at)
+        if entry.is_late:
+            late = f"This message is late. The alert ended at {_moment(record.ended_at):%Y-%m-%d %H:%M} UTC."
+            annotations["summary"] = f"{late} {annotations['summary']}"
         if change:
             annotations["change"] = change
         if entry.is_firing:

@@ -30,6 +30,8 @@ class Entry(msgspec.Struct, kw_only=True, omit_defaults=True):
     resolved_at: float | None = None
     is_relapse: bool = False
     """Whether a message of its incident has reported the same alert as over."""
+    is_owed: bool = False
+    """Whether no Alertmanager has had it for long enough to notify. If so, it fires even after its record has ended."""
     holders: dict[str, str] = {}
     """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
 
@@ -42,6 +44,11 @@ class Entry(msgspec.Struct, kw_only=True, omit_defaults=True):
     def is_firing(self) -> bool:
         """Whether it should fire in Alertmanager. Its record may have ended already."""
         return self.announced_at is not None and self.resolved_at is None
+
+    @property
+    def is_late(self) -> bool:
+        """Whether it fires only because nobody has been notified of its ended outage."""
+        return self.is_firing and self.is_owed and bool(self.record.ended_at)
 
     @property
     def is_page(self) -> bool:

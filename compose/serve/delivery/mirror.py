@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from compose.serve.delivery import bodies
+from compose.serve.delivery import bodies, timing
 from compose.serve.delivery.entries import Entry, Fingerprint
 from compose.serve.delivery.outbox import Outbox
 
@@ -56,6 +56,8 @@ class Mirror:
         self._sent: dict[Fingerprint, _Sent] = {}
         self._seen: set[Fingerprint] = set()
         """The alerts that this process has seen there, also before a restart of the Alertmanager."""
+        self._held_since: dict[Fingerprint, float] = {}
+        """The owed alerts that this process of the Alertmanager has accepted."""
         self._vanished_at: dict[Fingerprint, float] = {}
         """The alerts that somebody else has ended, although their records are open here."""
 
@@ -63,6 +65,7 @@ class Mirror:
         """Note what the Alertmanager has now."""
         if started_at != self.started_at:
             self._sent = {}
+            self._held_since = {}
         self.started_at = started_at
         self._sent = {fingerprint: sent for fingerprint, sent in self._sent.items() if fingerprint in outbox.entries}
         self._seen = {*self._seen, *listed} & outbox.entries.keys()
@@ -105,6 +108,16 @@ class Mirror:
             self._sent[post.fingerprint] = _Sent(now, _content(post.entry, post.change))
             if entry := outbox.entries.get(post.fingerprint):
                 entry.holders[self.url] = self.started_at
+                if entry.is_owed and post.entry.is_firing:
+                    self._held_since.setdefault(post.fingerprint, now)
+
+    def confirm(self, outbox: Outbox, now: float) -> None:
+        """Note that the same process of the Alertmanager still answers. It has notified of the alerts that it has held."""
+        for fingerprint, since in list(self._held_since.items()):
+            if abs(now - since) >= timing.NOTIFIED_SECONDS:
+                del self._held_since[fingerprint]
+                if entry := outbox.entries.get(fingerprint):
+                    entry.is_owed = False
 
     def _may_have_been_ended(self, outbox: Outbox, fingerprint: Fingerprint, going_on: set[str], now: float) -> bool:
         """Return whether a peer may have sent the end of a firing entry, so that posting it would page again."""
@@ -112,6 +125,8 @@ class Mirror:
         if not outbox.other_instances:
             return False
         if entry.record.ended_at:
+            if entry.is_owed:
+                return False
             return entry.incident not in going_on and bool(entry.holders) and fingerprint not in self._seen
         if fingerprint not in self._vanished_at:
             return False
@@ -121,6 +136,7 @@ class Mirror:
         """The Alertmanager had the alert and no longer has it, so this process or a peer has ended it."""
         if entry.resolved_at is None:
             entry.resolved_at = now
+        self._held_since.pop(fingerprint, None)
         if not self._has_end(fingerprint):
             self._sent[fingerprint] = _Sent(now, _content(entry, ""))
 

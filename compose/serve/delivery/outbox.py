@@ -18,6 +18,7 @@ from compose.alertmanager.api import ListedAlert
 from compose.serve.delivery import timing
 from compose.serve.delivery.entries import Entry, Fingerprint, fingerprint_of
 from compose.serve.delivery.stamps import STAMP, Signature, entry_of
+from telemetry.exporting.state.peer_views import Notified
 from telemetry.judging import alerts
 from telemetry.judging.records import Ending, Record, RecordKey, Subject
 from telemetry.shared.commands import Place
@@ -73,6 +74,25 @@ class Outbox:
             self._add_uncovered(opened)
         return missing
 
+    def settle(self, notified_by_peers: Collection[Notified]) -> None:
+        """Stop owing the alerts that a peer has delivered, or that are turned off."""
+        for entry in self.entries.values():
+            record = entry.record
+            if entry.is_owed and (record.alert not in self.messages.rules or _notified(record) in notified_by_peers):
+                entry.is_owed = False
+
+    def note_refusal(self, fingerprint: Fingerprint, now: float) -> None:
+        """Give up on an alert that is refused in every form, a day after its end."""
+        entry = self.entries.get(fingerprint)
+        if entry is not None and entry.is_late and now - entry.record.ended_at > alerts.MEMORY_SECONDS:
+            log.error("dropping an alert that Alertmanager keeps refusing labels=%r", entry.labels)
+            entry.is_owed = False
+
+    def notified(self) -> list[Notified]:
+        """Return the records of which an Alertmanager has notified."""
+        sent = (entry for entry in self.entries.values() if entry.announced_at is not None and not entry.is_owed)
+        return [_notified(entry.record) for entry in sent]
+
     def learn(self, listed: Sequence[ListedAlert], now: float) -> None:
         """Take over the alerts that a peer, an earlier process, the relay or a fall-back has sent."""
         self._muted = {fingerprint_of(alert.labels) for alert in listed if alert.is_muted}
@@ -109,8 +129,9 @@ class Outbox:
 
     def release(self, now: float, alertmanagers: Collection[str]) -> None:
         """Announce and resolve the entries that are due, and forget those that no Alertmanager needs any more."""
+        notified = {entry.incident for entry in self.entries.values() if entry.is_firing and not entry.is_owed} - {""}
         for entry in self.due(now):
-            if not entry.record.ended_at:
+            if not entry.record.ended_at or (entry.is_owed and entry.incident not in notified):
                 entry.announced_at = now
                 continue
             if entry.is_waiting and entry.incident:
@@ -149,7 +170,15 @@ class Outbox:
 
     def fallbacks_of(self, entry: Entry) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the subject of *entry*."""
-        return self._fallbacks.get(self._subject(entry.labels), [])
+        return self._fallbacks.get(self.subject_of(entry.labels), [])
+
+    def subject_of(self, labels: Mapping[str, str]) -> Fingerprint:
+        """Return the labels that all alerts about one fault share."""
+        name = labels.get("alertname", "")
+        if name in _LEADERLESS:
+            name = alerts.QUORUM_LOST.name
+        names = self.messages.subject_names.get(name, ())
+        return fingerprint_of({"alertname": name} | {label: labels.get(label, "") for label in names})
 
     @property
     def _has_our_routes(self) -> bool:
@@ -206,6 +235,7 @@ class Outbox:
             known = self.entries.get(fingerprint)
             if known is None or known.resolved_at is not None:
                 entry.is_relapse = known is not None
+                entry.is_owed = not self._is_standalone
                 self.entries[fingerprint] = entry
             else:
                 known.record = record  # Nobody has been told of the recovery in between.
@@ -225,23 +255,15 @@ class Outbox:
             if mine.audiences <= {audience for theirs in newer for audience in theirs.audiences}:
                 del self.entries[fingerprint]
 
-    def _subject(self, labels: Mapping[str, str]) -> Fingerprint:
-        """Return the labels that all alerts about one fault share."""
-        name = labels.get("alertname", "")
-        if name in _LEADERLESS:
-            name = alerts.QUORUM_LOST.name
-        names = self.messages.subject_names.get(name, ())
-        return fingerprint_of({"alertname": name} | {label: labels.get(label, "") for label in names})
-
     def _by_subject(self, listed: Iterable[ListedAlert]) -> dict[Fingerprint, list[ListedAlert]]:
         found = defaultdict(list)
         for alert in listed:
-            found[self._subject(alert.labels)].append(alert)
+            found[self.subject_of(alert.labels)].append(alert)
         return found
 
     def _earlier(self, entry: Entry, relayed: Mapping[Fingerprint, list[ListedAlert]]) -> ListedAlert | None:
         """Return the alert with which Prometheus has already notified the receivers of *entry*."""
-        for alert in relayed.get(self._subject(entry.labels), ()):
+        for alert in relayed.get(self.subject_of(entry.labels), ()):
             # The operator can have a rule of the same name.
             summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
             if alert.annotations.get("summary") == summary and alert.labels.get(INCIDENT) == entry.labels.get(INCIDENT):
@@ -305,6 +327,10 @@ def _latest(sent: Record, opened: Record | None, ended: Record | None) -> Record
     if ended is not None and (ended.ended_at >= sent.opened_at or ended.opened_at >= sent.opened_at):
         return replace(sent, ended_at=ended.ended_at, ending=ended.ending)
     return opened
+
+
+def _notified(record: Record) -> Notified:
+    return Notified(record.key, record.opened_at)
 
 
 def _is_renewed(signature: Signature, now: float) -> bool:

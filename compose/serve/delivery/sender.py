@@ -6,13 +6,17 @@ import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
+from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
 from compose.serve.delivery.bodies import Writer
 from compose.serve.delivery.entries import fingerprint_of
+from compose.serve.delivery.inhibitors import Inhibitors
 from compose.serve.delivery.mirror import Mirror, Post
 from compose.serve.delivery.outbox import Outbox
 from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.judging.records import Ending, Subject
 from telemetry.shared.clock import Clock
 
@@ -30,6 +34,8 @@ ENTRIES_PER_SECOND = 2_500
 """Its steps are further apart too, up to `STATUS_SECONDS`."""
 BATCH = 100
 """Alerts in one request. It stays below 1 MB, which is the default limit of nginx."""
+JUDGED_SECONDS = 10.0
+"""A process that has not judged the cluster for this long counts as hung, and lets its inhibitors expire."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -50,11 +56,21 @@ class Source:
         ledger = self.board.ledger
         open_at_peers = self.board.peers.open_records(now)
         missing = self.outbox.follow(ledger.records(), open_at_peers, self._is_interrupted, now)
+        self.outbox.settle(self.board.peers.notified())
+        if self.outbox.other_instances:
+            self.board.peers.own_notified = self.outbox.notified()
         ledger.take_over(missing, now)
 
     def _is_interrupted(self, group: Subject) -> bool:
         workload = self.board.workload
         return workload is not None and workload.is_interrupted(group)
+
+
+class Refusal(NamedTuple):
+    """An alert that Alertmanager, or a proxy before it, does not accept in any form."""
+
+    post: Post
+    error: AlertmanagerRefused
 
 
 class Sender:
@@ -66,6 +82,9 @@ class Sender:
         """Why the last exchange failed, or ""."""
         self._source = source
         self._mirror = Mirror(url)
+        self._inhibitors = Inhibitors()
+        self._knows_inhibitors = False
+        """Whether the Alertmanager has a route for them. Otherwise they could notify somebody."""
         self._worked_at = source.clock.monotonic()
         self._compared_at = -math.inf
 
@@ -90,8 +109,7 @@ class Sender:
             if has_news or is_stale or self.problem:
                 self._exchange()
             elif elapsed - self._worked_at >= STATUS_SECONDS:
-                if self.api.started_at() != self._mirror.started_at:
-                    self._exchange()
+                self._probe()
                 self._worked_at = source.clock.monotonic()
         except AlertmanagerError as error:
             if not self.problem:
@@ -109,39 +127,103 @@ class Sender:
     def post(self) -> None:
         """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
         source = self._source
-        outbox = source.outbox
         with source.lock:
-            posts = self._mirror.posts(outbox, source.clock.wall())
+            posts = self._mirror.posts(source.outbox, source.clock.wall())
             left_behind = [alert for post in posts for alert in self._left_behind(post)]
-        writer = Writer(
-            messages=outbox.messages,
-            thresholds=source.board.ledger.thresholds,
-            place=source.board.place(),
-            instance=outbox.instance,
-            now=source.host_clock.wall(),
-            record_time=source.clock.wall(),
-        )
+        writer = self._writer()
+        # An end must not reach a group that lacks its firing alerts.
+        firing = [post for post in posts if post.entry.is_firing]
+        ends = [post for post in posts if not post.entry.is_firing]
+        refusals = self._post_inhibitors(writer, are_ends=False)
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
-        # An end must not reach a group that lacks its firing alerts.
-        self._post_batches([post for post in posts if post.entry.is_firing], writer)
-        self._post_batches([post for post in posts if not post.entry.is_firing], writer)
+        refused = self._post_batches(firing, writer)
+        hollow = {post.entry.incident for post, _ in refused} - {""}
+        refused += self._post_batches([post for post in ends if post.entry.incident not in hollow], writer)
+        with source.lock:
+            for post, _ in refused:
+                source.outbox.note_refusal(post.fingerprint, source.clock.wall())
+        refusals += [error for _, error in refused]
+        refusals += self._post_inhibitors(writer, are_ends=True)
+        if refusals:
+            raise refusals[0]
 
-    def _post_batches(self, posts: list[Post], writer: Writer) -> None:
-        """A refused request does not hold back the others."""
+    def _writer(self) -> Writer:
         source = self._source
-        refusal = None
-        for first in range(0, len(posts), BATCH):
-            batch = posts[first : first + BATCH]
+        now = host_time = source.host_clock.wall()
+        if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
+            now = self.api.served_at
+        return Writer(
+            messages=source.outbox.messages,
+            thresholds=source.board.ledger.thresholds,
+            place=source.board.place(),
+            instance=source.outbox.instance,
+            now=now,
+            host_time=host_time,
+            record_time=source.clock.wall(),
+        )
+
+    def _post_inhibitors(self, writer: Writer, *, are_ends: bool) -> list[AlertmanagerRefused]:
+        """Post the firing inhibitors that are due, or the ends. A refusal must not hold back a page."""
+        source = self._source
+        now = source.clock.monotonic()
+        is_hung = now - source.board.cluster_judged_at > JUDGED_SECONDS
+        if not self._knows_inhibitors or is_hung:
+            return []
+        with source.lock:
+            entries = source.outbox.entries.values()
+            due = self._inhibitors.ended(entries) if are_ends else self._inhibitors.lacking(entries, now)
+        if due:
             try:
-                self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+                self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=not are_ends) for inhibitor in due])
             except AlertmanagerRefused as error:
-                refusal = error
-                continue
-            with source.lock:
-                self._mirror.accepted(source.outbox, batch, source.clock.wall())
-        if refusal is not None:
-            raise refusal
+                return [error]
+            self._inhibitors.accepted(due, None if are_ends else now)
+        return []
+
+    def _post_batches(self, posts: list[Post], writer: Writer) -> list[Refusal]:
+        """Return the refused *posts*. They do not hold back the others."""
+        refused = []
+        for first in range(0, len(posts), BATCH):
+            refused += self._post_batch(posts[first : first + BATCH], writer)
+        return refused
+
+    def _post_batch(self, batch: list[Post], writer: Writer) -> list[Refusal]:
+        """Halve a refused *batch* until the refused alerts are alone, and then try their short form."""
+        source = self._source
+        try:
+            self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+        except AlertmanagerRefused:
+            self.api.post_alerts([])  # If this is refused too, no alert is to blame.
+            if len(batch) > 1:
+                half = len(batch) // 2
+                return self._post_batch(batch[:half], writer) + self._post_batch(batch[half:], writer)
+            try:
+                self.api.post_alerts([writer.short_alert(batch[0].entry)])
+            except AlertmanagerRefused as error:
+                return [Refusal(batch[0], error)]
+            log.warning("only the labels of an alert were accepted labels=%r", batch[0].entry.labels)
+        with source.lock:
+            self._mirror.accepted(source.outbox, batch, source.clock.wall())
+        return []
+
+    def _probe(self) -> None:
+        """Notice a restart of the Alertmanager, and renew the inhibitors."""
+        source = self._source
+        if self._started_at() != self._mirror.started_at:
+            self._exchange()
+            return
+        with source.lock:
+            self._mirror.confirm(source.outbox, source.clock.wall())
+        if refusals := self._post_inhibitors(self._writer(), are_ends=False):
+            raise refusals[0]
+
+    def _started_at(self) -> str:
+        process = self.api.process()
+        self._knows_inhibitors = INHIBITOR in process.config.original
+        if process.started_at != self._mirror.started_at:
+            self._inhibitors.forget()
+        return process.started_at
 
     def _exchange(self) -> None:
         """Read before posting, because a peer or Prometheus may have just reported the same outage."""
@@ -149,19 +231,21 @@ class Sender:
         if self.problem:
             # Otherwise a network that returns while the list times out would look like a slow list.
             with suppress(AlertmanagerRefused):
-                self.api.started_at()
+                self._started_at()
         refusal: AlertmanagerError | None = None
         try:
             self._compare()
         except AlertmanagerRefused as error:
             refusal = error  # A proxy may allow only posts, and a page must not depend on more.
         except AlertmanagerError as error:
-            self.api.started_at()  # If this answers, only the list of alerts is too slow.
+            self._started_at()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with source.lock:
             source.follow()
             source.outbox.release(source.clock.wall(), source.alertmanagers)
         self.post()
+        with source.lock:
+            self._mirror.confirm(source.outbox, source.clock.wall())
         if refusal is not None:
             raise refusal
         if self.problem:
@@ -173,7 +257,7 @@ class Sender:
         source = self._source
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         listed = self.api.alerts_named("(Nomad|Outrider).*")
-        started_at = self.api.started_at()
+        started_at = self._started_at()
         with source.lock:
             now = source.clock.wall()
             source.follow()

@@ -9,10 +9,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from alert_rules.alertmanager.routes import TEAM
-from alert_rules.alerts import inhibitions
+from alert_rules.alerts import INHIBITING
 from alert_rules.messages import Messages
 from compose.serve.delivery.entries import Entry
-from telemetry.judging.alerts import BY_NAME, JOB_DOWN
+from telemetry.judging.alerts import JOB_DOWN
 from telemetry.judging.records import RecordKey, Subject
 
 FIRST_MESSAGE_SECONDS = 1.5
@@ -54,9 +54,8 @@ def outlasting_seconds(messages: Messages, *, is_standalone: bool) -> dict[str, 
         return {name: max(rule.keep_firing_seconds, SAVED_SECONDS) for name, rule in messages.rules.items()}
     times = messages.settings.times
     lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
-    inhibiting = inhibitions().keys() | {name for name, alert in BY_NAME.items() if alert.has_fallback}
     return {
-        name: max(rule.keep_firing_seconds, lag if name in inhibiting else 0.0) for name, rule in messages.rules.items()
+        name: max(rule.keep_firing_seconds, lag if name in INHIBITING else 0.0) for name, rule in messages.rules.items()
     }
 
 
@@ -90,7 +89,7 @@ def first_message_at(members: Iterable[Entry]) -> float:
 
 
 def _may_start(entry: Entry, situation: Situation) -> bool:
-    """An entry that has ended while it waited is only mentioned as over, which must still be true."""
+    """An entry that has ended while it waited is reported as over, which must still be true."""
     is_down_again = bool(entry.record.ended_at) and entry.record.key in situation.open
     return entry.is_waiting and not is_down_again
 
@@ -98,6 +97,8 @@ def _may_start(entry: Entry, situation: Situation) -> bool:
 def _may_end(entry: Entry, situation: Situation) -> bool:
     record = entry.record
     if not entry.is_firing or not record.ended_at:
+        return False
+    if entry.is_owed:
         return False
     if record.key in situation.open:
         return False  # A "resolved" must not arrive during the subject's next outage.

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from urllib.parse import urlsplit
 
+import msgspec
+
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.serve_api import connect_to_serve
@@ -35,8 +37,8 @@ TIMEOUT_SECONDS = 1.0
 def state_for_peer(board: Board, query: Mapping[str, str]) -> bytes:
     """Return the body of `/state`: the whole memory, or with `only=records` the records."""
     if query.get("only") == "records":
-        return encoded(Memory(board.ledger.records(), started_at=board.started_at))
-    return encoded(board.memory())
+        return encoded(Memory(board.ledger.records(), started_at=board.started_at, notified=board.peers.own_notified))
+    return encoded(msgspec.structs.replace(board.memory(), started_at=board.started_at))
 
 
 def with_peers(settings: ExporterSettings) -> Memory:
@@ -78,7 +80,7 @@ class PeerReader:
         if theirs.started_at == board.started_at:
             board.peers.own_address = urlsplit(self._url).netloc
         else:
-            board.peers.note(self._url, theirs.records, now)
+            board.peers.note(self._url, theirs.records, now, theirs.notified)
         board.ledger.learn(theirs.records, now)
         board.ledger.awaits_peer &= theirs.started_at == board.started_at
         if 0 < theirs.started_at < board.started_at:

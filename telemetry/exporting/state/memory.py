@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from telemetry.exporting.state.peer_views import Notified
 from telemetry.jobs.groups import GroupKey
 from telemetry.jobs.policies.page import GroupState, Verdict
 from telemetry.jobs.runs import StoredRuns
@@ -37,6 +38,8 @@ class Memory(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     consul_clients: list[str] = []
     term: int = 0
     waits: list[Wait] = []
+    notified: list[Notified] = []
+    """Like `started_at`, it is only sent to peers."""
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):

@@ -9,9 +9,17 @@ KEPT_SECONDS = 15.0
 """A peer that has not answered for this long counts as gone."""
 
 
+class Notified(NamedTuple):
+    """A record of which an Alertmanager has notified."""
+
+    key: RecordKey
+    opened_at: float
+
+
 class _View(NamedTuple):
     at: float
     open: frozenset[RecordKey]
+    notified: frozenset[Notified]
 
 
 class PeerViews:
@@ -20,11 +28,18 @@ class PeerViews:
     def __init__(self) -> None:
         self.own_address = ""
         """The listed address at which this process has reached itself."""
+        self.own_notified: list[Notified] = []
+        """What this process has delivered, so that a peer which was cut off does not deliver it late."""
         self._views: dict[str, _View] = {}
 
-    def note(self, address: str, records: Iterable[Record], now: float) -> None:
+    def note(self, address: str, records: Iterable[Record], now: float, notified: Iterable[Notified] = ()) -> None:
         """Store the *records* of the peer at *address*."""
-        self._views[address] = _View(now, frozenset(record.key for record in records if not record.ended_at))
+        open_keys = frozenset(record.key for record in records if not record.ended_at)
+        self._views[address] = _View(now, open_keys, frozenset(notified))
+
+    def notified(self) -> frozenset[Notified]:
+        """Return what the peers have recently delivered."""
+        return frozenset[Notified]().union(*(view.notified for view in list(self._views.values())))
 
     def open_records(self, now: float) -> set[RecordKey] | None:
         """Return the records that a peer has open, or None if no peer answers."""

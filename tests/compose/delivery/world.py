@@ -1,6 +1,7 @@
 """Real ledgers, outboxes and senders on a simulated clock, and a model of Alertmanager's groups."""
 
 from collections import defaultdict
+from types import SimpleNamespace
 from typing import NamedTuple
 
 import msgspec
@@ -52,6 +53,7 @@ class Alertmanager:
         self.world = world
         self.is_up = self.allows_reads = True
         self.silenced = set()
+        self.served_at = None
         self.notifications, self.posts = [], []
         self._log = {}
         self.restart()
@@ -60,9 +62,9 @@ class Alertmanager:
         self.started = str(self.world.now)
         self.alerts, self._groups, self._due = {}, defaultdict(dict), {}
 
-    def started_at(self):
+    def process(self):
         self._admit(is_read=True)
-        return self.started
+        return SimpleNamespace(started_at=self.started, config=SimpleNamespace(original=""))
 
     def alerts_named(self, _):
         self._admit(is_read=True)

@@ -1,0 +1,54 @@
+"""The short-lived alerts through which `serve` inhibits other alerts. Pure.
+
+An alert of `serve` fires for a day without it, and would hide a second outage for that long. So the inhibit rules name
+a copy as their source. It notifies nobody, and expires soon after `serve` dies or hangs.
+"""
+
+from collections.abc import Collection, Iterable
+
+from alert_rules.alerts import INHIBITING
+from alert_rules.choices.settings import Severity
+from alert_rules.queries.dialect import INHIBITOR, INHIBITS_AS
+from compose.serve.delivery.entries import Entry, Fingerprint, fingerprint_of
+
+RENEW_SECONDS = 10.0
+VALID_SECONDS = 45.0
+"""Long enough for a restart of `serve`, or for two requests that time out."""
+
+
+class Inhibitors:
+    """The inhibitors that one Alertmanager has. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._posted_at: dict[Fingerprint, float] = {}
+
+    def lacking(self, entries: Iterable[Entry], now: float) -> set[Fingerprint]:
+        """Return the inhibitors to post. All are renewed together, which takes one request."""
+        wanted = _of_firing(entries)
+        current = {inhibitor for inhibitor, at in self._posted_at.items() if now - at < RENEW_SECONDS}
+        return set() if wanted <= current else wanted
+
+    def ended(self, entries: Iterable[Entry]) -> set[Fingerprint]:
+        """Return the inhibitors to end."""
+        return self._posted_at.keys() - _of_firing(entries)
+
+    def accepted(self, inhibitors: Collection[Fingerprint], posted_at: float | None) -> None:
+        """Note that the Alertmanager has accepted *inhibitors*, or their ends if *posted_at* is None."""
+        for inhibitor in inhibitors:
+            if posted_at is None:
+                del self._posted_at[inhibitor]
+            else:
+                self._posted_at[inhibitor] = posted_at
+
+    def forget(self) -> None:
+        """Note that the Alertmanager has restarted."""
+        self._posted_at = {}
+
+
+def _of_firing(entries: Iterable[Entry]) -> set[Fingerprint]:
+    return {_copy_of(entry) for entry in entries if entry.is_firing and entry.labels["alertname"] in INHIBITING}
+
+
+def _copy_of(entry: Entry) -> Fingerprint:
+    own = {"alertname": INHIBITOR, INHIBITS_AS: entry.labels["alertname"], "severity": Severity.NONE.value}
+    return fingerprint_of(entry.labels | own)
