@@ -3,7 +3,8 @@
 from contextlib import contextmanager
 
 from tests.telemetry.recovery.network import SOURCES
-from tests.telemetry.recovery.world import EMPTY, OVERLAP_SECONDS, TICK_SECONDS
+from tests.telemetry.recovery.relay import OVERLAP_SECONDS
+from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
 
 HEALTHY_SECONDS = 50.0
 """Long enough for a group to count as serving, and for a process without state to finish its warm-up."""

@@ -132,6 +132,8 @@ class Job:
         del self.region.jobs[self.key]
         self.region.publish("Job", "JobDeregistered", self.body)
         self._deregister()
+        if not self.is_parent:
+            self.region.deregistrations.append(self.evaluation)
         self.region.drop(self)
 
     def run(self, **changes):

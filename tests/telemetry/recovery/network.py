@@ -154,6 +154,8 @@ class Network:
                 return _DENIED
             case ["vars"]:
                 return 200, [{"Namespace": "shop", "Path": each} for each in region.variables if self.may_read("shop")]
+            case ["job", name, "evaluations"]:
+                return 200, self._evaluations(query["namespace"], unquote(name))
             case ["job", name, *part]:
                 return self._of_job(region.jobs.get((query["namespace"], unquote(name))), "".join(part))
             case ["services" | "service" | "allocation" as kind, *name]:
@@ -221,8 +223,12 @@ class Network:
             "deployment": deployments[-1] if deployments else None,
             "versions": {"Versions": job.versions},
             "allocations": list(map(_stub, job.allocations())),
-            "evaluations": [job.evaluation] if job.evaluation else [],
         }[part]
+
+    def _evaluations(self, *key):
+        earlier = [each for each in self.region.deregistrations if (each["Namespace"], each["JobID"]) == key]
+        job = self.region.jobs.get(key)
+        return [*earlier, job.evaluation] if job and job.evaluation else earlier
 
     def _of_node(self, client, part):
         if part == "allocations":

@@ -15,6 +15,7 @@ START = 1_800_000_000.0  # 08:00 UTC
 HOUR, DAY = 3_600.0, 86_400.0
 COLLECTION_SECONDS = 300.0
 ALLOCATION_AGE, DEPLOYMENT_AGE, JOB_AGE, CLIENT_AGE = HOUR, HOUR, 4 * HOUR, DAY
+EVALUATION_AGE = HOUR
 ELECTION_SECONDS = 3.0
 HEARTBEAT_SECONDS = 20.0
 FAILOVER_SECONDS = 300.0
@@ -71,6 +72,8 @@ class Region:
         self.policy = ""
         """The rules of the token of `serve`, if it may read them."""
         self.clients, self.jobs, self.allocations, self.deployments = {}, {}, {}, {}
+        self.deregistrations = []
+        """The evaluations of purged jobs, which stay until they are collected."""
         self.plugins = {}
         """Whether each CSI plugin is healthy."""
         self.leftovers = []
@@ -234,6 +237,9 @@ class Region:
             if each.is_garbage and is_old(each.changed_at, ALLOCATION_AGE):
                 del self.allocations[each.id]
                 self.write("allocations")
+        self.deregistrations = [
+            each for each in self.deregistrations if not is_old(each["CreateTime"] / 1e9, EVALUATION_AGE)
+        ]
         used = {each.body.get("DeploymentID") for each in self.allocations.values() if each.is_live}
         for name, each in list(self.deployments.items()):
             if not each.is_active and name not in used and is_old(each.changed_at, DEPLOYMENT_AGE):
@@ -255,5 +261,6 @@ class Region:
         """Restore a snapshot from before *job* was registered. No other job may have changed since then."""
         for each in (*job.children(), job):
             self.drop(each)
+        self.deregistrations = [each for each in self.deregistrations if each["CreateIndex"] < job.body["CreateIndex"]]
         self.indexes |= dict.fromkeys(("jobs", "allocations", "deployments"), job.body["CreateIndex"] - 1)
         self.end_streams()

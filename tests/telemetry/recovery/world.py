@@ -1,13 +1,14 @@
-"""The simulated region, two `serve` processes with the product's readers and judges, and Prometheus' rule."""
+"""The simulated region, two `serve` processes with the product's code from readers to senders, and the person."""
 
 from collections import deque
 from contextlib import contextmanager
 from dataclasses import replace
+from enum import Enum
 from random import Random
 from typing import NamedTuple
 
 from compose.settings.backend import Login
-from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
+from telemetry.catalogue.verdicts import ALERT
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.judges import ClusterJudge
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
@@ -17,17 +18,20 @@ from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
-from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS, Thresholds
+from telemetry.judging.alerts import BY_NAME, Thresholds
 from telemetry.scrape.description import Target
 from tests.places import PLACE
+from tests.telemetry.recovery.alertmanager import Alertmanager
+from tests.telemetry.recovery.delivery import SETTINGS, Direct, Standalone
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.network import CONSUL, Network
+from tests.telemetry.recovery.person import Person, Service
 from tests.telemetry.recovery.region import START, Region
+from tests.telemetry.recovery.relay import Prometheus
+from tests.telemetry.recovery.webhook import Webhook
 
 TICK_SECONDS = 5.0
 """Each reader steps at most once in a tick. It is also the interval of scrapes and of rule evaluations."""
-OVERLAP_SECONDS = 15.0
-"""`$overlap` of the rules is 12 s at that interval, which is three scrapes."""
 SETTLE_SECONDS = 30.0
 """After a leap of the clock, a process needs this long to trust its view again."""
 EMPTY = encoded(Memory())
@@ -47,11 +51,34 @@ THRESHOLDS = Thresholds(
 _ADDRESSES = {"first": "192.0.2.201:9464", "second": "192.0.2.202:9464"}
 
 
-class Process:
-    """One `serve`. *state* is the content of its state file."""
+class Delivery(Enum):
+    """The way from a record to the person."""
 
-    def __init__(self, name, network, random):
+    DIRECT = "direct"
+    NOTIFY = "notify"
+    RELAY = "relay"
+
+
+class HostClock:
+    """The clock of the machine of a `serve`, which can be wrong."""
+
+    def __init__(self, region):
+        self.ahead_seconds = 0.0
+        self.monotonic = region.monotonic
+        self._region = region
+
+    def wall(self):
+        return self._region.wall() + self.ahead_seconds
+
+
+class Process:
+    """One `serve`. *state* is the content of its state file. *deliver* starts its delivery from the stored file."""
+
+    def __init__(self, name, network, random, deliver):
         self.name, self.state, self.board, self.readers = name, EMPTY, None, []
+        self.peers = set(_ADDRESSES) - {name}
+        self.region, self.host = network.region, HostClock(network.region)
+        self.delivery, self._deliver, self._delivery_file = None, deliver, b""
         self._network, self._random, self._region = network, random, network.region
         self._settings = ExporterSettings(
             servers=tuple(Target(name=each.name, address=f"{each.host}:4646") for each in self._region.servers),
@@ -65,14 +92,18 @@ class Process:
         )
 
     def start(self, state=None):
-        """Start as `RegionExporter` does. The first steps come in any order, as those of threads do."""
+        """Start as `RegionExporter` does. The first steps come in any order, as those of threads do.
+
+        With another *state*, the process has lost what it has sent.
+        """
         settings = replace(self._settings, memory=decoded(state or self.state))
-        clock = self._clock = RegionClock(self._region, len(settings.servers))
+        clock = self.clock = RegionClock(self.host, len(settings.servers))
         board = self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
         readers = [each for _, each in Poller.readers(settings, Reading(board, Journal(), clock))]
         self.readers = sorted(readers, key=lambda each: isinstance(each, ClusterJudge))
         self._due = dict.fromkeys(self.readers, 0.0)
         self._network.peers[_ADDRESSES[self.name]] = lambda query: state_for_peer(board, query)
+        self.delivery = self._deliver(self, b"" if state else self._delivery_file)
         for reader in self._random.sample(readers, len(readers)):
             self._due[reader] = clock.monotonic() + reader.step()
 
@@ -82,7 +113,10 @@ class Process:
             del self._network.peers[_ADDRESSES[self.name]]
             for reader in self.readers:
                 reader.close()
-        self.board, self.readers = None, []
+        if self.delivery:
+            self._delivery_file = self.delivery.saved()
+            self.delivery.stop()
+        self.board, self.readers, self.delivery = None, [], None
 
     def saved(self):
         return encoded(self.board.memory())
@@ -92,66 +126,32 @@ class Process:
         for reader in self.readers:
             if self._due[reader] <= now:
                 self._due[reader] = now + reader.step()
+        if self.delivery:
+            self.delivery.step()
 
     def scrape(self):
-        return self.board.records(self._clock.wall()) if self.board else []
+        return self.board.records(self.clock.wall()) if self.board else []
 
 
 class Firing(NamedTuple):
-    """What Alertmanager receives. *identity* has the labels that are not empty."""
+    """An alert that the person knows as open. *identity* has the labels that are not empty."""
 
     identity: frozenset[tuple[str, str]]
     cause: str
 
 
-class Prometheus:
-    """Evaluates `DEFINITION` of tests/alert_rules/test_open_records.py, with which the rules are compared there."""
-
-    def __init__(self):
-        self._records = {}
-        """The time, the value and the last increase of each series of `outrider_alert`."""
-        self._recent = deque()
-        self._judged = {}
-        """The time and the value of each judgement that is older than the overlap, by alert and process."""
-
-    def scrape(self, instance, samples, now):
-        judged = {}
-        for metric, value, labels in samples:
-            if metric is ALERT:
-                before = self._records.get((instance, labels), (now, value))
-                self._records[instance, labels] = now, value, value - before[1]
-            elif metric is ALERT_JUDGED:
-                judged[labels[0], instance] = now, value
-        self._recent.append((now, judged))
-
-    def evaluate(self, now):
-        """Return the cause of each firing alert, by its identity."""
-        while self._recent and self._recent[0][0] <= now - OVERLAP_SECONDS:
-            self._judged |= self._recent.popleft()[1]
-        self._records = {key: each for key, each in self._records.items() if now - each[0] < MEMORY_SECONDS}
-        firing = {}
-        for (instance, values), (at, value, increase) in sorted(self._records.items(), key=lambda each: each[1][1]):
-            is_own = BY_NAME[values[0]].is_own
-            judgements = (
-                self._judged.get((values[0], each), (0, 0)) for each in ([instance] if is_own else _ADDRESSES)
-            )
-            judged = max((each for at, each in judgements if now - at < MEMORY_SECONDS + OVERLAP_SECONDS), default=0)
-            if value >= judged or (at == now and increase > 0 and not is_own):
-                labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="", text="")
-                cause = labels.pop("cause")
-                firing[frozenset(each for each in labels.items() if each[1])] = cause
-        return firing
-
-
 class World:
-    """Steps everything. *watch* is called after each evaluation of the rules."""
+    """Steps everything. *watch* is called after each tick. With the relay, the person reads Prometheus."""
 
-    def __init__(self, seed):
-        self.random = Random(seed)
+    def __init__(self, seed, delivery=Delivery.DIRECT):
+        self.random, self.delivery = Random(seed), delivery
         self.region = Region(Random(self.random.random()))
         self.network = Network(self.region)
-        self.first, self.second = (Process(name, self.network, self.random) for name in _ADDRESSES)
-        self.prometheus, self.firing = Prometheus(), {}
+        self.person, self.service = Person(), Service()
+        self.alertmanager = Alertmanager(SETTINGS.rules, self.region, self.service, self.person)
+        self.webhook = Webhook(self.region, self.service, self.person)
+        self.first, self.second = (Process(name, self.network, self.random, self._deliver) for name in _ADDRESSES)
+        self.prometheus, self.firing = Prometheus(_ADDRESSES), {}
         self.watch = lambda: None
         self.steps = deque([f"seed {seed}"], maxlen=200)
         Job(self.region, "bystander", namespace="default").submit()
@@ -189,26 +189,41 @@ class World:
         stored = decoded(self.first.saved()).records
         return [each for each in stored if wanted.issubset(zip(ALERT.labels, each.labels(PLACE), strict=True))]
 
+    def _deliver(self, process, file):
+        if self.delivery is Delivery.DIRECT:
+            return Direct(process, file, self.alertmanager)
+        is_notifying = self.delivery is Delivery.NOTIFY and process is self.first
+        return Standalone(process, file) if is_notifying else None
+
+    def _known_to_the_person(self):
+        if self.delivery is not Delivery.RELAY:
+            self.alertmanager.step()
+            return {alert.identity: alert.text for alert in self.person.open_alerts()}
+        for process in (self.first, self.second):
+            self.prometheus.scrape(process.name, process.scrape(), self.region.now)
+        return self.prometheus.evaluate(self.region.now)
+
     def _tick(self, seconds):
         self.region.advance(seconds)
         for process in (self.first, self.second):
             process.step()
-            self.prometheus.scrape(process.name, process.scrape(), self.region.now)
-        before, self.firing = self.firing, self.prometheus.evaluate(self.region.now)
+        before, self.firing = self.firing, self._known_to_the_person()
         for word, changed in (("fires", self.firing.keys() - before), ("resolves", before.keys() - self.firing)):
             for each in sorted(changed, key=sorted)[:5]:
-                self.note(f"    {word}: {dict(sorted(each))} {self.firing.get(each, '')}")
+                self.note(f"    {word}: {dict(sorted(each))} {self.firing.get(each, ''):.200}")
         self.watch()
 
 
 @contextmanager
-def living(seed):
+def living(seed, delivery=Delivery.DIRECT):
     """Yield a world whose first process runs. A failure shows the seed and the steps."""
-    world = World(seed)
-    with world.network.installed():
+    world = World(seed, delivery)
+    with world.network.installed(), world.webhook.installed():
         try:
             world.first.start()
             yield world
         except Exception as error:
             error.add_note("\n".join(dict.fromkeys((f"seed {seed}", *world.steps))))
             raise
+        finally:
+            world.first.stop()

@@ -1,0 +1,153 @@
+"""An Alertmanager on the simulated clock, which follows the routes and inhibit rules that Outrider generates.
+
+Source: dispatch/dispatch.go, inhibit/inhibit.go and the DedupStage in notify/notify.go.
+"""
+
+from dataclasses import dataclass, field
+from functools import cache
+from types import SimpleNamespace
+
+from alert_rules.alertmanager.configuration import alertmanager_config
+from alert_rules.choices.settings import NOBODY
+from compose.alertmanager.api import AlertmanagerError, AlertStatus, ListedAlert
+from compose.alertmanager.conditions import conditions_in
+from telemetry.scrape.duration import parse_duration
+from tests.telemetry.recovery.person import LATE, Alert, Message, Mood
+
+_INHERITED = ("receiver", "group_by", "group_wait", "group_interval", "repeat_interval")
+
+
+@dataclass
+class _Group:
+    options: dict
+    due_at: float
+    alerts: dict = field(default_factory=dict)
+
+
+class Alertmanager:
+    """It stands in for the product's client too. Its log of notifications survives a restart, and its alerts do not."""
+
+    def __init__(self, rules, clock, service, person):
+        self._config = alertmanager_config(rules)
+        self._status = SimpleNamespace(original=str(self._config))
+        self._clock, self._service, self._person = clock, service, person
+        self._log = {}
+        self.is_reachable = True
+        self.served_at = None
+        self.start()
+
+    def start(self):
+        self._started_at = str(self._clock.wall())
+        self._alerts, self._groups = {}, {}
+
+    def stop(self):
+        self.start()
+        self._started_at = ""
+
+    # The API.
+
+    def process(self):
+        self._answer()
+        return SimpleNamespace(started_at=self._started_at, config=self._status)
+
+    def alerts_named(self, _):
+        self._answer()
+        return [
+            ListedAlert(
+                labels=dict(alert.labels),
+                annotations=alert.annotations,
+                starts_at=alert.starts_at,
+                status=AlertStatus(inhibited_by=["1"] if self._is_inhibited(alert) else None),
+            )
+            for alert in self._alerts.values()
+            if self._fires(alert)
+        ]
+
+    def post_alerts(self, alerts):
+        self._answer()
+        for alert in alerts:
+            assert alert.starts_at <= alert.ends_at
+            labels = frozenset(alert.labels.items())
+            self._alerts[labels] = alert
+            for path, options in _routes(self._config["route"], alert.labels):
+                key = repr((path, [(name, alert.labels.get(name, "")) for name in options["group_by"]]))
+                due_at = self._clock.wall() + parse_duration(options["group_wait"])
+                self._groups.setdefault(key, _Group(options, due_at)).alerts[labels] = alert
+
+    def _answer(self):
+        if not (self._started_at and self.is_reachable):
+            raise AlertmanagerError("no Alertmanager answered")
+        self.served_at = float(int(self._clock.wall()))
+
+    # The dispatcher.
+
+    def step(self):
+        now = self._clock.wall()
+        self._alerts = {labels: alert for labels, alert in self._alerts.items() if self._fires(alert)}
+        for key, group in list(self._groups.items()):
+            if group.due_at <= now and self._flush(key, group):
+                group.due_at = max(now, group.due_at + parse_duration(group.options["group_interval"]))
+                group.alerts = {labels: alert for labels, alert in group.alerts.items() if self._fires(alert)}
+                if not group.alerts:
+                    del self._groups[key]
+
+    def _flush(self, key, group):
+        """Notify if the group has changed. Return False if the receiver has failed."""
+        now = self._clock.wall()
+        shown = {labels: alert for labels, alert in group.alerts.items() if not self._is_inhibited(alert)}
+        firing = {labels for labels, alert in shown.items() if self._fires(alert)}
+        resolved = shown.keys() - firing
+        had_firing, had_resolved, at = self._log.get(key, (set(), set(), now))
+        is_repeat = now - at >= parse_duration(group.options["repeat_interval"])
+        has_news = firing - had_firing or resolved - had_resolved or is_repeat if firing else had_firing
+        if not shown or not has_news or group.options["receiver"] == NOBODY:
+            return True
+        alerts = tuple(Alert(labels, labels in firing, _text(alert)) for labels, alert in shown.items())
+        if self._service.mood_for(alerts) is not Mood.ACCEPTS:
+            return False
+        self._log[key] = firing, resolved, now
+        is_past = bool(firing) and all(LATE in alert.text for alert in alerts if alert.is_firing)
+        self._person.receive(Message(at=now, key=key, alerts=alerts, is_past=is_past))
+        return True
+
+    def _fires(self, alert):
+        return alert.ends_at.timestamp() > self._clock.wall()
+
+    def _is_inhibited(self, alert):
+        rules = (rule for rule in self._config["inhibit_rules"] if _matches(rule["target_matchers"], alert.labels))
+        return any(
+            self._fires(source)
+            and _matches(rule["source_matchers"], source.labels)
+            and all(source.labels.get(name) == alert.labels.get(name) for name in rule["equal"])
+            for rule in rules
+            for source in self._alerts.values()
+        )
+
+
+def _text(alert):
+    return " ".join(alert.annotations.get(name, "") for name in ("summary", "description"))
+
+
+def _routes(route, labels, path=(), inherited=None):
+    """Return the path and the options of each route at which an alert ends."""
+    matchers = route.get("matchers", ())
+    if not _matches(matchers, labels):
+        return []
+    options = (inherited or {}) | {name: route[name] for name in _INHERITED if name in route}
+    path = (*path, *matchers)
+    found = []
+    for child in route.get("routes", ()):
+        below = _routes(child, labels, path, options)
+        found += below
+        if below and not child.get("continue"):
+            break
+    return found or [(path, options)]
+
+
+def _matches(matchers, labels):
+    return all(each.holds(labels.get(each.name, "")) for matcher in matchers for each in _conditions(matcher))
+
+
+@cache
+def _conditions(matcher):
+    return list(conditions_in(matcher))

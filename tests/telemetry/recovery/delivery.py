@@ -1,0 +1,82 @@
+"""The product's outbox, sender and notifier in a simulated process, wired as in `compose/serve`."""
+
+from alert_rules.messages import Messages
+from compose.serve.delivery import entries
+from compose.serve.delivery.outbox import Outbox
+from compose.serve.delivery.sender import STEP_SECONDS, Sender, Source
+from compose.serve.notify import notifications
+from compose.serve.notify.apprise_service import AppriseService
+from compose.serve.notify.notifier import Notifier
+from compose.settings.file import parse_settings
+from tests.telemetry.recovery.webhook import URL, Request
+
+SETTINGS = parse_settings("""\
+cluster: prod
+delivery: direct
+serve: {address: "192.0.2.201:4650"}
+servers:
+  - {name: server-1, address: "192.0.2.1:4646"}
+  - {name: server-2, address: "192.0.2.2:4646"}
+  - {name: server-3, address: "192.0.2.3:4646"}
+receivers: [{name: operators, webhook: {url: "http://192.0.2.210/"}}]
+""")
+MESSAGES = Messages(SETTINGS.rules, "prod", "global", {})
+MESSAGES_PER_TICK = 20
+
+
+class Direct:
+    """Sends the alerts of *process* to *alertmanager*. *file* is the stored outbox."""
+
+    def __init__(self, process, file, alertmanager):
+        self._outbox = outbox = Outbox(MESSAGES, entries.decoded(file) if file else ())
+        outbox.instance, outbox.other_instances = process.name, process.peers
+        source = Source(
+            outbox=outbox, board=process.board, clock=process.clock, host_clock=process.host, alertmanagers=["only"]
+        )
+        self._sender = Sender(source, "only", alertmanager)
+
+    def step(self):
+        self._sender.step()
+
+    def saved(self):
+        return entries.encoded(self._outbox.entries.values())
+
+    def stop(self):
+        pass
+
+
+class Standalone:
+    """Notifies the webhook as `serve --notify` does. *file* is the stored notifications."""
+
+    def __init__(self, process, file):
+        stored = notifications.decoded(file) if file else notifications.Stored()
+        outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
+        outbox.instance = process.name
+        source = Source(outbox=outbox, board=process.board, clock=process.clock, host_clock=process.host)
+        self._file, self._region, self._requests = file, process.region, []
+        self._service = AppriseService(URL, 1, None)
+        self.notifier = Notifier(source, stored, self._store, lambda send: self._requests.append(Request(send)))
+        self.notifier.follow([self._service])
+
+    def step(self):
+        for request in self._hanging():
+            if request.resumes_at <= self._region.now:
+                request.resume()
+        self.notifier.write()
+        for _ in range(MESSAGES_PER_TICK):
+            if self.notifier.send(self._service) == STEP_SECONDS:
+                break
+        self._requests = self._hanging()
+
+    def saved(self):
+        return self._file
+
+    def stop(self):
+        for request in self._hanging():
+            request.resume(is_killed=True)
+
+    def _hanging(self):
+        return [request for request in self._requests if request.resumes_at is not None]
+
+    def _store(self, content):
+        self._file = content
