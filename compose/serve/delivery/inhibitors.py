@@ -4,12 +4,13 @@ An alert of `serve` fires for a day without it, and would hide a second outage f
 a copy as their source. It notifies nobody, and expires soon after `serve` dies or hangs.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import Severity
-from alert_rules.queries.dialect import INHIBITOR, INHIBITS_AS
+from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INHIBITOR, INHIBITS_AS
 from compose.serve.delivery.entries import Entry, Fingerprint, fingerprint_of
+from compose.serve.delivery.outbox import Outbox
 
 RENEW_SECONDS = 10.0
 VALID_SECONDS = 45.0
@@ -22,15 +23,15 @@ class Inhibitors:
     def __init__(self) -> None:
         self._posted_at: dict[Fingerprint, float] = {}
 
-    def lacking(self, entries: Iterable[Entry], now: float) -> set[Fingerprint]:
+    def lacking(self, outbox: Outbox, now: float) -> set[Fingerprint]:
         """Return the inhibitors to post. All are renewed together, which takes one request."""
-        wanted = _of_firing(entries)
+        wanted = _wanted(outbox)
         current = {inhibitor for inhibitor, at in self._posted_at.items() if now - at < RENEW_SECONDS}
         return set() if wanted <= current else wanted
 
-    def ended(self, entries: Iterable[Entry]) -> set[Fingerprint]:
+    def ended(self, outbox: Outbox) -> set[Fingerprint]:
         """Return the inhibitors to end."""
-        return self._posted_at.keys() - _of_firing(entries)
+        return self._posted_at.keys() - _wanted(outbox)
 
     def accepted(self, inhibitors: Collection[Fingerprint], posted_at: float | None) -> None:
         """Note that the Alertmanager has accepted *inhibitors*, or their ends if *posted_at* is None."""
@@ -45,8 +46,15 @@ class Inhibitors:
         self._posted_at = {}
 
 
-def _of_firing(entries: Iterable[Entry]) -> set[Fingerprint]:
-    return {_copy_of(entry) for entry in entries if entry.is_firing and entry.labels["alertname"] in INHIBITING}
+def _wanted(outbox: Outbox) -> set[Fingerprint]:
+    firing = (entry for entry in outbox.entries.values() if entry.is_firing and entry.labels["alertname"] in INHIBITING)
+    return {_copy_of(entry) for entry in firing if not _has_fallback_with_own_page(outbox, entry)}
+
+
+def _has_fallback_with_own_page(outbox: Outbox, entry: Entry) -> bool:
+    """Such a fall-back has paged while `serve` was away. If it were inhibited now, its "resolved" would never be sent."""
+    labels = entry.labels | {DECIDED_BY: BY_PROMETHEUS}
+    return any(not alert.is_muted and alert.labels != labels for alert in outbox.fallbacks_of(entry))
 
 
 def _copy_of(entry: Entry) -> Fingerprint:

@@ -171,8 +171,8 @@ class Sender:
         if not self._knows_inhibitors or is_hung:
             return []
         with source.lock:
-            entries = source.outbox.entries.values()
-            due = self._inhibitors.ended(entries) if are_ends else self._inhibitors.lacking(entries, now)
+            outbox = source.outbox
+            due = self._inhibitors.ended(outbox) if are_ends else self._inhibitors.lacking(outbox, now)
         if due:
             try:
                 self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=not are_ends) for inhibitor in due])

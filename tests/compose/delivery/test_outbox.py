@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from compose.alertmanager.api import AlertmanagerError, PostedAlert
+from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, PostedAlert
 from compose.serve.delivery.stamps import STAMP
 from telemetry.judging.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
 from telemetry.judging.causes import Cause, CauseKind
@@ -330,3 +330,18 @@ def test_the_fallback_of_another_installation_or_region_lends_no_labels(labels):
 
     [entry] = world.wait(3).serve.outbox.entries.values()
     assert ("a", "global") == (entry.labels["site"], entry.labels["region"])
+
+
+@pytest.mark.parametrize("takes_short_form", [True, False])
+def test_an_alert_that_a_proxy_refuses_holds_up_no_other(takes_short_form):
+    def filtered(alerts):
+        for alert in alerts:
+            if alert.labels["exported_job"] == "a" and ("description" in alert.annotations or not takes_short_form):
+                raise AlertmanagerRefused("403")
+        post_alerts(alerts)
+
+    world = World()
+    post_alerts, world.alertmanager.post_alerts = world.alertmanager.post_alerts, filtered
+
+    assert (["a/", "b/"] if takes_short_form else ["b/"]) == world.down("a", "b").wait(3).got()
+    assert takes_short_form != bool(world.serve.senders[0].problem)

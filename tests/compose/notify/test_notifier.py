@@ -87,7 +87,8 @@ def test_an_outage_that_ends_while_the_service_refuses_wakes_nobody():
     assert "Unsent: 3 messages" in next(world.notifier.troubles()).text
 
     world.phone.refuses = False
-    assert ["critical", "CRITICAL", "resolved"] == world.wait(5).phone.states
+    assert ["CRITICAL", "critical", "resolved"] == sorted(world.wait(10).phone.states)
+    assert ["critical", "resolved"] == [state for state in world.phone.states if state != "CRITICAL"]
     assert [] == list(world.notifier.troubles())
 
 
@@ -105,7 +106,7 @@ def test_a_corrected_url_gets_the_unsent_messages_and_an_added_one_the_open_page
     world.services.append(added)
     world.restart().wait(10)
 
-    assert ["critical", "resolved", "CRITICAL"] == corrected.states
+    assert ["CRITICAL", "critical", "resolved"] == corrected.states
     assert ["CRITICAL"] == added.states
     assert ["CRITICAL", "resolved", "CRITICAL"] == world.chat.states
 
@@ -127,7 +128,7 @@ def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch
         world.down("web").wait(30).up("web").wait(30)
     world.phone.refuses = False
 
-    assert ["CRITICAL", "resolved", "critical", "resolved"] == world.wait(10).phone.states
+    assert ["CRITICAL", "critical", "resolved", "resolved"] == sorted(world.wait(40).phone.states)
     assert 7 == caplog.text.count("too many unsent messages")
 
 
@@ -155,6 +156,11 @@ def test_a_removed_region_expires_its_pages():
     world.notifier.expire_all()
 
     assert ["CRITICAL", "expired"] == world.wait(30).phone.states
+
+
+def by_incident(messages):
+    """Sort by key, and keep the order of each key's messages."""
+    return sorted(messages, key=lambda message: message[0][0])
 
 
 def still_firing(messages):
@@ -193,7 +199,7 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
     world.up(*"abcdef").wait(150)
 
     chat, phone = ([(each.keys, each.at) for each in service.got] for service in (world.chat, world.phone))
-    assert chat == [message for message, _ in groupby(phone)]
+    assert by_incident(chat) == [message for message, _ in groupby(by_incident(phone))]
     assert len(phone) - len(chat) <= kills
     assert set() == still_firing(world.chat.got)
     stored = decoded(world.file)

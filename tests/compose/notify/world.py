@@ -31,10 +31,15 @@ class Recorder:
         self.clock = clock
         self.refuses = False
         self.kills = False
+        self.fails = lambda *_: None
+        self.attempts = []
         self.got = []
         self.times = []
 
-    def send(self, notification, **_):
+    def send(self, notification, *, is_short=False):
+        self.attempts.append((self.clock.now, is_short))
+        if failure := self.fails(notification, is_short):
+            raise NotSent("it did not accept the message", failure)
         if self.refuses:
             raise NotSent("it answers with HTTP status 429", Failure.UNAVAILABLE)
         self.got.append(notification)

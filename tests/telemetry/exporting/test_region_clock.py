@@ -40,3 +40,18 @@ def test_only_quick_answers_of_a_majority_set_it_and_a_step_back_is_reported():
     assert (-60, True) == (told(clock, -60, -60, -60), clock.repeats_the_past)
     host.advance(61)
     assert not clock.repeats_the_past
+
+
+@pytest.mark.parametrize(("leap", "seconds"), [(600, 600), (200_000, 86_400)])
+def test_it_may_be_ahead_until_a_server_confirms_it_and_for_as_long_as_it_has_leapt(leap, seconds):
+    host = Host()
+    clock = RegionClock(host, 1)
+    assert clock.may_be_ahead
+    told(clock, 0)
+    assert not clock.may_be_ahead
+
+    told(clock, leap)
+    host.advance(seconds - 5)
+    assert clock.may_be_ahead
+    host.advance(10)
+    assert not clock.may_be_ahead

@@ -36,6 +36,10 @@ class Alertmanager:
         self.served_at = None
         self.start()
 
+    @property
+    def is_running(self):
+        return bool(self._started_at)
+
     def start(self):
         self._started_at = str(self._clock.wall())
         self._alerts, self._groups = {}, {}
@@ -75,7 +79,7 @@ class Alertmanager:
                 self._groups.setdefault(key, _Group(options, due_at)).alerts[labels] = alert
 
     def _answer(self):
-        if not (self._started_at and self.is_reachable):
+        if not (self.is_running and self.is_reachable):
             raise AlertmanagerError("no Alertmanager answered")
         self.served_at = float(int(self._clock.wall()))
 

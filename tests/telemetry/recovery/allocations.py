@@ -159,6 +159,8 @@ class Allocation:
             if self.job.waits_for:
                 self._event(task, "Template", f"Missing: {self.job.waits_for}")
                 self._report()
+            elif self.job.start_seconds:
+                self._later(self.job.start_seconds, lambda task=task: self.start(task))
             else:
                 self.start(task)
 

@@ -21,6 +21,8 @@ class Case:
     crowd: Callable | None = None
     """Adds (True) or removes (False) so many other faults that the product cuts its list."""
     loses_data: bool = False
+    is_inhibited: bool = False
+    """Whether the person gets another alert about the same fault instead."""
 
     @property
     def name(self):

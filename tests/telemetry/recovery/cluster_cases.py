@@ -39,7 +39,7 @@ def old_leader_stays(region, network, name):
 
 
 @case("NomadQuorumAtRisk", opens=66, ends=15, source="operator")
-@case("NomadServerDown", opens=85, ends=15, source="operator")
+@case("NomadServerDown", opens=85, ends=15, source="operator", is_inhibited=True)
 def follower_dies(region, network, name):
     server = region.follower()
     yield {}
@@ -62,7 +62,7 @@ def followers_leave(region, network, name):
 
 
 @case("NomadQuorumAtRisk", opens=66, ends=15, source="operator")
-@case("NomadServerUnhealthy", opens=85, ends=15, source="operator")
+@case("NomadServerUnhealthy", opens=85, ends=15, source="operator", is_inhibited=True)
 def follower_lags(region, network, name):
     server = region.follower()
     yield {}

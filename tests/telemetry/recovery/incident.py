@@ -2,14 +2,17 @@
 
 from contextlib import contextmanager
 
+from telemetry.judging.alerts import BY_NAME
 from tests.telemetry.recovery.network import SOURCES
 from tests.telemetry.recovery.relay import OVERLAP_SECONDS
-from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
+from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS, Delivery
 
 HEALTHY_SECONDS = 50.0
 """Long enough for a group to count as serving, and for a process without state to finish its warm-up."""
 FORGOTTEN_SECONDS = 90.0
 """The product keeps no answer of Nomad for this long."""
+RESOLVED_SECONDS = 100.0
+"""The promised time from a recovery to its "resolved"."""
 FINE_SECONDS = 400.0
 """The clock leaps over the rest of a longer wait."""
 
@@ -24,6 +27,8 @@ class Incident:
         self._script = case.script(world.region, world.network, name)
         self.subject = next(self._script)
         self.labels = case.labels(self.subject)
+        if world.delivery is not Delivery.RELAY and BY_NAME[case.alert].subject:
+            self.labels.pop("instance", None)  # Only the relay's series say which process has such an alert.
         world.run(HEALTHY_SECONDS)
         self._healthy_state = world.first.saved()
 
@@ -43,15 +48,19 @@ class Incident:
         next(self._script, None)
 
     def expect_end(self, ending, seconds):
-        """Assert that the alert resolves within *seconds* and the rule's overlap, and that its record says why."""
+        """Assert that the record ends within *seconds* and says why, and that the person learns of it in time."""
+        world = self.world
         fine = min(seconds, FINE_SECONDS)
         if seconds > fine:
-            self.world.leap(seconds - fine)
-        has_resolved = self.world.run_until(lambda: not self.alerts(), fine + OVERLAP_SECONDS)
-        assert has_resolved, f"the alert still fires after {seconds} s"
-        records = (each for each in self.world.records(self.labels) if each.opened_at >= self._began_at)
-        endings = [each.ending for each in records]
-        assert [ending] == endings, f"the stored endings are {endings}"
+            world.leap(seconds - fine)
+        has_ended = world.run_until(lambda: not self.alerts() or None not in self._endings(), fine + OVERLAP_SECONDS)
+        assert has_ended, f"the alert still fires after {seconds} s"
+        delivery_seconds = OVERLAP_SECONDS if world.delivery is Delivery.RELAY else RESOLVED_SECONDS
+        assert world.run_until(lambda: not self.alerts(), delivery_seconds), 'no "resolved" arrived'
+        assert [ending] == self._endings(), f"the stored endings are {self._endings()}"
+
+    def _endings(self):
+        return [each.ending for each in self.world.records(self.labels) if each.opened_at >= self._began_at]
 
     @contextmanager
     def unchanged(self):

@@ -58,6 +58,8 @@ class Job:
     passes: Callable = always
     is_registered: bool = True
     """Whether the catalog has its running allocations."""
+    start_seconds: float = 0.0
+    """How long a new allocation needs to start its tasks, as for a download."""
     waits_for: str = ""
     has_room: bool = True
     run_seconds: float = 0.0
@@ -74,6 +76,11 @@ class Job:
     @property
     def is_parent(self):
         return bool(self.period or self.is_parameterized)
+
+    @property
+    def healthy_seconds(self):
+        """The `healthy_deadline` of an update and of a drain."""
+        return self.progress_seconds / 2
 
     @property
     def is_listed(self):
@@ -286,7 +293,7 @@ class Job:
             service["Checks"] = [{"Name": "alive", "Type": "http", "OnUpdate": "require_healthy"}]
         update = {"MaxParallel": self.count * self.has_deployments, "HealthCheck": "checks", "Canary": canaries}
         update |= {
-            "HealthyDeadline": int(self.progress_seconds * 5e8),
+            "HealthyDeadline": int(self.healthy_seconds * 1e9),
             "ProgressDeadline": int(self.progress_seconds * 1e9),
         }
         templates = [{"EmbeddedTmpl": f'{{{{ nomadVar "{self.variable}" }}}}'}] if self.variable else None

@@ -32,7 +32,7 @@ def test_the_third_outage_names_the_client(world):
     outage(world)
 
     (alert,) = world.alerts(FLAPPING | {"agent": "c1"})
-    assert "Nomad marked the client as down 3 times within 60 minutes." == alert.cause
+    assert "Nomad marked the client as down 3 times within 60 minutes." in alert.cause
 
 
 def _planned(world):

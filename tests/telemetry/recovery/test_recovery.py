@@ -14,7 +14,7 @@ from tests.telemetry.recovery.cases import CASES, named, nightly
 from tests.telemetry.recovery.incident import HEALTHY_SECONDS, Incident
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import DAY, HOUR
-from tests.telemetry.recovery.world import living
+from tests.telemetry.recovery.world import Delivery, living
 
 SEED_COST = 20
 """A seed takes every case, so it counts as this many of `OUTRIDER_PROMISE_SEEDS`."""
@@ -26,6 +26,22 @@ STEADY_SECONDS = 300.0
 EXPIRED = "Expired without a recovery"
 
 every_seed = pytest.mark.parametrize("seed", SEEDS)
+RELAY = pytest.param(Delivery.RELAY, marks=pytest.mark.slow, id="relay")
+DIRECT, NOTIFY = (pytest.param(each, id=each.value) for each in (Delivery.DIRECT, Delivery.NOTIFY))
+
+
+def _deliveries(case):
+    """Only the pages run with `--notify` too, which shares the outbox."""
+    if case.is_inhibited:
+        return [RELAY]
+    return [DIRECT, NOTIFY, RELAY] if BY_NAME[case.alert].is_critical else [DIRECT, RELAY]
+
+
+RUNS = [
+    pytest.param(case, *delivery.values, marks=delivery.marks, id=f"{case.name}-{delivery.id}")
+    for case in CASES
+    for delivery in _deliveries(case)
+]
 
 
 def test_every_alert_has_a_case():
@@ -33,9 +49,9 @@ def test_every_alert_has_a_case():
 
 
 @every_seed
-@pytest.mark.parametrize("case", CASES, ids=lambda each: each.name)
-def test_an_alert_outlives_its_evidence_and_ends_after_the_repair(case, seed):
-    with living(f"{seed} {case.name}") as world:
+@pytest.mark.parametrize(("case", "delivery"), RUNS)
+def test_an_alert_outlives_its_evidence_and_ends_after_the_repair(case, delivery, seed):
+    with living(f"{seed} {case.name}", delivery) as world:
         incident = Incident(world, case)
         incident.open()
         with incident.unchanged():
@@ -153,24 +169,44 @@ EXPIRIES = {
 }
 
 
+def _almost_expired(world, what):
+    """Return an incident that stays open until five minutes before its expiry."""
+    script, seconds, remove = EXPIRIES[what]
+    world.run(10)
+    world.leap(600)  # A younger process expires nothing.
+    incident = Incident(world, named(script))
+    incident.open()
+    remove(world)
+    with incident.unchanged():
+        world.run(120)
+        world.leap(seconds / 2, stride=6 * HOUR)
+        world.note("restart")
+        world.first.stop()
+        world.first.start()
+        world.run(30)
+        world.leap(seconds / 2 - 330, stride=6 * HOUR)
+    return incident
+
+
 @pytest.mark.parametrize("what", EXPIRIES)
 def test_an_alert_whose_subject_is_gone_expires_and_says_so(what):
-    script, seconds, remove = EXPIRIES[what]
     with living(FIRST) as world:
-        world.run(10)
-        world.leap(600)  # A younger process expires nothing.
-        incident = Incident(world, named(script))
-        incident.open()
-        remove(world)
+        incident = _almost_expired(world, what)
+
+        incident.expect_end(Ending.EXPIRED, 330)
+
+        alerts = [alert for message in world.person.received for alert in message.alerts]
+        ends = [alert for alert in alerts if not alert.is_firing and alert.identity.issuperset(incident.labels.items())]
+        assert [True] == [EXPIRED in alert.text for alert in ends]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("what", EXPIRIES)
+def test_the_relay_says_that_an_alert_has_expired_before_it_ends(what):
+    with living(FIRST, Delivery.RELAY) as world:
+        incident = _almost_expired(world, what)
 
         with incident.unchanged():
-            world.run(120)
-            world.leap(seconds / 2, stride=6 * HOUR)
-            world.note("restart")
-            world.first.stop()
-            world.first.start()
-            world.run(30)
-            world.leap(seconds / 2 - 330, stride=6 * HOUR)
             assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
             assert world.run_until(lambda: incident.alerts()[0].cause.startswith(EXPIRED), 330), "it did not expire"
             world.run(280)
@@ -187,7 +223,7 @@ def test_a_fault_that_lasts_does_not_expire(script):
         with incident.unchanged():
             world.leap(DAY + 2 * HOUR, stride=6 * HOUR)
 
-        assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
+        assert [False] == [EXPIRED in each.cause for each in incident.alerts()]
 
 
 class Notifications:

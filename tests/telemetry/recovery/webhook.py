@@ -68,7 +68,7 @@ class Webhook:
 
     def __init__(self, clock, service, person):
         self._clock, self._service, self._person = clock, service, person
-        self._refused = {}
+        self._last = {}
         """The last full text of each incident. A short form stands for it, because the person then runs `why`."""
 
     @contextmanager
@@ -76,12 +76,16 @@ class Webhook:
         with patch.object(HTTPAdapter, "send", lambda _, request, timeout, **__: self._answer(request, timeout)):
             yield
 
+    def messages(self):
+        """Return the last message of each incident, whether or not the service has taken it."""
+        return self._last.values()
+
     def _answer(self, request, timeout):
         if request.method == "GET":
             return _response(request, 200)
         body = json.loads(request.body)
-        message = self._message(body) if body["alerts"] else self._refused[body["key"]]
-        self._refused[body["key"]] = message
+        message = self._message(body) if body["alerts"] else self._last[body["key"]]
+        self._last[body["key"]] = message
         mood = self._service.mood_for(message.alerts)
         if mood is Mood.IS_DOWN:
             return _response(request, 503)

@@ -153,7 +153,7 @@ class World:
         self.first, self.second = (Process(name, self.network, self.random, self._deliver) for name in _ADDRESSES)
         self.prometheus, self.firing = Prometheus(_ADDRESSES), {}
         self.watch = lambda: None
-        self.steps = deque([f"seed {seed}"], maxlen=200)
+        self.steps = deque([f"seed {seed}"], maxlen=400)
         Job(self.region, "bystander", namespace="default").submit()
         self.region.advance(600.0)
 

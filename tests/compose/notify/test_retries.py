@@ -1,0 +1,88 @@
+"""One message never holds up another incident, and a message that may have arrived is repeated rarely."""
+
+from itertools import pairwise
+
+import pytest
+
+from compose.serve.notify.notifications import Notification, State, Unsent
+from compose.serve.notify.schedule import Schedule
+from compose.serve.notify.service import Failure
+from compose.serve.notify.texts import DOWN_AGAIN
+from telemetry.jobs.sight import Blindness
+from telemetry.judging import alerts
+from tests.compose.notify.test_notifier import fire
+from tests.compose.notify.world import World
+
+
+def about(job, failure):
+    return lambda notification, _: failure if job in notification.subject else None
+
+
+@pytest.mark.parametrize("failure", Failure)
+def test_a_message_that_always_fails_delays_no_other_incident(failure):
+    world = World()
+    world.phone.fails = about("web", failure)
+
+    world.down("web").wait(600).down("db").wait(4)
+
+    assert ["CRITICAL: NomadJobDown default/db in demo/global"] == [each.title for each in world.phone.got]
+    assert "Unsent: 1 message" in next(world.notifier.troubles()).text
+
+
+def test_a_request_that_hangs_leaves_the_other_incidents_due():
+    page = Notification(keys=("a",), at=0.0, state=State.CRITICAL, subject="", lines=())
+    waiting = {name: [Unsent(notification=page, services=["phone"])] for name in "ab"}
+    schedule = Schedule()
+
+    attempts = [schedule.begin(waiting, [], now) for now in (0.0, 2.0, 4.0)]
+
+    assert ["a", "b", None] == [attempt and attempt.incident for attempt in attempts]
+
+
+def test_the_short_form_follows_a_refusal_at_once():
+    world = World()
+    world.phone.fails = lambda _, is_short: None if is_short else Failure.REFUSED
+
+    world.down("web").wait(4)
+
+    assert [(world.chat.times[0], False), (world.chat.times[0], True)] == world.phone.attempts
+
+
+def test_the_pause_after_a_time_out_doubles_up_to_five_minutes():
+    world = World()
+    world.phone.fails = lambda *_: Failure.UNANSWERED
+
+    world.down("web").wait(1_200)
+
+    pauses = [later - earlier for (earlier, _), (later, _) in pairwise(world.phone.attempts)]
+    assert [30, 30, 60, 120, 240, 300, 300] == pauses
+
+
+def test_a_service_that_is_down_gets_one_retry_at_a_time():
+    world = World()
+    world.phone.refuses = True
+    for job in "ab":
+        world.down(job).wait(100)
+    world.phone.attempts.clear()
+
+    assert 10 == len(world.wait(50).phone.attempts)
+
+
+@pytest.mark.parametrize("failure", [Failure.REFUSED, Failure.UNANSWERED])
+def test_a_warning_that_always_fails_does_not_hold_up_the_page_of_its_incident(failure):
+    world = fire(World(), alerts.JOBS_UNWATCHED)
+    world.phone.fails = lambda notification, _: failure if notification.state is State.WARNING else None
+    world.board.sight.lose(Blindness.DENIED)
+
+    assert ["CRITICAL"] == world.wait(900).phone.states
+    assert [] == list(world.notifier.troubles())
+
+
+def test_an_end_that_arrives_after_the_next_page_says_so():
+    world = World().down("web").wait(60)
+    world.phone.fails = lambda notification, _: None if notification.state.is_firing else Failure.UNAVAILABLE
+    world.up("web").wait(60).down("web").wait(60)
+    world.phone.fails = lambda *_: None
+
+    assert ["CRITICAL", "CRITICAL", "resolved"] == world.wait(10).phone.states
+    assert world.phone.got[-1].title.startswith(f"RESOLVED: {DOWN_AGAIN}")
