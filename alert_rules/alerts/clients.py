@@ -147,7 +147,7 @@ MANY_DOWN = decided(
     description=f"""
     Look for a common cause, such as a failed rack, a network outage or a recent update.
     {cause_or("At least $share of the clients failed within $recent. `nomad node status` lists them.")} Nomad
-    reschedules their allocations on other clients if there is capacity.
+    replaces their allocations on other clients if the jobs allow it and there is capacity.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -326,8 +326,8 @@ HEARTBEATS_MISSED = AlertSpec(
     summary="Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Check the network between clients and servers. Also check the load on the clients. The servers marked some clients
-    as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
-    allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader,
+    as down, but Prometheus saw no outage of those clients. Nomad replaces their allocations if the jobs allow it, so two
+    copies of an allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader,
     `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
     """,
     dashboard=SCHEDULER,

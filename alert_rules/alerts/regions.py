@@ -57,8 +57,8 @@ ZONE_DOWN = decided(
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description=f"""
     Check your provider's status page, or check the zone's power and network.
-    {cause_or("Prometheus reaches no server and no client in the zone.")} Nomad reschedules the zone's allocations in
-    the other zones if there is capacity. If another server fails, the cluster may lose its quorum.
+    {cause_or("Prometheus reaches no server and no client in the zone.")} Nomad replaces the zone's allocations in
+    the other zones if the jobs allow it and there is capacity. If another server fails, the cluster may lose its quorum.
     """,
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),

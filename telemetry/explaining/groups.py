@@ -15,7 +15,7 @@ from telemetry.jobs.policies.durations import PRESTART_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import Reason
-from telemetry.jobs.wording import missed_deadline, templates_of, wait_of
+from telemetry.jobs.wording import missed_deadline, not_replaced, templates_of, wait_of
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
@@ -105,6 +105,8 @@ def _notes(group: GroupEvidence, *, has_service_fault: bool) -> Iterator[str]:
         yield from partial_failures(group)
     if too_slow := missed_deadline(group.timeline, group.job.SubmitTime / NANOSECONDS):
         yield too_slow
+    if no_replacement := not_replaced(group.timeline):
+        yield f'Group "{group.timeline.spec.Name}": {no_replacement}'
 
 
 def _without(allocations: list[Allocation], faults: list[Fault]) -> list[Allocation]:

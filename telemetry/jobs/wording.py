@@ -78,6 +78,37 @@ def missed_deadline(timeline: Timeline, since: float) -> str:
     return f"An allocation missed its healthy_deadline of {length}: {missing}."
 
 
+def not_replaced(timeline: Timeline) -> str:
+    """Say that Nomad will not replace the disconnected allocations of a service, and why; "" if it will."""
+    if timeline.is_system:
+        return ""
+    clients_by_reason: dict[str, list[str]] = {}
+    for allocation in timeline.allocations:
+        if allocation.is_disconnected and not allocation.replacement:
+            version = timeline.version_numbered(allocation.version) or timeline.version
+            if reason := _why_not_replaced(version.spec):
+                clients_by_reason.setdefault(reason, []).append(f"{allocation.client or allocation.node:.40}")
+    if not clients_by_reason:
+        return ""
+    reason, clients = min(clients_by_reason.items())
+    what = "the allocation" if len(clients) == 1 else f"{len(clients)} allocations"
+    where = f"client {clients[0]}" if len(set(clients)) == 1 else f"{len(set(clients))} clients"
+    return f"Nomad will not replace {what} on {where}{reason}."
+
+
+def _why_not_replaced(spec: TaskGroup) -> str:
+    """Return the end of the sentence of `not_replaced`, or "" if the group allows a replacement."""
+    if spec.PreventRescheduleOnLost:
+        return ": the group sets prevent_reschedule_on_lost"  # It also holds after `max_client_disconnect`.
+    period = f" for at least {duration(spec.lost_after_seconds)} after the disconnect" if spec.may_disconnect else ""
+    if spec.Disconnect is not None and spec.Disconnect.Replace is False:
+        return f"{period}: the group sets replace = false"
+    policy = spec.ReschedulePolicy
+    if policy is not None and not (policy.Unlimited or policy.Attempts):
+        return f"{period}: the group turns rescheduling off"
+    return ""
+
+
 def templates_of(spec: TaskGroup, task: str) -> str:
     """Return the templates that can restart *task*. Nomad does not say which one did."""
     templates = next((each.Templates for each in spec.Tasks or () if each.Name == task), None) or ()

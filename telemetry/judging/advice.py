@@ -12,7 +12,7 @@ from telemetry.judging import alerts
 from telemetry.judging.definition import Alert
 from telemetry.shared.commands import Place, with_place
 
-RESCHEDULED = "Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running."
+RESCHEDULED = "Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running."
 
 _CAUSE = "{cause}"
 _JOB = "-namespace {namespace} {job}"

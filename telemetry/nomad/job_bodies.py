@@ -226,6 +226,7 @@ class Task(msgspec.Struct, frozen=True, gc=False):
 
 class _Disconnection(msgspec.Struct, frozen=True, gc=False):
     LostAfter: int = 0
+    Replace: bool | None = None
 
 
 class _Disk(msgspec.Struct, frozen=True, gc=False):
@@ -247,6 +248,7 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     EphemeralDisk: _Disk | None = None
     RestartPolicy: Restarting | None = None
     ReschedulePolicy: Rescheduling | None = None
+    PreventRescheduleOnLost: bool | None = None
 
     @property
     def migrates_data(self) -> bool:
@@ -254,9 +256,15 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
         return self.EphemeralDisk is not None and self.EphemeralDisk.Migrate
 
     @property
+    def lost_after_seconds(self) -> float:
+        """How long the allocations of a silent client stay unknown before they are lost; 0 without such a setting."""
+        lost_after = self.Disconnect.LostAfter if self.Disconnect is not None else 0
+        return (lost_after or self.MaxClientDisconnect or 0) / NANOSECONDS
+
+    @property
     def may_disconnect(self) -> bool:
         """Whether Nomad marks the allocations of a silent client as unknown, not as lost."""
-        return bool(self.MaxClientDisconnect or (self.Disconnect is not None and self.Disconnect.LostAfter))
+        return bool(self.lost_after_seconds)
 
     @property
     def main_services(self) -> tuple[Service, ...]:

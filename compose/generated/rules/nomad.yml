@@ -790,7 +790,7 @@ groups:
       decided_by: prometheus
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check your provider's status page, or check the zone's power and network. Prometheus reaches no server and no client in the zone. Nomad reschedules the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Check your provider's status page, or check the zone's power and network. Prometheus reaches no server and no client in the zone. Nomad replaces the zone's allocations in the other zones if the jobs allow it and there is capacity. If another server fails, the cluster may lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadZoneDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}
@@ -807,7 +807,7 @@ groups:
       decided_by: prometheus
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients failed within 5m. `nomad node status -address http://server-1:4646 -region global` lists them. Nomad reschedules their allocations on other clients if there is capacity. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients failed within 5m. `nomad node status -address http://server-1:4646 -region global` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadManyClientsDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=491490
@@ -845,7 +845,7 @@ groups:
       severity: warning
     annotations:
       summary: Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
+      description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad replaces their allocations if the jobs allow it, so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster''s problems.'
       incident_url: http://127.0.0.1:4650/incident?alert=NomadHeartbeatsMissed&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&viewPanel=893715
@@ -918,7 +918,7 @@ groups:
       decided_by: prometheus
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client. Without heartbeats, the servers reschedule the client's allocations. The old tasks may still be running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client. Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadClientDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490

@@ -80,7 +80,7 @@ class JobCase:
     def found(
         self, *sentences: str, argument: str = "", basis: Basis = NO_BASIS, shares: bool = True, may_open: bool = True
     ) -> Finding:
-        """Return a finding. *shares* is False for a fault that cannot have a cause outside the job."""
+        """Return a finding. *shares* is False for a fault that must not join the incident of a shared cause."""
         text, origin, version = self.culprit() if shares else Culprit()
         return Finding(
             self.subject,

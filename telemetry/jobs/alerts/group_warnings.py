@@ -7,7 +7,7 @@ from telemetry.jobs.alerts.cases import GroupCase, Rule
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS, WELL_SECONDS
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
-from telemetry.jobs.wording import templates_of, wait_of
+from telemetry.jobs.wording import not_replaced, templates_of, wait_of
 from telemetry.judging import alerts
 from telemetry.judging.causes import Cause, CauseKind, Variable
 from telemetry.judging.records import NAMES_MAX, Basis, Finding, Record, duration
@@ -73,7 +73,14 @@ def _disconnected(case: GroupCase, _: Record | None) -> Finding | None:
     if not case.timeline.counts.disconnected:
         return None
     names = sorted(allocation.id for allocation in case.timeline.allocations if allocation.is_disconnected)
-    return case.found(f"Allocations on disconnected clients: {len(names)}.", basis=Basis(tuple(names[:NAMES_MAX])))
+    no_replacement = not_replaced(case.timeline)
+    return case.found(
+        no_replacement,
+        f"Allocations on disconnected clients: {len(names)}.",
+        basis=Basis(tuple(names[:NAMES_MAX])),
+        # The message of the client's incident only lists the job, and would hide that it needs a person.
+        shares=not no_replacement,
+    )
 
 
 def _is_reconnected(case: GroupCase, record: Record) -> bool:
