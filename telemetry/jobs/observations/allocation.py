@@ -30,7 +30,7 @@ class Reach(NamedTuple):
     """The periods with a barrier."""
     promoted_at: float = 0.0
     reconnected_at: float = 0.0
-    """When its client was last reached again after `Barrier.DISCONNECTED`."""
+    """When its unreachable client was last found to be back."""
     is_client_silent: bool = False
     """Whether its client did not answer the last probe. Nomad needs up to 30 s to notice a dead client."""
 

@@ -66,7 +66,8 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
         reach = reach._replace(barred=reach.barred[:-1], reconnected_at=now)
     elif reach.barrier is not None:
         lifted = Span(reach.barred[-1].start, now)
-        reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted))
+        reconnected_at = now if reach.barrier is Barrier.CLIENT else reach.reconnected_at
+        reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted), reconnected_at=reconnected_at)
     if barrier is not None:
         reach = reach._replace(barred=tuple(union([*reach.barred, Span(since, OPEN)])))
     return replace(known, reach=reach._replace(barrier=barrier))

@@ -137,6 +137,8 @@ def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Span]:
 def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:
     if run.end in {OPEN, verdict.stopped_at}:
         return True  # The page has counted it as service.
+    if any(allocation.reach.reconnected_at == run.start for allocation in timeline.allocations):
+        return True  # It is dated by the read that found the client again, so it may have begun much earlier.
     if not is_steady(run.seconds):
         return False
     return any(is_steady(part.seconds) for part in overlap([run], _confirmed_runs(timeline)))

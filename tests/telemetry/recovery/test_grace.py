@@ -265,14 +265,15 @@ def test_a_replacement_that_had_to_wait_for_a_client_gets_no_grace(past, waits, 
     assert (is_paged, is_paged) == (bool(pages(past)), past.of(job).down_seconds > 0)
 
 
-def test_a_client_that_returns_unseen_leaves_no_outage_of_a_job_with_disconnect(past):
+@pytest.mark.parametrize("disconnects", [True, False])
+def test_the_run_after_a_client_has_returned_unseen_is_no_down_time(past, disconnects):
     """The history of `search` in the random drill 955513.
 
-    Its client hangs during an election, and returns while `serve` is denied. The task runs throughout, and crashes 28 s
+    Its client hangs during an election, and returns while `serve` is denied. The task runs throughout, and crashes 25 s
     after `serve` can read again.
     """
     region, network = past.region, past.world.network
-    job = past.job(disconnects=True)
+    job = past.job(disconnects=disconnects)
     [allocation] = job.live()
     for server in region.servers[:2]:
         region.kill_server(server)
@@ -287,11 +288,14 @@ def test_a_client_that_returns_unseen_leaves_no_outage_of_a_job_with_disconnect(
     allocation.client.is_up = True
     past.run(90)
     network.allow("token")
-    past.run(25)
+    allowed_at = region.now
+    past.run(20 + 25)  # The simulated readers need 20 s to resume.
     allocation.crash(delay=1_000)
     past.run(10)
 
-    assert ([], near(10, 1)) == (pages(past), past.of(job).down_seconds)
+    assert near(10, 1) == past.of(job, allowed_at).down_seconds
+    if disconnects:
+        assert ([], near(10, 1)) == (pages(past), past.of(job).down_seconds)
 
 
 def test_the_time_on_an_unreachable_client_does_not_end_a_page(past):
