@@ -103,8 +103,15 @@ STEPS = (
     Step("installs", "from-last-release", 12, "install-upgrade", beside="random"),
     Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'", beside="random"),
     Step("code", "upgrade", 20, "upgrade", beside="deploy"),
-    Step("code", "sim", 5, "sim ARGS='--first {seed}'"),
-    Step("code", "histories", 5, "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'"),
+    Step("code", "stories", 11, "stories SEED={seed}"),
+    Step("code", "sim", 7, "sim ARGS='--first {seed}'", beside="stories"),
+    Step(
+        "code",
+        "histories",
+        5,
+        "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'",
+        beside="stories",
+    ),
     Step("code", "properties", 12, "properties SEED={seed} SEEDS=60"),
 )
 

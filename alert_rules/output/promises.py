@@ -49,7 +49,8 @@ take five minutes.
 ### Limits
 
 1. **A page needs a running Alertmanager,** unless you use `serve --notify`. Only the dead man's switch reports a dead one.
-   Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back. An outage that has ended by then is not sent.
+   Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back. An outage that `serve` could not see is not sent.
+   Alertmanager drops an alert that ends while its own receiver is failing.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
    the minute after a restart of Alertmanager. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and

@@ -68,7 +68,7 @@ same name, and the label `decided_by="prometheus"`.
 
 A `serve` that has reached no Alertmanager for 10 s counts as not evaluating, and OutriderJobsUnwatched warns about it.
 
-In Alertmanager, an alert of `serve` inhibits its fall-back, so you get one notification. NomadQuorumLost and NomadNoLeader
+In Alertmanager, a running `serve` [inhibits](../operate/delivery.md#inhibitions) the fall-back of its alert, so you get one notification. NomadQuorumLost and NomadNoLeader
 also inhibit each other's fall-back, as do NomadZoneDown and NomadManyClientsDown.
 
 Some fall-backs use recorded steps instead of `for`, so that they survive a restart of Prometheus and take over at once:

@@ -22,16 +22,18 @@ class Inhibitors:
 
     def __init__(self) -> None:
         self._posted_at: dict[Fingerprint, float] = {}
+        self._withheld: set[Fingerprint] = set()
+        """Their fall-back has paged while `serve` was away. If it were inhibited, its "resolved" would never be sent."""
 
     def lacking(self, outbox: Outbox, now: float) -> set[Fingerprint]:
         """Return the inhibitors to post. All are renewed together, which takes one request."""
-        wanted = _wanted(outbox)
+        wanted = self._wanted(outbox)
         current = {inhibitor for inhibitor, at in self._posted_at.items() if now - at < RENEW_SECONDS}
         return set() if wanted <= current else wanted
 
     def ended(self, outbox: Outbox) -> set[Fingerprint]:
         """Return the inhibitors to end."""
-        return self._posted_at.keys() - _wanted(outbox)
+        return self._posted_at.keys() - self._wanted(outbox)
 
     def accepted(self, inhibitors: Collection[Fingerprint], posted_at: float | None) -> None:
         """Note that the Alertmanager has accepted *inhibitors*, or their ends if *posted_at* is None."""
@@ -45,14 +47,15 @@ class Inhibitors:
         """Note that the Alertmanager has restarted."""
         self._posted_at = {}
 
-
-def _wanted(outbox: Outbox) -> set[Fingerprint]:
-    firing = (entry for entry in outbox.entries.values() if entry.is_firing and entry.labels["alertname"] in INHIBITING)
-    return {_copy_of(entry) for entry in firing if not _has_fallback_with_own_page(outbox, entry)}
+    def _wanted(self, outbox: Outbox) -> set[Fingerprint]:
+        inhibiting = (entry for entry in outbox.entries.values() if entry.labels["alertname"] in INHIBITING)
+        firing = {_copy_of(entry): entry for entry in inhibiting if entry.is_firing}
+        self._withheld &= firing.keys()
+        self._withheld |= {copy for copy, entry in firing.items() if _has_fallback_with_own_page(outbox, entry)}
+        return firing.keys() - self._withheld
 
 
 def _has_fallback_with_own_page(outbox: Outbox, entry: Entry) -> bool:
-    """Such a fall-back has paged while `serve` was away. If it were inhibited now, its "resolved" would never be sent."""
     labels = entry.labels | {DECIDED_BY: BY_PROMETHEUS}
     return any(not alert.is_muted and alert.labels != labels for alert in outbox.fallbacks_of(entry))
 

@@ -132,7 +132,14 @@ class JobLists:
         """Nomad keeps the evaluations of a purged job until its next garbage collection."""
         if key[0] not in namespaces and not self.allows(key[0]):
             return None
-        evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
+        try:
+            evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
+        except ApiFailure as error:
+            # One failing request must not hide all other jobs.
+            self._check_is_wanted()
+            self.namespaces()
+            log.warning("cannot tell whether a job was purged namespace=%s job=%.100r error=%.300r", *key, str(error))
+            return False if self.allows(key[0]) else None
         return any(evaluation.CreateIndex in indexes for evaluation in evaluations)
 
     def read_job_into(self, workload: Workload, key: JobKey, now: float) -> bool:

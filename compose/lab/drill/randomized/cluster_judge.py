@@ -25,6 +25,8 @@ _DELIVERY = 30.0
 """A page may arrive this long after its cause has ended."""
 _NEW_OUTAGE = 20.0
 """If the cluster recovers for less than this, the previous outage's page may stay open."""
+_INHIBITS_AT_LEAST = 30.0
+"""The inhibitions of `serve` outlast it by this long."""
 _PROBE = 1.0
 """An outage begins up to this long after the last write that succeeded."""
 _CUT_OFF = "cut off"
@@ -145,6 +147,7 @@ class ClusterJudge:
         self._end, self._slower, self._ends_later = record.seconds, record.slower, record.ends_later
         self._sight = sight
         self._rules_slower = record.rules_slower
+        self._serve_away = sight.no_serve | during(record, Kind.DELIVERY_CUT) if record.is_direct else Spans()
         self._shared = [each for each in record.notices if each.is_shared]
         pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
         self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
@@ -233,6 +236,8 @@ class ClusterJudge:
         if Excuse.DELAYED_PAGE not in self._sight.excuses:
             late.clear()
         for before, page in pairwise(each for each in own if each.opened not in late):
+            if page.first.is_fall_back and self._serve_was_away(before.opened, page.opened):
+                continue
             what = f"{page.alert} came for the outage that {before.alert} reported at {before.opened:.0f} s"
             yield Violation(Promise.ONE_PAGE, start, page.opened, what)
         for page in self._of(duty):
@@ -242,6 +247,10 @@ class ClusterJudge:
             if is_early and not is_reported and not duty.covered.has(page.closed):
                 what = f"{page.alert} ended during the outage from {start:.0f} to {end:.0f} s"
                 yield Violation(Promise.NO_FALSE_RESOLVED, start, page.closed, what)
+
+    def _serve_was_away(self, since: float, until: float) -> bool:
+        """A `serve` that is dead or cut off stops inhibiting, so its fall-back may page for the same outage."""
+        return any(end - start >= _INHIBITS_AT_LEAST for start, end in self._serve_away.within(since, until))
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
         is_rule = page.is_fall_back or page.alert == _RULES_FAIL

@@ -1,10 +1,11 @@
-"""Judges what only `serve --notify` promises: every message once and in order, its volume, and the heartbeat.
+"""Judges what only `serve --notify` promises: each message once, its order and volume, and the heartbeat.
 
-ntfy refuses at times, and the webhook never does. Both must end up with the same messages.
+ntfy refuses at times, and the webhook never does. Both must end up with the same messages, and with those of each
+incident in the same order.
 """
 
 from collections.abc import Iterator, Sequence
-from itertools import pairwise, zip_longest
+from itertools import pairwise
 
 from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.record import CRITICAL, Kind, Message, Record
@@ -13,6 +14,7 @@ from compose.lab.drill.randomized.violations import Promise, Violation
 
 _LATE = "This message is late."
 _HAS_ENDED = "the alert has ended"
+_DOWN_AGAIN = " earlier alert only, failing again:"
 _REQUEST = 1.0
 """A kill this soon after a message may have come before its answer."""
 _HEARTBEAT = 60.0
@@ -35,7 +37,8 @@ def violations(record: Record, sight: Sight) -> Iterator[Violation]:
 
 
 def _content(message: Message) -> tuple[str, ...]:
-    return message.title, *(line for line in message.text.splitlines() if not line.startswith(_LATE))
+    title = message.title.replace(_DOWN_AGAIN, "")
+    return title, *(line for line in message.text.splitlines() if not line.startswith(_LATE))
 
 
 def _repeats(record: Record, messages: Sequence[Message]) -> Iterator[Violation]:
@@ -51,14 +54,40 @@ def _once(messages: Sequence[Message]) -> list[Message]:
 
 
 def _differences(record: Record, sight: Sight) -> Iterator[Violation]:
+    unmatched = _once(record.messages)
+    pairs = []
+    for copy in _once(record.copies):
+        message = next((message for message in unmatched if _content(message) == _content(copy)), None)
+        if message is None:
+            yield from _lost(record, sight, copy)
+        else:
+            unmatched.remove(message)
+            pairs.append((copy, message))
+    for message in unmatched:
+        yield from _lost(record, sight, message)
+    yield from _order(record, pairs)
+    yield from _volumes(record, pairs)
+
+
+def _lost(record: Record, sight: Sight, message: Message) -> Iterator[Violation]:
+    if (sight.mute | sight.no_serve).after(message.at, MARGIN) < record.seconds:
+        what = f"{message.title!r} reached only one of the two services"
+        yield Violation(Promise.NO_MISSED_PAGE, message.at, message.at, what)
+
+
+def _order(record: Record, pairs: Sequence[tuple[Message, Message]]) -> Iterator[Violation]:
+    last_places: dict[str, int] = {}
+    for copy, message in pairs:
+        incident = next((notice.key for notice in record.notices if notice.at == copy.at), "")
+        place = record.messages.index(message)
+        if place < last_places.get(incident, 0):
+            yield Violation(Promise.NO_MISSED_PAGE, message.at, message.at, f"{message.title!r} came out of order")
+        last_places[incident] = place
+
+
+def _volumes(record: Record, pairs: Sequence[tuple[Message, Message]]) -> Iterator[Violation]:
     paged: set[str] = set()
-    for copy, message in zip_longest(_once(record.copies), _once(record.messages)):
-        first = copy or message
-        if copy is None or message is None or _content(copy) != _content(message):
-            if (sight.mute | sight.no_serve).after(first.at, MARGIN) < record.seconds:
-                what = f"{first.title!r} reached only one of the two services, or came out of order"
-                yield Violation(Promise.NO_MISSED_PAGE, first.at, first.at, what)
-            return
+    for copy, message in pairs:
         alerts = (notice for notice in record.notices if notice.at == copy.at)
         keys = {notice.key for notice in alerts if notice.is_firing and notice.severity == CRITICAL}
         may_be_loud = bool(keys) and _HAS_ENDED not in message.text

@@ -70,6 +70,15 @@ def test_serve_takes_a_fall_back_over_only_in_its_group():
     assert TWICE in direct(fall_back + paged(QUORUM, 150, 200, key="other"), leaderless=[(100, 160)])
 
 
+@pytest.mark.parametrize(("killed_at", "is_twice"), [(125, False), (160, True)])
+def test_a_fall_back_may_page_again_only_after_serve_has_been_away(killed_at, is_twice):
+    notices = paged(QUORUM, 120, 260) + paged(QUORUM, 175, 260, key="other", is_fall_back=True)
+
+    found = direct(notices, [act(Kind.EXPORTER_KILLED, killed_at, 190)], leaderless=[(100, 220)])
+
+    assert is_twice == (TWICE in found)
+
+
 @pytest.mark.parametrize(
     ("kind", "alert"), [(Kind.DELIVERY_CUT, "OutriderJobsUnwatched"), (Kind.PROMETHEUS_FULL, PROMETHEUS_DOWN)]
 )

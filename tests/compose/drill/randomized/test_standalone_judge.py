@@ -41,6 +41,14 @@ def test_violations(changes, expected):
     assert expected == [found.promise.value for found in violations(record, Sight(record))]
 
 
+def test_the_messages_of_two_incidents_may_arrive_in_any_order():
+    other = Message(70, OPERATORS, "CRITICAL: db", "It failed.", is_loud=True)
+    notices = (*GOOD.notices, Notice(at=70, alert="NomadJobDown", key="db"))
+    record = replace(GOOD, messages=(other, PAGE, END), copies=(PAGE, other, END), notices=notices)
+
+    assert [] == list(violations(record, Sight(record)))
+
+
 @pytest.mark.parametrize("seed", range(10))
 def test_15_minutes_have_kills_a_refusal_and_a_cut(seed):
     kinds = {step.kind for step in draw(seed, 900, Abilities(), is_standalone=True).steps}
