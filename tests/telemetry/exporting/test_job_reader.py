@@ -292,10 +292,24 @@ def test_a_reload_keeps_what_is_known(nomad, world, reader):
     assert (known, 1) == (world.board.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
 
 
+PURGE = {"ID": "e", "JobID": "a/b", "TriggeredBy": "job-deregister", "CreateIndex": 84}
+
+
 @pytest.mark.parametrize(
-    ("index", "behind", "lost"), [(0, 0, 1), (83, 83, 0), (84, 0, 0)], ids=["empty", "replays", "purged"]
+    ("index", "behind", "evaluations", "lost"),
+    [
+        pytest.param(0, 0, (200, []), 1, id="empty"),
+        pytest.param(83, 83, (200, []), 0, id="replays"),
+        pytest.param(84, 0, (200, [PURGE]), 0, id="purged"),
+        pytest.param(84, 0, (200, []), 1, id="restored and written"),
+        pytest.param(84, 0, (500, "broken"), 1, id="unreadable evaluations"),
+    ],
 )
-def test_only_the_leaders_index_proves_that_data_is_lost(nomad, world, reader, index, behind, lost):
+def test_a_job_that_the_leader_lacks_is_lost_unless_it_left_a_trace(
+    nomad, world, reader, index, behind, evaluations, lost
+):
+    status, body = evaluations
+    nomad.answers["/v1/job/a%2Fb/evaluations"] = status, json.dumps(body).encode()
     reader.step()
     world.clock.advance(5)
     running(world)
