@@ -292,7 +292,7 @@ def test_a_reload_keeps_what_is_known(nomad, world, reader):
     assert (known, 1) == (world.board.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
 
 
-PURGE = {"ID": "e", "JobID": "a/b", "TriggeredBy": "job-deregister", "CreateIndex": 84}
+PURGE = {"Namespace": "default", "JobID": "a/b", "TriggeredBy": "job-deregister", "CreateIndex": 84}
 
 
 @pytest.mark.parametrize(
