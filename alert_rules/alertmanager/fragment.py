@@ -62,8 +62,7 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
     """
     prefix = prefix_of(settings)
     routes = list(_parents(settings, alerts)) if settings.receivers else []
-    if settings.is_direct:
-        routes.append({"receiver": prefix + NOBODY, "matchers": [equal("alertname", INHIBITOR)]})
+    routes += inhibitor_routes(settings)
     parts: dict[str, Any] = {
         "routes": routes,
         "receivers": receiver_entries(settings, prefix) if routes else [],
@@ -75,6 +74,13 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
         "templates": [TEMPLATES_FILE],
     }
     return {name: part for name, part in parts.items() if part}
+
+
+def inhibitor_routes(settings: RuleSettings) -> list[dict[str, Any]]:
+    """Return the route that drops the inhibitors of `serve`. The relay has it too, because they outlast a switch."""
+    if not (settings.is_direct or settings.has_serve):
+        return []
+    return [{"receiver": prefix_of(settings) + NOBODY, "matchers": [equal("alertname", INHIBITOR)]}]
 
 
 def fragment_comment(parts: dict[str, Any]) -> str:

@@ -80,7 +80,24 @@ receivers:
     send_resolved: true
 inhibit_rules:
 - source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumLost"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadNoLeader"
   target_matchers:
   - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
@@ -88,34 +105,71 @@ inhibit_rules:
   - region
 - source_matchers:
   - alertname="NomadNoLeader"
+  - decided_by="prometheus"
   target_matchers:
   - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadZoneDown"
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadZoneDown"
   target_matchers:
   - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadQuorumAtRisk"
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumAtRisk"
   target_matchers:
   - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadClusterShrunk"
+  - alertname="NomadQuorumAtRisk"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadClusterShrunk"
   target_matchers:
   - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadMemberFailed"
   equal:
   - cluster
   - region
 - source_matchers:
+  - alertname="NomadClusterShrunk"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadMemberFailed"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadServerDown"
+  target_matchers:
+  - alertname=~"NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadServerDown"
+  - decided_by="prometheus"
   target_matchers:
   - alertname=~"NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFailed|NomadMembersDisagree"
   equal:
@@ -143,21 +197,48 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadManyClientsDown"
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadManyClientsDown"
   target_matchers:
   - alertname="NomadClientDown"
   equal:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadKeyringBroken"
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname="NomadClientDown"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadKeyringBroken"
   target_matchers:
   - alertname=~"NomadClientNotReady|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
   equal:
   - cluster
   - region
 - source_matchers:
+  - alertname="NomadKeyringBroken"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname=~"NomadClientNotReady|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadDrainStuck"
+  target_matchers:
+  - alertname="NomadClientIneligible"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadDrainStuck"
+  - decided_by="prometheus"
   target_matchers:
   - alertname="NomadClientIneligible"
   equal:
@@ -192,7 +273,16 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadEvalBrokerPaused"
+  target_matchers:
+  - alertname="NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadEvalBrokerPaused"
+  - decided_by="prometheus"
   target_matchers:
   - alertname="NomadEvaluationBacklog"
   equal:
@@ -213,7 +303,16 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadServerUnhealthy"
+  target_matchers:
+  - alertname="NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadServerUnhealthy"
+  - decided_by="prometheus"
   target_matchers:
   - alertname="NomadMembersDisagree"
   equal:
@@ -248,8 +347,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadQuorumLost"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumLost"
   target_matchers:
   - alertname="NomadQuorumLost"
   - decided_by="prometheus"
@@ -257,8 +356,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadNoLeader"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadNoLeader"
   target_matchers:
   - alertname="NomadQuorumLost"
   - decided_by="prometheus"
@@ -266,8 +365,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadNoLeader"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadNoLeader"
   target_matchers:
   - alertname="NomadNoLeader"
   - decided_by="prometheus"
@@ -275,8 +374,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadQuorumLost"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumLost"
   target_matchers:
   - alertname="NomadNoLeader"
   - decided_by="prometheus"
@@ -284,17 +383,17 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadTwoLeaders"
+  target_matchers:
   - alertname="NomadTwoLeaders"
-  - decided_by=""
-  target_matchers:
-  - alertname="NomadTwoLeaders"
   - decided_by="prometheus"
   equal:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadQuorumAtRisk"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumAtRisk"
   target_matchers:
   - alertname="NomadQuorumAtRisk"
   - decided_by="prometheus"
@@ -302,8 +401,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadClusterShrunk"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadClusterShrunk"
   target_matchers:
   - alertname="NomadClusterShrunk"
   - decided_by="prometheus"
@@ -311,8 +410,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadServerDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadServerDown"
   target_matchers:
   - alertname="NomadServerDown"
   - decided_by="prometheus"
@@ -321,8 +420,8 @@ inhibit_rules:
   - region
   - instance
 - source_matchers:
-  - alertname="NomadServerUnhealthy"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadServerUnhealthy"
   target_matchers:
   - alertname="NomadServerUnhealthy"
   - decided_by="prometheus"
@@ -330,8 +429,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadZoneDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadZoneDown"
   target_matchers:
   - alertname="NomadZoneDown"
   - decided_by="prometheus"
@@ -340,8 +439,8 @@ inhibit_rules:
   - region
   - datacenter
 - source_matchers:
-  - alertname="NomadManyClientsDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadManyClientsDown"
   target_matchers:
   - alertname="NomadZoneDown"
   - decided_by="prometheus"
@@ -349,8 +448,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadManyClientsDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadManyClientsDown"
   target_matchers:
   - alertname="NomadManyClientsDown"
   - decided_by="prometheus"
@@ -358,8 +457,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadZoneDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadZoneDown"
   target_matchers:
   - alertname="NomadManyClientsDown"
   - decided_by="prometheus"
@@ -367,8 +466,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadClientDown"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadClientDown"
   target_matchers:
   - alertname="NomadClientDown"
   - decided_by="prometheus"
@@ -377,8 +476,8 @@ inhibit_rules:
   - region
   - instance
 - source_matchers:
-  - alertname="NomadDrainStuck"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadDrainStuck"
   target_matchers:
   - alertname="NomadDrainStuck"
   - decided_by="prometheus"
@@ -386,8 +485,8 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="OutriderJobsUnwatched"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="OutriderJobsUnwatched"
   target_matchers:
   - alertname="OutriderJobsUnwatched"
   - decided_by="prometheus"
@@ -396,8 +495,8 @@ inhibit_rules:
   - region
   - instance
 - source_matchers:
-  - alertname="NomadJobOutOfMemory"
-  - decided_by=""
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadJobOutOfMemory"
   target_matchers:
   - alertname="NomadJobOutOfMemory"
   - decided_by="prometheus"
@@ -408,5 +507,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-cef4ce3d
+- name: outrider/demo/built-222b0df9
   time_intervals: []

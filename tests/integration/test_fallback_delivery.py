@@ -31,6 +31,12 @@ def fallback(name, **labels):
     return served(name, decided_by="prometheus", **labels)
 
 
+def inhibitors(labels):
+    """Return the inhibitor that a running `serve` sends with its alert."""
+    own = {"alertname": "OutriderInhibitor", "inhibits_as": labels["alertname"], "severity": "none"}
+    return [] if "decided_by" in labels else [labels | own]
+
+
 INHIBITING = (
     (served("QuorumLost", incident="2"), fallback("QuorumLost")),
     (served("QuorumLost"), fallback("NoLeader")),
@@ -68,7 +74,7 @@ def test_only_an_alert_of_serve_about_the_same_fault_inhibits_a_fallback(address
         return sorted((int(labels["region"]), labels.get("decided_by", "")) for labels in found)
 
     for number, pair in reversed(list(enumerate((*INHIBITING, *INDEPENDENT)))):
-        for labels in pair:
+        for labels in (*inhibitors(pair[0]), *pair):
             api.send_alert(labels | {"cluster": "c", "region": str(number)}, {}, now, now + timedelta(minutes=5))
     wait_until(lambda: len(inhibited()) >= len(INHIBITING), 30, "the fall-backs are inhibited")
 

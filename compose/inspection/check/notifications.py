@@ -8,7 +8,7 @@ from alert_rules.alertmanager.defaults import DEFAULTS
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
-from alert_rules.queries.dialect import PROMETHEUS_ROLE, ROLE
+from alert_rules.queries.dialect import INHIBITOR, PROMETHEUS_ROLE, ROLE
 from alert_rules.rule_set import rule_set
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
@@ -104,6 +104,15 @@ def _taken(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
     theirs = (labels for labels, is_ours in alertmanager.alerts if not is_ours)
     if names := {labels["alertname"] for labels in theirs if routing.enters(ours, labels)}:
         yield Seen(Weight.ERROR, alertmanager.url, f"Outrider's routes take your own alerts: {some(sorted(names))}")
+
+
+def _inhibitors(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report receivers that get the inhibitors of `serve`, for example by a route that was put before ours."""
+    if (routing := alertmanager.routing) is None or facts.settings is None or not facts.settings.is_direct:
+        return
+    own = {"alertname": INHIBITOR, "severity": Severity.NONE.value}
+    if names := {name for page in facts.pages for name in routing.notified({**page, **own})}:
+        yield Seen(Weight.WARNING, alertmanager.url, f"{INHIBITOR} is sent to {some(sorted(names))}")
 
 
 def _overflowing(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
@@ -210,6 +219,14 @@ NOTIFICATION_CHECKS = (
         remedy=f"Add `alert_labels: {{{OWN_LABEL}: {OWN_VALUE}}}` to outrider.yaml, and apply the settings.",
         subjects=_answering,
         look=_taken,
+    ),
+    Check(
+        name="inhibitors",
+        what=f"With direct delivery, the alert {INHIBITOR} should reach no receiver.",
+        why="`outrider serve` sends this alert only to inhibit others. It would be an extra message about each outage.",
+        remedy="Run `outrider build --merge-alertmanager YOURS.yml --apply`. Keep Outrider's routes before your own.",
+        subjects=_answering,
+        look=_inhibitors,
     ),
     Check(
         name="route-labels",

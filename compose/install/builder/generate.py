@@ -17,6 +17,7 @@ from alert_rules.alertmanager.fragment import (
     OWN_VALUE,
     fragment,
     fragment_comment,
+    inhibitor_routes,
     mark_of,
     own_matchers,
     parent_routes,
@@ -185,6 +186,7 @@ def _merged_routes(
             yield route | {"routes": children}
     for route in parent_routes(settings.rules, others, []):
         yield route | {"routes": [with_quiet_hours(each, root, settings.rules) for each in route["routes"]]}
+    yield from inhibitor_routes(settings.rules)
 
 
 def recipients_in(settings: Settings, text: str) -> list[Recipients]:

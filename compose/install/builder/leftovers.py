@@ -6,12 +6,13 @@ to the operator's receivers: Watchdog as a page, and an open page as "resolved".
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 import yaml
 
 from alert_rules.alertmanager.fragment import OWN_LABEL, prefix_of
-from alert_rules.choices.settings import NOBODY
+from alert_rules.choices.settings import NOBODY, PREFIX
+from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.alertmanager.conditions import conditions_of
 from compose.install.builder.apply import NotApplied
@@ -20,10 +21,13 @@ from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, text_at
 from compose.settings.yaml_loader import load_nodes
+from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
 
 _MARGIN = timedelta(minutes=2)
 """Prometheus may send an alert once more before it reloads."""
+_INHIBITOR_SILENCE = timedelta(minutes=5)
+"""A reload takes up to 3 minutes. `serve` then stops sending inhibitors, and they expire within a minute."""
 
 
 @contextmanager
@@ -34,7 +38,11 @@ def silence_leftovers(
     prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials()), []
     before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
     try:
+        if _drops_inhibitors(read_text(merged.theirs)) and not _drops_inhibitors(merged.text):
+            made.append(api.add_silence(_inhibitor_silence()))
         for alert in api.alerts() or () if before else ():
+            if alert["labels"].get("alertname") == INHIBITOR:
+                continue
             if _take(before, alert["labels"]) and not _take(after, alert["labels"]):
                 silence = Silence(
                     matchers=tuple(Matcher(*pair) for pair in ({OWN_LABEL: ""} | alert["labels"]).items()),
@@ -65,6 +73,24 @@ def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> Non
         # Without routes of ours, the operator's routes deliver our alerts.
         if silence.created_by == prefix and (not has_receivers or _take(routes, labels)):
             api.end_silence(silence.id)
+
+
+def _drops_inhibitors(text: str) -> bool:
+    """Return whether any installation in *text* has the route for inhibitors."""
+    routes = items_at(load_nodes(text), "route", "routes")
+    return _take([each for each in routes if text_at(each, "receiver").startswith(PREFIX)], {"alertname": INHIBITOR})
+
+
+def _inhibitor_silence() -> Silence:
+    """Return a silence of all inhibitors, because `serve` can send a new one until the reload."""
+    now = datetime.fromtimestamp(SystemClock().wall(), UTC)
+    return Silence(
+        matchers=(Matcher("alertname", INHIBITOR),),
+        starts_at=now - _INHIBITOR_SILENCE,  # Alertmanager's clock may be behind.
+        ends_at=now + _INHIBITOR_SILENCE,
+        created_by=PREFIX,
+        comment="The route that drops these alerts was removed. They expire by themselves.",
+    )
 
 
 def _our_routes(text: str, prefix: str) -> list[yaml.Node]:

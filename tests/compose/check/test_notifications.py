@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.choices.settings import Delivery
 from compose.alertmanager.notified import routing_of
 from compose.inspection.check.gather import ask_alertmanager
 from tests.compose.check.fakes import Answer, serving
@@ -69,3 +70,17 @@ def test_a_receiver_that_a_large_incident_overflows_is_named(message, has_our_te
     found = seen(replace(facts, alertmanagers=(alertmanager,), has_outrider_texts=has_our_texts), "message-size")
 
     assert (["phone"] if overflows else []) == [text.split()[3] for text in found]
+
+
+@pytest.mark.parametrize(("routes", "count"), [([], 1), ([{"receiver": "x", "match": {"severity": "none"}}], 0)])
+def test_a_receiver_that_gets_inhibitors_is_named(routes, count):
+    receivers = [{"name": "ops", "webhook_configs": [{}]}]
+    routing = routing_of({"route": {"receiver": "ops", "routes": routes}, "receivers": receivers})
+    facts = facts_with([])
+    facts = replace(
+        facts,
+        settings=replace(facts.settings, delivery=Delivery.DIRECT, has_serve=True),
+        alertmanagers=(replace(facts.alertmanagers[0], routing=routing),),
+    )
+
+    assert ["OutriderInhibitor is sent to ops"] * count == list(seen(facts, "inhibitors"))
