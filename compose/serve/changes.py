@@ -44,7 +44,8 @@ def with_successors(plan: Plan, service: Service) -> Plan:
     for key, each in plan.regions.items():
         discovery = service.regions[key].discovery if key in service.regions else None
         # Never send a token in clear text to a server that is known only from gossip.
-        if discovery and (each.exporter.scheme == "https" or not each.exporter.api.token):
+        is_safe = each.exporter.scheme == "https" or not each.exporter.api.token
+        if discovery and is_safe and key not in service.renamed_by(plan):
             members = discovery.states[Place(*key, AgentRole.SERVER)].known.targets
             regions[key] = replace(each, exporter=replace(each.exporter, servers=successors(each.region, members)))
     return replace(plan, regions=regions)

@@ -89,6 +89,12 @@ class LastVerified:
         self._grants: dict[bytes, _Grants] = {}
         self._probe: threading.Thread | None = None
         self._probed_at = -math.inf
+        self._is_stopped = False
+
+    def stop(self) -> None:
+        """Write the file no more, because it may pass to another Nomad."""
+        with self._lock:
+            self._is_stopped = True
 
     @property
     def has_acls(self) -> bool | None:
@@ -113,7 +119,7 @@ class LastVerified:
     def note_acls(self, *, has_acls: bool) -> None:
         """Record whether Nomad has ACLs."""
         with self._lock:
-            if has_acls == self.has_acls:
+            if has_acls == self.has_acls or self._is_stopped:
                 return
             self._stored = _Stored(has_acls)
             try:

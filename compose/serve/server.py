@@ -2,6 +2,7 @@
 
 import ssl
 from contextlib import suppress
+from dataclasses import replace
 from http import HTTPStatus
 from urllib.parse import urlencode
 
@@ -63,6 +64,7 @@ class Server(HttpServer):
 
     def respond(self, request: Request) -> Response:
         """Route a request."""
+        request = self._with_present_name(request)
         path, query, token = request.path, request.query, request.headers.get("X-Nomad-Token", "")
         match path:
             case _ if path in _PAGES:
@@ -92,6 +94,13 @@ class Server(HttpServer):
             case _:
                 response = Response(HTTPStatus.OK if path == IDENTITY_PATH else HTTPStatus.NOT_FOUND, _PATHS.encode())
         return response
+
+    def _with_present_name(self, request: Request) -> Request:
+        """Let links, peers and Prometheus use a cluster's former name. Not for targets, whose labels would change."""
+        name = self.service.known.present_names.get(request.query.get("cluster", ""))
+        if name is None or request.path == "/targets":
+            return request
+        return replace(request, query_text=urlencode(request.query | {"cluster": name}))
 
     def _admits(self, path: str, request: Request) -> bool:
         return admits(path, request.headers.get("Authorization", ""), self.service.plan.password_file)

@@ -14,6 +14,7 @@ from compose.serve.month import MonthReader
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
 from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
+from compose.serve.renames import KnownRegions
 from compose.serve.state import RegionState
 from compose.serve.unreachable import Reachability
 from compose.serve.witness import Witness
@@ -102,7 +103,7 @@ class Watched:
         self._reachability = Reachability(state.region, self._last_jobs, self.chronicle.unreachable)
         self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
         self._is_unsaved = False
-        self._state = state
+        self.state = state
         self._clock = clock
         self._following: Following | None = None
 
@@ -118,7 +119,7 @@ class Watched:
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self._witness.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
-        self.exporter.watch(replace(observed, state_file=self._state.checks_file))
+        self.exporter.watch(replace(observed, state_file=self.state.checks_file))
         before = self._following
         if before is not None:
             before.stop()
@@ -127,9 +128,9 @@ class Watched:
             return
         access = replace(description.access_of(plan.region), is_https=plan.exporter.scheme == "https")
         logins = {description.cluster_of(plan.region): ClusterLogin(access, plan.exporter.api)}
-        earlier = self._state.agents() if before is None else before.known
+        earlier = self.state.agents() if before is None else before.known
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
-        self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
+        self._following = Following(discovery, self.state, self.exporter.count_unsaved_state)
 
     def deliver(self, plan: Plan) -> None:
         """Send the alerts as *plan* says."""
@@ -152,6 +153,7 @@ class Watched:
         self.delivery.stop(ends_alerts=is_removed)
         self.history.stop()
         self._witness.stop()
+        self.last_verified.stop()
         if self._following is not None:
             self._following.stop()
 
@@ -196,7 +198,9 @@ class Service:
         """Start watching. *folder* is for the state."""
         self.plan = plan
         self.regions: dict[Key, Watched] = {}
-        self._folder = folder
+        self.known = KnownRegions(folder)
+        self.renames = 0
+        """How often a reload has renamed a cluster."""
         self._clock = clock
         self._version = version
         self._token_errors: dict[Path, str] = {}
@@ -232,18 +236,44 @@ class Service:
 
     def follow(self, plan: Plan) -> None:
         """Watch the regions of *plan* from now on, and no others."""
+        self._stop_renamed(plan)
+        states = self.known.follow(plan)
         regions = {}
         for key, each in plan.regions.items():
-            state = RegionState(self._folder, *key)
             regions[key] = self.regions.get(key) or Watched(
-                each, plan.settings, state, self._clock, self._version, is_standalone=plan.standalone is not None
+                each, plan.settings, states[key], self._clock, self._version, is_standalone=plan.standalone is not None
             )
+        deliveries = [each.delivery for each in regions.values() if isinstance(each.delivery, RegionDelivery)]
+        for delivery in deliveries:
+            delivery.keep_apart_from(deliveries)
+        for key, each in plan.regions.items():
             regions[key].watch(each, plan.settings.description, plan.history)
             regions[key].deliver(plan)
         gone = [watched for key, watched in self.regions.items() if key not in regions]
         self.plan, self.regions = plan, regions
         for watched in gone:
             watched.stop(is_removed=True)
+
+    def renamed_by(self, plan: Plan) -> set[Key]:
+        """Return the watched regions to which *plan* gives another name, or whose name it gives to another of them."""
+        renames = {stored: key for stored, key in self.known.heirs(plan).items() if stored != key}
+        return {
+            key
+            for key, watched in self.regions.items()
+            if key in renames.values() or watched.state.stored_key in renames or watched.state.stored_key != key
+        }
+
+    def _stop_renamed(self, plan: Plan) -> None:
+        """Close the files that must move. A region's alerts end only if *plan* watches its Nomad under no name."""
+        heirs = self.known.heirs(plan)
+        renamed = self.renamed_by(plan)
+        stopping = [self.regions[key] for key in sorted(renamed)]
+        self.regions = {key: watched for key, watched in self.regions.items() if key not in renamed}
+        if stopping:
+            self.renames += 1
+        for watched in stopping:
+            watched.stop(is_removed=watched.state.stored_key not in heirs)
+            watched.keep_incidents()
 
     def tend(self) -> None:
         """Run the housekeeping that is due every few seconds."""

@@ -36,11 +36,18 @@ class RegionState:
     folder: Path
     cluster: str
     region: str
+    stored_as: str = ""
+    """The cluster's name in the names of the files, if it is not *cluster*."""
+
+    @property
+    def stored_key(self) -> tuple[str, str]:
+        """The cluster and the region in the names of the files."""
+        return self.stored_as or self.cluster, self.region
 
     @property
     def suffix(self) -> str:
         """The part of a file's name that says which region it is about."""
-        return f"@{quote(self.cluster, safe='')}@{quote(self.region, safe='')}"
+        return "".join(f"@{quote(name, safe='')}" for name in self.stored_key)
 
     @property
     def checks_file(self) -> Path:
@@ -67,13 +74,18 @@ class RegionState:
         """The file with the alerts and the unsent messages of `--notify`."""
         return self._file("notifications")
 
+    def files(self) -> list[Path]:
+        """Return the files that exist, with SQLite's journals and the damaged files that were kept."""
+        return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))
+
     def move_to(self, other: "RegionState") -> None:
-        """Give these files to *other*, which must have none. Raises OSError."""
-        if other.checks_file.exists():
-            raise FileExistsError(f"{other.checks_file} exists")
-        # The file that marks a region as known moves last, so that an interrupted move is continued.
-        for path in sorted(self.folder.glob(f"*{self.suffix}.*"), key=lambda path: path == self.checks_file):
-            path.rename(path.with_name(path.name.replace(self.suffix, other.suffix)))
+        """Give these files to *other*, and overwrite none. A second call completes an interrupted move. Raises OSError."""
+        targets = {path: path.with_name(path.name.replace(self.suffix, other.suffix)) for path in self.files()}
+        for target in targets.values():
+            if target.exists():
+                raise FileExistsError(f"{target} exists")
+        for path, target in targets.items():
+            path.rename(target)
 
     @property
     def acls_file(self) -> Path:

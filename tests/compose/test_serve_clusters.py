@@ -7,9 +7,11 @@ import threading
 from contextlib import ExitStack
 from dataclasses import replace
 from html import unescape
+from pathlib import Path
 
 import pytest
 import requests
+import yaml
 from click.testing import CliRunner
 
 from compose.commands.report import report_command
@@ -244,3 +246,29 @@ def test_commands_that_were_stored_without_a_place_get_one(company):
     place = f"-address {company.fleet.servers[US].url} -region us"
     expected = [f"nomad job revert {place} {arguments}", f"outrider why {place} -cluster production", with_place]
     assert expected == re.findall(r'"command">([^<]*)', unescape(evidence))
+
+
+def rename(company, **names):
+    file = Path("both.yaml")
+    settings = yaml.safe_load(file.read_text())
+    for cluster in settings["clusters"]:
+        cluster["name"] = names.get(cluster["name"], cluster["name"])
+    file.write_text(yaml.safe_dump(settings))
+    company.service.follow(read_plan(Options(file=file, api=ApiSettings())))
+
+
+def test_a_link_with_the_former_name_of_a_cluster_still_opens(company):
+    rename(company, staging="test")
+
+    answers = (company.browser.get(f"{company.url}/{path}?cluster=staging") for path in ("jobs", "metrics"))
+
+    assert [200, 200] == [answer.status_code for answer in answers]
+
+
+def test_a_visitors_token_does_not_follow_a_name_to_another_cluster(company):
+    company.sign_in("staging")
+
+    rename(company, staging="production", production="staging")
+    company.get("jobs")
+
+    assert set() == company.fleet.leaks()

@@ -8,27 +8,26 @@ from msgspec.structs import replace
 from compose.install.standalone.roster import Roster, read_roster, save_roster
 from compose.serve.damaged_state import read_state
 from compose.serve.notify.notifications import Stored, decoded
-from compose.serve.plan import Plan, RegionPlan
+from compose.serve.plan import Plan
+from compose.serve.renames import KnownRegion, KnownRegions, KnownServer, is_same_nomad, regions_of
 from compose.serve.state import RegionState
 
 log = logging.getLogger("outrider.serve")
 
 
 def carry_state(folder: Path, plan: Plan) -> None:
-    """Give the files of the remembered cluster the name that it has in *plan*. Call it before they are opened."""
+    """Give the files of each cluster the name that it has in *plan*. Call it before they are opened."""
+    known = KnownRegions(folder)
     roster = read_roster(folder)
-    if roster is None:
+    if roster is None or not roster.cluster:
+        known.follow(plan)
         return
-    cluster = next((cluster for (cluster, _), region in plan.regions.items() if _is_same(roster, region)), None)
-    if cluster is None or cluster == roster.cluster:
-        return
-    try:
-        RegionState(folder, roster.cluster, roster.region).move_to(RegionState(folder, cluster, roster.region))
-    except OSError as error:
-        log.warning("the history stays under the name %s error=%r", roster.cluster, str(error))
-        return
-    save_roster(folder, replace(roster, cluster=cluster))
-    log.info("the history of cluster %s continues as %s", roster.cluster, cluster)
+    found = _region_of(roster)
+    cluster = next((region.cluster for region in regions_of(plan) if is_same_nomad(region, found)), roster.cluster)
+    known.add(found)
+    states = known.follow(plan)
+    if cluster != roster.cluster:
+        save_roster(folder, replace(roster, cluster=states[cluster, roster.region].stored_as))
 
 
 def report_open_notifications(folder: Path, plan: Plan) -> None:
@@ -42,7 +41,7 @@ def report_open_notifications(folder: Path, plan: Plan) -> None:
             log.warning("--notify has left alerts open; close them by hand, and delete file=%s titles=%r", file, titles)
 
 
-def _is_same(roster: Roster, plan: RegionPlan) -> bool:
-    addresses = {server.address for server in roster.servers}
-    shares_server = any(each.raft_id in roster.server_ids or each.address in addresses for each in plan.region.servers)
-    return plan.region.name == roster.region and shares_server
+def _region_of(roster: Roster) -> KnownRegion:
+    servers = [KnownServer(address=server.address, raft_id=server.raft_id) for server in roster.servers]
+    servers += (KnownServer(raft_id=raft_id) for raft_id in roster.server_ids)
+    return KnownRegion(cluster=roster.cluster, region=roster.region, servers=tuple(servers))

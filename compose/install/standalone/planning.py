@@ -69,8 +69,6 @@ class StandalonePlans:
             options = replace(options, api=replace(options.api, tls_server_name=roster.tls_server_name))
             added |= _settings_of(roster)
         settings = _completed(node, added, str(self._file or "the settings found through NOMAD_ADDR"))
-        if self._cluster not in {"", settings.cluster}:
-            raise SettingsError(f"{self._file} renames the cluster to {settings.cluster}; restart `outrider serve`")
         self._cluster = settings.cluster
         settings = replace(settings, rules=replace(settings.rules, delivery=Delivery.DIRECT))
         return plan_of(settings, options, replace(standalone, has_listed_servers=has_listed_servers))

@@ -42,6 +42,7 @@ class Outbox:
         self.instance = ""
         """The label `instance` of this process."""
         self.other_instances: Collection[str] = ()
+        self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
         self._down_jobs: set[Subject] = set()
@@ -290,7 +291,7 @@ class Outbox:
                     log.warning("cannot take over an alert labels=%r error=%r", alert.labels, str(error))
                 self._unreadable.add(fingerprint_of(alert.labels))
                 continue
-            if found is None:
+            if found is None or self.is_of_other_region(fingerprint_of(alert.labels)):
                 continue
             entry, signature = found
             if entry.record.is_known and entry.record.alert in self.messages.rules:

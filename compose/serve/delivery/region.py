@@ -4,13 +4,13 @@ import logging
 import math
 import socket
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
 from alert_rules.messages import Messages
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.damaged_state import read_state
-from compose.serve.delivery.entries import decoded, encoded
+from compose.serve.delivery.entries import Fingerprint, decoded, encoded
 from compose.serve.delivery.outbox import Outbox
 from compose.serve.delivery.sender import RETRY_SECONDS, Sender, Source
 from compose.serve.logins import in_this_process
@@ -66,6 +66,15 @@ class RegionDelivery:
         self._senders = senders
         for url in senders.keys() - earlier.keys():
             repeat_in_thread(self._state, partial(self._step, senders[url]), partial(self._has, senders[url]))
+
+    def keep_apart_from(self, regions: Iterable["RegionDelivery"]) -> None:
+        """Take over no alert of the other *regions*. After a rename, theirs can still carry the name of this one."""
+        others = [region for region in regions if region is not self]
+        self._source.outbox.is_of_other_region = lambda alert: any(region.has_alert(alert) for region in others)
+
+    def has_alert(self, fingerprint: Fingerprint) -> bool:
+        """Return whether the outbox has this alert. Thread-safe."""
+        return fingerprint in self._source.outbox.entries
 
     def stop(self, *, ends_alerts: bool = False) -> None:
         """Stop sending. The alerts keep firing, unless *ends_alerts*."""

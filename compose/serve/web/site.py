@@ -62,6 +62,7 @@ class Site:
 
     def __init__(self) -> None:
         self._sessions = Sessions()
+        self._renames = 0
         # Browsers share cookies among the ports of a host, and another `serve` there must not overwrite this one.
         self._cookie = f"outrider_session_{secrets.token_hex(4)}"
 
@@ -71,6 +72,10 @@ class Site:
 
     def answer(self, service: Service, request: Visit) -> Response:
         """Handle a request; thread-safe."""
+        if service.renames != self._renames:
+            # Sessions keep tokens by the cluster's name, which another Nomad may have now.
+            self._sessions = Sessions()
+            self._renames = service.renames
         tokens = self._sessions.tokens(self._session(request.cookies), request.now)
         try:
             if request.form is None:
