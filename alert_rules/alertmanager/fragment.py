@@ -45,7 +45,12 @@ def prefix_of(settings: RuleSettings) -> str:
 
 def mark_of(settings: RuleSettings) -> str:
     """Return the always-true matcher that marks this fragment's inhibit rules."""
-    return f'{MARK_LABEL}!="{prefix_of(settings)}"'
+    return mark_for(prefix_of(settings))
+
+
+def mark_for(prefix: str) -> str:
+    """Return the matcher that marks the inhibit rules of the fragment whose names start with *prefix*."""
+    return f'{MARK_LABEL}!="{prefix}"'
 
 
 def own_matchers(settings: RuleSettings) -> list[str]:

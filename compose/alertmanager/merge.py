@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from alert_rules.alertmanager.fragment import OWN_LABEL
+from alert_rules.alertmanager.fragment import OWN_LABEL, mark_for
 from alert_rules.choices.settings import NOBODY, PREFIX
 from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
@@ -38,6 +38,13 @@ def merge(
     for name, is_ours in ours.items():
         text = with_list(text, (name,), partial(_appended, parts.get(name, []), is_ours))
     return with_head(text, MERGED)
+
+
+def without(existing: str, prefixes: Iterable[str], file: str) -> str:
+    """Return *existing* without the parts that were merged under *prefixes*. Raises SettingsError."""
+    for prefix in prefixes:
+        existing = merge(existing, {}, prefix=prefix, mark=mark_for(prefix), file=file)
+    return existing
 
 
 def replaced(existing: str, merged: str, *, prefix: str) -> list[str]:

@@ -5,12 +5,12 @@ import stat
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import click
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.receivers import Channel, Webhook
 from alert_rules.choices.settings import Links, Severity
@@ -21,7 +21,8 @@ from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_optio
 from compose.install.builder import effect, forecast, generate, undo
 from compose.install.builder.apply import NotApplied
 from compose.install.builder.fitness import discovery_warnings, form_notes, form_warnings, refusal
-from compose.install.builder.installed import foreign_installation, lost_clusters, replacement_refusal
+from compose.install.builder.installed import foreign_installation, replacement_refusal
+from compose.install.builder.leftovers import open_alerts
 from compose.install.builder.merge_prometheus import merged_prometheus, with_their_labels
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.install.builder.their_texts import preview
@@ -90,7 +91,8 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "--replace",
     "replaces",
     is_flag=True,
-    help="With --apply or --undo: replace or remove an installation even if it watches other servers than these settings.",
+    help="With --apply: stop watching the installed clusters that these settings do not list. With --undo: remove an"
+    " installation even if it watches other servers than these settings.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
@@ -128,9 +130,7 @@ def build_command(
         # Update Alertmanager first, so that it has our routes before the first alert arrives.
         merges = []
         if existing:
-            merges.append(
-                faithful(existing, lambda: generate.alertmanager_merge(routed, existing, to_teams=not no_team_routes))
-            )
+            merges.append(_alertmanager_merge(routed, existing, to_teams=not no_team_routes, applies=applies))
         if prometheus:
             merges.append(faithful(prometheus, lambda: merged_prometheus(settings, prometheus, files)))
         _protect_installed(settings, merges, refuses=applies and not replaces)
@@ -156,20 +156,26 @@ def build_command(
     say(f"next: {_next_step(file, out, merges, settings.rules.backend.kind, applies=applies)}")
 
 
+def _alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool, applies: bool) -> Merged:
+    """Ask Alertmanager for its alerts only with --apply, so that a plain build depends on files alone."""
+    ask = partial(open_alerts, settings) if applies else lambda: None
+    return faithful(
+        existing, partial(generate.alertmanager_merge, settings, existing, to_teams=to_teams, open_alerts=ask)
+    )
+
+
 def _protect_installed(settings: Settings, merges: Sequence[Merged], *, refuses: bool) -> None:
-    """Warn about the clusters that *merges* stop watching. With *refuses*, exit if they belong to other settings."""
+    """Warn about the clusters that *merges* stop watching. With *refuses*, exit instead."""
     for merged in merges:
         reason = replacement_refusal(settings, merged)
         if reason and refuses:
             fail(
-                f"Error: nothing was applied, because {reason}. To watch all clusters, add this one to the installed"
-                " settings file with `outrider configure --cluster NAME`, or give it another name. To stop watching"
-                " the installed servers, add --replace"
+                f"Error: nothing was applied, because {reason}. To watch all clusters, list them in one settings"
+                " file with `outrider configure --cluster NAME`, or give a separate installation another name. To stop"
+                " watching the installed servers, add --replace"
             )
         if reason:
-            say(f"WARNING: the merge replaces another installation: {reason}")
-        elif lost := lost_clusters(settings, merged.theirs, prefix_of(settings.rules)):
-            say(f"WARNING: {merged.theirs} will no longer watch the present servers of cluster {', '.join(lost)}")
+            say(f"WARNING: the merge removes installed monitoring: {reason}")
 
 
 def _checks(settings: Settings, out: Path, merges: Sequence[Merged]) -> list[generate.Check]:

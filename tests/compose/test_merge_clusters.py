@@ -171,7 +171,19 @@ def test_a_file_with_one_of_two_installed_clusters_does_not_drop_the_other_unnot
     refused = run(f"clusters:{STAGING}", "--apply")
 
     assert (1, True) == (refused.exit_code, "also watch cluster production" in refused.output)
-    assert "no longer watch the present servers of cluster staging" in run(f"clusters:{PRODUCTION}").output
+    assert "stop watching cluster staging" in run(f"clusters:{PRODUCTION}").output
+
+
+def test_no_installed_cluster_is_dropped_without_replace():
+    run(BOTH, "--apply")
+    before = (PROMETHEUS.read_text(), ALERTMANAGER.read_text())
+
+    refused = run(f"clusters:{PRODUCTION}", "--apply")
+
+    assert (1, 1) == (refused.exit_code, refused.output.count("stop watching cluster staging"))
+    assert before == (PROMETHEUS.read_text(), ALERTMANAGER.read_text())
+    assert 0 == run(BOTH.replace("staging", "test").replace("127.0.1.2", "127.0.1.3"), "--apply").exit_code
+    assert 0 == run(f"clusters:{PRODUCTION}", "--apply", "--replace").exit_code
 
 
 def prometheus_merge(settings):

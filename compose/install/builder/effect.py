@@ -1,16 +1,19 @@
 """Loads a merge into the running programs, and verifies that it works there."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from typing import Any
 
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
+from alert_rules.rule_set import NOMAD_FILE
 from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_alertmanagers, wait_for_scrapes
 from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed
 from compose.install.builder.leftovers import end_silences, silence_leftovers
+from compose.install.builder.merge_prometheus import folder_of
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.install.builder.switch import await_takeover, is_switch
 from compose.settings.file import Settings
@@ -42,10 +45,12 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
         return
     original, rules = merged.original or b"", merged.theirs.parent / merged.sign
     has_rules = merged.sign.encode() in original and rules.exists() and rules.read_bytes() != _NO_RULES.encode()
+    former_rules = [folder_of(prefix) + NOMAD_FILE for prefix in merged.former_prefixes]
     if verifies and not has_rules:
-        yield from _load_targets(settings, merged, _NO_RULES, settings.rules.clusters, on_wait)
-        merged = replace(merged, original=merged.text.encode())
-        list(apply(merged, urls, on_wait, login))
+        with _handing_over(settings, merged, former_rules, on_wait) if former_rules else nullcontext():
+            yield from _load_targets(settings, merged, _NO_RULES, settings.rules.clusters, on_wait)
+            merged = replace(merged, original=merged.text.encode())
+            list(apply(merged, urls, on_wait, login))
     else:
         if verifies and is_switch(settings, read_text(rules)):
             await_takeover(settings)
@@ -53,14 +58,23 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
         if verifies and (added := _added_clusters(settings, merged)):
             yield from _load_targets(settings, merged, read_text(rules), added, on_wait)
             merged = replace(merged, original=merged.text.encode())
-        handover = Handover(merged.sign, on_wait)
-        try:
-            handover.begin(settings, merged.beside[merged.sign])
+        with _handing_over(settings, merged, former_rules, on_wait):
             yield from apply(merged, urls, on_wait, login)
-        finally:
-            handover.finish(settings)
         yield from _scraped(settings, merged, urls) if verifies else ()
     yield from (_rules_loaded(Prometheus(url, credentials=login), merged) for url in urls if verifies)
+
+
+@contextmanager
+def _handing_over(
+    settings: Settings, merged: Merged, former_rules: Sequence[str], on_wait: Callable[[str], object]
+) -> Iterator[None]:
+    """Keep the block from resolving open alerts. *former_rules* are the rule files from before a rename."""
+    handover = Handover((merged.sign, *former_rules), on_wait)
+    try:
+        handover.begin(settings, merged.beside[merged.sign])
+        yield
+    finally:
+        handover.finish(settings)
 
 
 def _added_clusters(settings: Settings, merged: Merged) -> list[str]:

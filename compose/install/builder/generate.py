@@ -3,7 +3,7 @@
 import json
 import re
 import subprocess
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -34,19 +34,20 @@ from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from compose.alertmanager import notified
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
-from compose.alertmanager.merge import check_configuration, merge, replaced
+from compose.alertmanager.merge import check_configuration, merge, replaced, without
 from compose.alertmanager.place_routes import overruled, scopes
 from compose.alertmanager.recipients import Recipients, recipients_of
 from compose.alertmanager.team_routes import team_routes
 from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.fingerprint import fingerprint, marked
+from compose.install.builder.former_names import FormerName, OpenAlerts, former_names, with_former_names
 from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
 from compose.install.builder.nomad_templates import nomad_templates
 from compose.install.builder.own_checks import faults_in
 from compose.install.builder.provisioning import provisioning_files
-from compose.install.builder.records import records_of
+from compose.install.builder.records import former_prefixes, records_of, records_of_same_servers
 from compose.install.builder.scrape_labels import relabelled, renamed, unmet
 from compose.install.builder.their_texts import GENERATED, merged_templates, own_templates, unread_templates
 from compose.runbooks import subject_of
@@ -157,6 +158,21 @@ def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = 
     With *to_teams*, alerts about jobs also use the operator's team routes. Raises SettingsError if *existing* cannot be
     read or merged.
     """
+    return _merged_files(settings, existing, _former_names(settings, existing, lambda: None), to_teams=to_teams)
+
+
+def _former_names(settings: Settings, existing: Path, open_alerts: OpenAlerts) -> list[FormerName]:
+    text = read_text(existing)
+    if not records_of_same_servers(settings, text):
+        return []
+    check_configuration(read_nodes(text, str(existing)), (), str(existing))
+    notified.routing_in(text, existing)  # Raises if a route is malformed.
+    return former_names(settings, text, open_alerts)
+
+
+def _merged_files(
+    settings: Settings, existing: Path, former: Sequence[FormerName], *, to_teams: bool
+) -> dict[str, str]:
     text = read_text(existing)
     rules = settings.rules
     wanted = [each.channel.receiver for each in rules.receivers if isinstance(each.channel, Existing)]
@@ -167,6 +183,8 @@ def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = 
     if rules.receivers:
         routing = notified.routing_in(text, existing)
         parts["routes"] = list(_merged_routes(settings, node_at(top, "route"), routing, to_teams=to_teams))
+    parts = with_former_names(parts, former, settings, text)
+    text = without(text, former_prefixes(settings, text), str(existing))
     merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
     return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{templates}": merged_templates(settings, existing)}
 
@@ -213,20 +231,30 @@ def same_names(settings: Settings, place: object, names: Collection[str]) -> tup
     return (sentence,)
 
 
-def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = True) -> Merged:
+def alertmanager_merge(
+    settings: Settings, existing: Path, *, to_teams: bool = True, open_alerts: OpenAlerts = lambda: None
+) -> Merged:
     """Return the merged Alertmanager configuration, with warnings for the operator."""
-    files = merged_alertmanager(settings, existing, to_teams=to_teams)
+    former = _former_names(settings, existing, open_alerts)
+    files = _merged_files(settings, existing, former, to_teams=to_teams)
     text, ours = read_text(existing), [rule.alert for rule in rule_set(settings.rules).alerts]
     shared = same_names(settings, existing, named_alerts(node_at(read_nodes(text, str(existing)), "route"), ours))
     theirs = notified.routing_in(text, existing).without_ours()
-    is_first = prefix_of(settings.rules) not in text
+    prefixes = former_prefixes(settings, text)
+    is_first = prefix_of(settings.rules) not in text and not prefixes
     return Merged(
         program=ALERTMANAGER,
         theirs=existing,
         text=files[MERGED_FILE],
         beside={templates_name(existing): merged_templates(settings, existing)},
         sign=mark_in(alertmanager_fragment(settings)).rpartition("/")[2],
-        records=tuple(records_of(settings)),
+        records=(*records_of(settings), *(name.record for name in former)),
+        former_prefixes=tuple(prefixes),
+        notes=tuple(
+            f"{existing}: the routes of the former cluster name {name.record.cluster} stay for its open alerts. A later"
+            " --apply removes them once these alerts have ended"
+            for name in former
+        ),
         warnings=(
             *overruled(settings, theirs, recipients_in(settings, files[MERGED_FILE])),
             *foreign_inhibitions(settings, existing),

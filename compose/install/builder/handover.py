@@ -67,10 +67,12 @@ class _Alert:
 class Handover:
     """One change of the rule file whose path ends with *file*. Call `begin` before it, and `finish` even if it fails.
 
+    If the change moves the file, *file* has its old and its new path.
+
     Failures are only reported through *say*, because the change may be the repair of the monitoring.
     """
 
-    def __init__(self, file: str, say: Callable[[str], object]) -> None:
+    def __init__(self, file: str | tuple[str, ...], say: Callable[[str], object]) -> None:
         self._file, self._say = file, say
         self._changed: dict[str, _Rule] = {}
         self._rewritten: set[str] = set()

@@ -22,14 +22,23 @@ from telemetry.scrape.configuration import JOB_EXPORTERS, JOB_SERVERS
 
 def installed(file: Path, prefix: str) -> list[Record]:
     """Return the clusters that the entries with *prefix* in *file* watch; none if unknown. Raises SettingsError."""
-    recorded = [record for record in records_in(read_text(file)) if record.prefix == prefix]
+    recorded = [record for record in records_in(read_text(file)) if record.prefix == prefix and not record.is_former]
     return recorded or _scraped_servers(file, prefix)
 
 
 def lost_clusters(settings: Settings, file: Path, prefix: str) -> list[str]:
-    """Return the installed clusters that have no server in *settings*. Raises SettingsError."""
+    """Return the installed clusters that *settings* do not watch under any name. Raises SettingsError."""
     servers = {server for record in records_of(settings) for server in record.servers}
-    return [record.cluster for record in installed(file, prefix) if record.servers and not record.servers & servers]
+    records = installed(file, prefix)
+    names = set(settings.rules.clusters)
+    has_new_name = not names <= {record.cluster for record in records}
+
+    def is_lost(record: Record) -> bool:
+        if record.servers:
+            return record.servers.isdisjoint(servers)
+        return record.cluster not in names and not has_new_name  # Only the name is known.
+
+    return [record.cluster for record in records if is_lost(record)]
 
 
 def foreign_installation(settings: Settings, file: Path) -> str:
@@ -50,9 +59,11 @@ def foreign_installation(settings: Settings, file: Path) -> str:
 
 
 def replacement_refusal(settings: Settings, merged: Merged) -> str:
-    """Return why applying *merged* would remove the monitoring of other settings; empty if it would not."""
+    """Return why applying *merged* would stop watching an installed cluster; empty if it would not."""
     if reason := foreign_installation(settings, merged.theirs):
         return reason
+    if lost := lost_clusters(settings, merged.theirs, prefix_of(settings.rules)):
+        return f"these settings stop watching cluster {', '.join(lost)}, which is installed in {merged.theirs}"
     for prefix in merged.former_prefixes:
         if lost := lost_clusters(settings, merged.theirs, prefix):
             return f"these settings replace the entries {prefix} in {merged.theirs}, which also watch cluster {', '.join(lost)}"

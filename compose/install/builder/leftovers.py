@@ -21,6 +21,7 @@ from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, text_at
 from compose.settings.yaml_loader import load_nodes
+from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
 
@@ -36,7 +37,9 @@ def silence_leftovers(
 ) -> Iterator[None]:
     """Silence alerts that our routes match now but not in *merged*. Expire the silences if the block fails."""
     prefix, api, made = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials()), []
-    before, after = (_our_routes(text, prefix) for text in (read_text(merged.theirs), merged.text))
+    before, after = (
+        _our_routes(text, (prefix, *merged.former_prefixes)) for text in (read_text(merged.theirs), merged.text)
+    )
     try:
         if _drops_inhibitors(read_text(merged.theirs)) and not _drops_inhibitors(merged.text):
             made.append(api.add_silence(_inhibitor_silence()))
@@ -66,13 +69,25 @@ def silence_leftovers(
 def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> None:
     """Expire each silence from `silence_leftovers` whose alert *merged* routes again. Raises AlertmanagerError."""
     prefix, api = prefix_of(settings.rules), Alertmanagers(urls, settings.alertmanager_login.credentials())
-    routes = _our_routes(merged.text, prefix)
+    routes = _our_routes(merged.text, [prefix])
     has_receivers = any(items_at(route, "routes") for route in routes)
     for silence in api.silences():
         labels = {each.name: each.value for each in silence.matchers}
         # Without routes of ours, the operator's routes deliver our alerts.
         if silence.created_by == prefix and (not has_receivers or _take(routes, labels)):
             api.end_silence(silence.id)
+
+
+def open_alerts(settings: Settings) -> list[dict[str, str]] | None:
+    """Return the labels of the alerts in all Alertmanagers; None if one of them does not answer."""
+    urls = [watcher(address).url for address in settings.description.alertmanagers]
+    if not urls:
+        return None
+    apis = Alertmanagers(urls, settings.alertmanager_login.credentials()).singly()
+    try:
+        return [alert.labels for api in apis for alert in api.alerts_named("(Nomad|Outrider).*")]
+    except AlertmanagerError:
+        return None
 
 
 def _drops_inhibitors(text: str) -> bool:
@@ -93,10 +108,9 @@ def _inhibitor_silence() -> Silence:
     )
 
 
-def _our_routes(text: str, prefix: str) -> list[yaml.Node]:
-    return [
-        each for each in items_at(load_nodes(text), "route", "routes") if text_at(each, "receiver") == prefix + NOBODY
-    ]
+def _our_routes(text: str, prefixes: Sequence[str]) -> list[yaml.Node]:
+    receivers = {prefix + NOBODY for prefix in prefixes}
+    return [each for each in items_at(load_nodes(text), "route", "routes") if text_at(each, "receiver") in receivers]
 
 
 def _take(routes: Sequence[yaml.Node], labels: Mapping[str, str]) -> bool:

@@ -22,7 +22,7 @@ from alert_rules.queries.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
 from alert_rules.rule_set import GROUP, NOMAD_FILE
 from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.merged import PROMETHEUS, Merged
-from compose.install.builder.records import records_of
+from compose.install.builder.records import former_prefixes, records_of
 from compose.install.builder.scrape_labels import relabelled, renamed, roles_of_jobs, unmet
 from compose.install.builder.their_jobs import TheirJob, selected
 from compose.settings.file import Settings
@@ -54,7 +54,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     text = read_text(theirs)
     top = _configuration(text, theirs)
     listed = [TheirJob(node) for node in items_at(top, "scrape_configs")]
-    prefixes = (prefix_of(settings.rules), *_former_prefixes(listed, settings))
+    prefixes = (prefix_of(settings.rules), *_former_prefixes(listed, settings, text))
     folders = tuple(map(folder_of, prefixes))
     included, unseen = _included(top, "scrape_config_files", theirs, folders)
     jobs = [job for job in listed if not job.name.startswith(prefixes)]
@@ -167,11 +167,11 @@ def folder_of(prefix: str) -> str:
     return PREFIX + quote(prefix.removeprefix(PREFIX).removesuffix("/"), safe="").replace(".", "%2E") + "/"
 
 
-def _former_prefixes(jobs: Sequence[TheirJob], settings: Settings) -> list[str]:
+def _former_prefixes(jobs: Sequence[TheirJob], settings: Settings, text: str) -> list[str]:
     """Return the prefixes under which the same servers were merged while the cluster had another name."""
     servers = {target.address for region in settings.description.regions for target in region.servers}
     found = {job.name.rpartition("/")[0] + "/" for job in jobs if job.name.startswith(PREFIX) and job.targets & servers}
-    return sorted(found - {prefix_of(settings.rules)})
+    return sorted(found.union(former_prefixes(settings, text)) - {prefix_of(settings.rules)})
 
 
 def _included(

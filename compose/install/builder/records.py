@@ -11,7 +11,10 @@ from urllib.parse import quote, unquote
 from alert_rules.alertmanager.fragment import prefix_of
 from compose.settings.file import Settings
 
-_LINE = re.compile(r"^# Outrider's entries (\S+) watch cluster (\S+) with the servers:(.*)\n?", re.MULTILINE)
+_WATCH, _ROUTE = "watch", "still route the open alerts of the former"
+_LINE = re.compile(
+    rf"^# Outrider's entries (\S+) ({_WATCH}|{_ROUTE}) cluster (\S+) with the servers:(.*)\n?", re.MULTILINE
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +25,13 @@ class Record:
     cluster: str
     servers: frozenset[str]
     """Their addresses and IDs. An address counts too, because Prometheus keeps scraping it."""
+    is_former: bool = False
+    """Whether the cluster has been renamed, and only the routes for its open alerts are left."""
 
     def __str__(self) -> str:
         servers = "".join(f" {quote(server, safe=':[]')}" for server in sorted(self.servers))
-        return f"# Outrider's entries {quote(self.prefix)} watch cluster {quote(self.cluster)} with the servers:{servers}\n"
+        verb = _ROUTE if self.is_former else _WATCH
+        return f"# Outrider's entries {quote(self.prefix)} {verb} cluster {quote(self.cluster)} with the servers:{servers}\n"
 
 
 def records_of(settings: Settings) -> list[Record]:
@@ -41,9 +47,20 @@ def records_of(settings: Settings) -> list[Record]:
 def records_in(text: str) -> list[Record]:
     """Return the records in the *text* of a merged file."""
     return [
-        Record(unquote(prefix), unquote(cluster), frozenset(map(unquote, servers.split())))
-        for prefix, cluster, servers in _LINE.findall(text)
+        Record(unquote(prefix), unquote(cluster), frozenset(map(unquote, servers.split())), is_former=verb == _ROUTE)
+        for prefix, verb, cluster, servers in _LINE.findall(text)
     ]
+
+
+def records_of_same_servers(settings: Settings, text: str) -> list[Record]:
+    """Return the records in *text* that share a server with *settings*, under whichever name."""
+    servers = {server for record in records_of(settings) for server in record.servers}
+    return [record for record in records_in(text) if record.servers & servers]
+
+
+def former_prefixes(settings: Settings, text: str) -> list[str]:
+    """Return the other prefixes under which servers of *settings* were merged into *text*."""
+    return sorted({record.prefix for record in records_of_same_servers(settings, text)} - {prefix_of(settings.rules)})
 
 
 def with_records(text: str, replaced: Iterable[str], records: Iterable[Record] = ()) -> str:

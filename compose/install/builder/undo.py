@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from alert_rules.alertmanager.fragment import mark_of, prefix_of
+from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import PREFIX
-from compose.alertmanager.merge import MERGED, merge
+from compose.alertmanager.merge import MERGED, without
 from compose.install.builder.apply import NotApplied, apply, loaded_text
 from compose.install.builder.effect import urls_of
 from compose.install.builder.generate import templates_name
 from compose.install.builder.leftovers import silence_leftovers
 from compose.install.builder.merge_prometheus import HEAD, unmerged_prometheus
 from compose.install.builder.merged import PROMETHEUS, Merged
-from compose.install.builder.records import with_records
+from compose.install.builder.records import former_prefixes, records_in, with_records
 from compose.install.builder.their_texts import merged_templates
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
@@ -45,10 +45,19 @@ def removal(settings: Settings, program: str, theirs: Path) -> Removal:
     """Plan the removal of our parts from *theirs*, the configuration of *program*. Raises SettingsError."""
     before, original = read_text(theirs), theirs.read_bytes()
     text, files = (unmerged_prometheus if program == PROMETHEUS else _unmerged_alertmanager)(settings, theirs)
-    text = with_records(with_comments(before, text), [prefix_of(settings.rules)])
+    former = _leftover_prefixes(settings, before)
+    text = with_records(with_comments(before, text), [prefix_of(settings.rules), *former])
     if not _has_ours(text):
         text = without_head(text, HEAD if program == PROMETHEUS else MERGED)
-    rest = Merged(program=program, theirs=theirs, text=as_saved(original, text), beside={}, sign="", original=original)
+    rest = Merged(
+        program=program,
+        theirs=theirs,
+        text=as_saved(original, text),
+        beside={},
+        sign="",
+        original=original,
+        former_prefixes=former,
+    )
     if rest.backup.exists() and _content(read_text(rest.backup), rest.backup) == _content(text, theirs):
         # The merge converted some lists to block style, and only the backup has their original formatting.
         saved = as_saved(rest.backup.read_bytes(), read_text(rest.backup))
@@ -80,12 +89,19 @@ def remove(settings: Settings, planned: Removal, say: Callable[[str], object]) -
 
 def _unmerged_alertmanager(settings: Settings, theirs: Path) -> tuple[str, list[Path]]:
     rules, templates = settings.rules, theirs.with_name(templates_name(theirs))
-    text = merge(read_text(theirs), {}, prefix=prefix_of(rules), mark=mark_of(rules), file=str(theirs))
+    text = read_text(theirs)
+    text = without(text, [prefix_of(rules), *_leftover_prefixes(settings, text)], str(theirs))
     if _has_ours(text) or '"outrider.' in text:
         return text, []  # Another cluster, or a receiver of the operator, uses the templates.
     text = with_list(text, ("templates",), lambda old: [each for each in old if text_at(each) != templates.name])
     unedited = {merged_templates(replace(settings, outrider_texts=each), theirs) for each in (False, True)}
     return text, [templates] if templates.exists() and read_text(templates) in unedited else []
+
+
+def _leftover_prefixes(settings: Settings, text: str) -> tuple[str, ...]:
+    """Return the prefixes from before a rename, of which only the routes for open alerts are left."""
+    watching = {record.prefix for record in records_in(text) if not record.is_former}
+    return tuple(prefix for prefix in former_prefixes(settings, text) if prefix not in watching)
 
 
 def _has_ours(text: str) -> bool:
