@@ -7,6 +7,7 @@ import click
 import pytest
 
 from alert_rules.alerts import BY_NAME
+from alert_rules.queries.dialect import INHIBITOR
 from compose.cli import outrider
 
 ROOT = Path(__file__).parents[2]
@@ -73,7 +74,8 @@ def unknown_commands(text, _page):
 
 
 def unknown_alerts(text, _page):
-    return [name for name in re.findall(r"\b(?:Nomad|Outrider)[A-Z][a-z]\w+", text) if name not in BY_NAME]
+    names = re.findall(r"\b(?:Nomad|Outrider)[A-Z][a-z]\w+", text)
+    return [name for name in names if name not in BY_NAME and name != INHIBITOR]
 
 
 WRONG = {
