@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from compose.install.builder import effect, generate, undo
+from compose.alertmanager.api import Matcher
+from compose.install.builder import effect, generate, leftovers, undo
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.install.builder.merged import ALERTMANAGER, faithful
 from compose.settings.file import parse_settings
@@ -58,6 +59,18 @@ def test_a_rename_back_restores_the_routes_and_undo_removes_both_names(theirs):
     assert groups(before["route"], PAGE | {"cluster": "prod"}) == groups(after["route"], PAGE | {"cluster": "prod"})
     assert load(THEIRS) == load(rest := undo.removal(settings(), ALERTMANAGER, theirs).rest.text)
     assert "outrider" not in rest.lower()
+
+
+def test_a_rename_back_ends_the_silence_of_the_old_watchdog(theirs, monkeypatch):
+    labels = {"alertname": "Watchdog", "severity": "none", "cluster": "prod"}
+    silence = Mock(created_by="outrider/fresh/", matchers=[Matcher(*pair) for pair in labels.items()])
+    api = Mock(silences=lambda: [silence])
+    monkeypatch.setattr(leftovers, "Alertmanagers", lambda *_: api)
+    apply(settings(prod="fresh"), theirs)
+
+    leftovers.end_silences(settings(), generate.alertmanager_merge(settings(), theirs), [])
+
+    api.end_silence.assert_called_once_with(silence.id)
 
 
 def test_the_rules_of_the_former_name_are_handed_over(tmp_path, monkeypatch):

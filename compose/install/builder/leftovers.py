@@ -74,7 +74,7 @@ def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> Non
     for silence in api.silences():
         labels = {each.name: each.value for each in silence.matchers}
         # Without routes of ours, the operator's routes deliver our alerts.
-        if silence.created_by == prefix and (not has_receivers or _take(routes, labels)):
+        if silence.created_by in {prefix, *merged.former_prefixes} and (not has_receivers or _take(routes, labels)):
             api.end_silence(silence.id)
 
 
