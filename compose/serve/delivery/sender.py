@@ -189,8 +189,7 @@ class Sender:
         return refused
 
     def _post_batch(self, batch: list[Post], writer: Writer) -> list[Refusal]:
-        """Halve a refused *batch* until the refused alerts are alone, and then try their short form."""
-        source = self._source
+        """Halve a refused *batch* until the refused alerts are alone."""
         try:
             self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
         except AlertmanagerRefused:
@@ -199,13 +198,20 @@ class Sender:
                 half = len(batch) // 2
                 return self._post_batch(batch[:half], writer) + self._post_batch(batch[half:], writer)
             try:
-                self.api.post_alerts([writer.short_alert(batch[0].entry)])
+                self._post_any_form(batch[0], writer)
             except AlertmanagerRefused as error:
                 return [Refusal(batch[0], error)]
-            log.warning("only the labels of an alert were accepted labels=%r", batch[0].entry.labels)
-        with source.lock:
-            self._mirror.accepted(source.outbox, batch, source.clock.wall())
+        with self._source.lock:
+            self._mirror.accepted(self._source.outbox, batch, self._source.clock.wall())
         return []
+
+    def _post_any_form(self, post: Post, writer: Writer) -> None:
+        """Try the full text once more, because a proxy may have failed only briefly. Raises AlertmanagerRefused."""
+        try:
+            self.api.post_alerts([writer.alert(post.entry, post.change)])
+        except AlertmanagerRefused:
+            self.api.post_alerts([writer.short_alert(post.entry)])
+            log.warning("only the labels of an alert were accepted labels=%r", post.entry.labels)
 
     def _probe(self) -> None:
         """Notice a restart of the Alertmanager, and renew the inhibitors."""

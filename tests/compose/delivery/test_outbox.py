@@ -345,3 +345,16 @@ def test_an_alert_that_a_proxy_refuses_holds_up_no_other(takes_short_form):
 
     assert (["a/", "b/"] if takes_short_form else ["b/"]) == world.down("a", "b").wait(3).got()
     assert takes_short_form != bool(world.serve.senders[0].problem)
+
+
+def test_a_single_refusal_costs_a_page_no_text():
+    def flaky(alerts):
+        if alerts and refusals:
+            raise refusals.pop()
+        post_alerts(alerts)
+
+    world, refusals = World(), [AlertmanagerRefused("502")]
+    post_alerts, world.alertmanager.post_alerts = world.alertmanager.post_alerts, flaky
+
+    [alert] = world.down("a").wait(1).alertmanager.firing()
+    assert "It failed." in alert.annotations["description"]
