@@ -44,7 +44,7 @@ def without_acls(pages, nomad, answer=(400, {}, b"ACL support disabled")):
     nomad.answer = lambda *_: answer
     pages.watched.exporter.board.candidates = lambda: ["s1"]
     pages.service.tend()
-    wait_until(pages.watched._state.acls_file.exists, 30, "the ACL mode is saved")
+    wait_until(pages.watched.state.acls_file.exists, 30, "the ACL mode is saved")
     return pages
 
 

@@ -140,7 +140,7 @@ def test_other_state_files_are_kept_and_their_readable_entries_used(tmp_path, fo
 
     before = read()
     damaged = {}
-    for path in tmp_path.glob("*.json"):
+    for path in set(tmp_path.glob("*.json")) - {state.acls_file}:  # That file has no entries.
         fields = json.loads(path.read_text())
         next(value for value in fields.values() if isinstance(value, list)).append(7)
         damaged[path] = json.dumps(fields) if is_json else "{"

@@ -13,6 +13,8 @@ FORGOTTEN_SECONDS = 90.0
 """The product keeps no answer of Nomad for this long."""
 RESOLVED_SECONDS = 100.0
 """The promised time from a recovery to its "resolved"."""
+WARNING_RESOLVED_SECONDS = 125.0
+"""A warning can fire for a minute after its end, and its group is notified once a minute."""
 FINE_SECONDS = 400.0
 """The clock leaps over the rest of a longer wait."""
 
@@ -55,7 +57,9 @@ class Incident:
             world.leap(seconds - fine)
         has_ended = world.run_until(lambda: not self.alerts() or None not in self._endings(), fine + OVERLAP_SECONDS)
         assert has_ended, f"the alert still fires after {seconds} s"
-        delivery_seconds = OVERLAP_SECONDS if world.delivery is Delivery.RELAY else RESOLVED_SECONDS
+        delivery_seconds = RESOLVED_SECONDS if BY_NAME[self.case.alert].is_critical else WARNING_RESOLVED_SECONDS
+        if world.delivery is Delivery.RELAY:
+            delivery_seconds = OVERLAP_SECONDS
         assert world.run_until(lambda: not self.alerts(), delivery_seconds), 'no "resolved" arrived'
         assert [ending] == self._endings(), f"the stored endings are {self._endings()}"
 
