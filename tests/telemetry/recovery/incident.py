@@ -55,11 +55,12 @@ class Incident:
         fine = min(seconds, FINE_SECONDS)
         if seconds > fine:
             world.leap(seconds - fine)
-        has_ended = world.run_until(lambda: not self.alerts() or None not in self._endings(), fine + OVERLAP_SECONDS)
-        assert has_ended, f"the alert still fires after {seconds} s"
-        delivery_seconds = RESOLVED_SECONDS if BY_NAME[self.case.alert].is_critical else WARNING_RESOLVED_SECONDS
         if world.delivery is Delivery.RELAY:
-            delivery_seconds = OVERLAP_SECONDS
+            has_ended = world.run_until(lambda: not self.alerts(), fine + OVERLAP_SECONDS)
+        else:
+            has_ended = world.run_until(lambda: [ending] == self._endings(), fine + TICK_SECONDS)
+        assert has_ended, f"the alert has not ended after {seconds} s; the stored endings are {self._endings()}"
+        delivery_seconds = RESOLVED_SECONDS if BY_NAME[self.case.alert].is_critical else WARNING_RESOLVED_SECONDS
         assert world.run_until(lambda: not self.alerts(), delivery_seconds), 'no "resolved" arrived'
         assert [ending] == self._endings(), f"the stored endings are {self._endings()}"
 
