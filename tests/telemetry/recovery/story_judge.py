@@ -15,6 +15,8 @@ QUORUM = "the quorum"
 PAGE_SECONDS = 30.0
 NOTICED_SECONDS = 55.0
 """`serve` has opened a page once it has watched an outage for this long."""
+BOOT_SECONDS = 120.0 - PAGE_SECONDS
+"""As promised, a `serve` that has seen no leader since its start pages only after two minutes."""
 ARRIVAL_SECONDS = 25.0
 RETRY_SECONDS = 65.0
 """After a refusal, the message may wait for one pause of another incident, and for one of its own."""
@@ -77,6 +79,7 @@ class Judge:
         self._read = 0
         self._keys = set()
         self._board = None
+        self._booting_until = 0.0
 
     @property
     def outages_to_report(self):
@@ -103,8 +106,14 @@ class Judge:
     def watch(self):
         board, self._board = self._board, self.world.first.board
         is_running = board is not None and board is self._board
+        has_leader = self._region.leader is not None
+        if not is_running:
+            self._booting_until = self._region.now + BOOT_SECONDS
+        elif has_leader:
+            self._booting_until = 0.0
+        sees_quorum = is_running and self._region.now >= self._booting_until
         for subject in self._subjects.values():
-            self._measure(subject, can_see=is_running and (subject.name == QUORUM or self._region.leader is not None))
+            self._measure(subject, can_see=sees_quorum if subject.name == QUORUM else is_running and has_leader)
         for message in self.world.person.received[self._read :]:
             self._judge_message(message)
         self._read = len(self.world.person.received)
