@@ -94,7 +94,7 @@ def _test_notification(home: str, *, is_page: bool) -> Notification:
         keys=(f"outrider-test-{uuid4().hex}",),
         at=now,
         state=State.CRITICAL if is_page else State.WARNING,
-        subject="Test of Outrider's notifications",
+        subject="Test notification from Outrider",
         lines=(
             "Nothing is wrong. `outrider alert test` has sent this message.",
             "A real notification names the cause here, and links to its incident.",

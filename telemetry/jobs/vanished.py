@@ -19,7 +19,7 @@ from telemetry.nomad.job_bodies import JobStub
 
 _CAUSE = (
     "The job is gone from Nomad, which has no record of a purge. The servers have probably lost their data, or got an"
-    " older snapshot."
+    " older snapshot. If you need the job, run it again."
 )
 
 
@@ -94,8 +94,13 @@ def vanished_schedules(jobs: Iterable[StoredRuns], now: float) -> Iterator[Findi
 
 def _finding(subject: tuple[str, ...], owner: tuple[str, str, str], since: float, now: float) -> Finding:
     """Return a finding that expires if nobody submits the job again within a day."""
-    origin, basis = (
-        Cause(CauseKind.DATA, since=since),
-        Basis(at=since, expires_at=since + MEMORY_SECONDS, may_vanish=True),
+    return Finding(
+        subject,
+        _CAUSE,
+        owner=owner,
+        origin=Cause(CauseKind.DATA, since=since),
+        age_seconds=now - since,
+        wait_seconds=DOWN_AFTER_SECONDS,
+        basis=Basis(at=since, expires_at=since + MEMORY_SECONDS, may_vanish=True),
+        has_logs=False,
     )
-    return Finding(subject, _CAUSE, "", owner, origin, now - since, wait_seconds=DOWN_AFTER_SECONDS, basis=basis)

@@ -21,7 +21,8 @@ def headline(evidence: Evidence, reports: Sequence[GroupReport]) -> Answer:
     job = evidence.job
     name = f'Job "{evidence.name}" in namespace "{evidence.namespace}"'
     if job is None:
-        return Answer(state=f"{name} is not in Nomad. It was purged, or removed by garbage collection.", is_well=False)
+        state = f"{name} is not in Nomad. It was purged, removed by garbage collection, or lost in a restore."
+        return Answer(state=state, is_well=False)
     if job.Stop or not reports:
         return _stopped(name, job, evidence)
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from http import HTTPStatus
 from typing import Any
 
 from alert_rules.alertmanager.fragment import prefix_of
@@ -18,7 +19,7 @@ from compose.settings.file import Settings
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.job_login import own_login
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
@@ -51,6 +52,8 @@ def firing(settings: Settings) -> Iterator[str]:
                 scrape = scrape_of(settings, region, target)
             except (ApiFailure, NotAnExposition, ValueError) as error:
                 reason = f"`outrider serve` does not answer ({error})"
+                if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
+                    reason = "`outrider serve` does not watch a region of that name yet"
                 continue
             judged = {each.labels["alert"]: each.value for each in scrape.of(ALERT_JUDGED.name)}
             found = [each.labels for each in scrape.of(ALERT.name) if each.value >= judged.get(each.labels["alert"], 0)]

@@ -15,7 +15,7 @@ from compose.serve.notify import texts
 from compose.serve.notify.backlog import Backlog
 from compose.serve.notify.grouping import Groups
 from compose.serve.notify.notifications import Notification, Stored, Unsent, encoded
-from compose.serve.notify.schedule import Attempt, Schedule
+from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, Schedule
 from compose.serve.notify.service import Failure, NotifyService, NotSent, deliver
 from telemetry.jobs.sight import Blindness
 from telemetry.judging.causes import counted
@@ -24,7 +24,6 @@ from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
 
-HUNG_SECONDS = 10.0
 SAVE_SECONDS = 10.0
 """How often the file is written if no message was added or sent."""
 _UNEXPECTED = "an unexpected error occurred; see the log"
@@ -147,7 +146,8 @@ class Notifier:
         with self._source.lock:
             is_new = self._schedules[service.id].failed(attempt, error, self._source.clock.monotonic(), is_page=is_page)
         if is_new:
-            log.warning("cannot notify, will try again service=%r error=%r", service.name, str(error))
+            title = attempt.unsent.notification.title
+            log.warning("cannot notify, will try again service=%r error=%r title=%r", service.name, str(error), title)
 
     def save(self) -> None:
         """Write the file if it has changed. A full disk delays no notification."""
@@ -192,14 +192,13 @@ class Notifier:
             yield Trouble(self._save_problem, 0.0)
         for service in self.services:
             with self._source.lock:
-                delay = self._schedules[service.id].longest_delay()
-            if delay is None or not (delay.reason or now - delay.since >= HUNG_SECONDS):
+                delay = self._schedules[service.id].longest_delay(now)
+            if delay is None:
                 continue
             seconds = now - delay.since
             unsent = counted(self._backlog.count(service.id), "message")
-            reason = delay.reason or "it does not answer"
             yield Trouble(
-                f"{service.name} has been failing for {duration(seconds)}: {reason}. Unsent: {unsent}", seconds
+                f"{service.name} has been failing for {duration(seconds)}: {delay.reason}. Unsent: {unsent}", seconds
             )
 
 

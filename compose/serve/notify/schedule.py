@@ -11,6 +11,8 @@ from typing import NamedTuple
 from compose.serve.notify.notifications import Unsent
 from compose.serve.notify.service import Failure, NotSent
 
+HUNG_SECONDS = 10.0
+"""A request or a thread that takes this long is reported."""
 RETRY_SECONDS = 5.0
 PATIENT_SECONDS = 300.0
 SLOW_RETRY_SECONDS = 30.0
@@ -30,7 +32,7 @@ class Attempt(NamedTuple):
 
 
 class Delay(NamedTuple):
-    """A message that a service has not accepted yet. *reason* is empty during the first attempt."""
+    """A message that a service has not accepted yet."""
 
     since: float
     reason: str
@@ -107,12 +109,12 @@ class Schedule:
         """Whether a request has not ended yet."""
         return any(trying.is_sending for trying in self._trying.values())
 
-    def longest_delay(self) -> Delay | None:
-        """Return since when a message is delayed, with the latest reason for any failure."""
-        if not self._trying:
+    def longest_delay(self, now: float) -> Delay | None:
+        """Return since when a message is delayed, and why the latest attempt failed. None if all is well."""
+        reasons = {trying.tried_at: _reason(trying, now) for trying in self._trying.values() if _reason(trying, now)}
+        if not reasons:
             return None
-        latest = max(self._trying.values(), key=lambda trying: (bool(trying.reason), trying.tried_at))
-        return Delay(min(trying.since for trying in self._trying.values()), latest.reason)
+        return Delay(min(trying.since for trying in self._trying.values()), reasons[max(reasons)])
 
     def _is_due(self, incident: str, messages: Sequence[Unsent], now: float) -> bool:
         trying = self._trying.get(incident)
@@ -127,3 +129,8 @@ class Schedule:
         """Let the incidents take turns, so that one which always fails cannot use up every retry."""
         trying = self._trying.get(incident)
         return -math.inf if trying is None or trying.may_overtake else trying.tried_at
+
+
+def _reason(trying: _Trying, now: float) -> str:
+    is_hung = trying.is_sending and now - trying.tried_at >= HUNG_SECONDS
+    return "it does not answer" if is_hung else trying.reason

@@ -6,7 +6,7 @@ import pytest
 
 from compose.serve.notify.notifications import Notification, State, Unsent
 from compose.serve.notify.schedule import Schedule
-from compose.serve.notify.service import Failure
+from compose.serve.notify.service import Failure, NotSent
 from compose.serve.notify.texts import DOWN_AGAIN
 from telemetry.jobs.sight import Blindness
 from telemetry.judging import alerts
@@ -37,6 +37,17 @@ def test_a_request_that_hangs_leaves_the_other_incidents_due():
     attempts = [schedule.begin(waiting, [], now) for now in (0.0, 2.0, 4.0)]
 
     assert ["a", "b", None] == [attempt and attempt.incident for attempt in attempts]
+
+
+def test_a_retry_that_hangs_replaces_the_earlier_reason():
+    page = Notification(keys=("a",), at=0.0, state=State.CRITICAL, subject="", lines=())
+    waiting = {"a": [Unsent(notification=page, services=["phone"])]}
+    schedule = Schedule()
+    schedule.failed(schedule.begin(waiting, [], 0.0), NotSent("it redirects", Failure.UNAVAILABLE), 0.0, is_page=True)
+
+    schedule.begin(waiting, [], 5.0)
+
+    assert ["it redirects", "it does not answer"] == [schedule.longest_delay(now).reason for now in (6.0, 15.0)]
 
 
 def test_the_short_form_follows_a_refusal_at_once():
