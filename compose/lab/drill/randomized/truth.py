@@ -57,6 +57,8 @@ _WRITE_GAP = 2.5
 """The longest normal gap between two writes of the prober, which writes every second."""
 _CHECK_LAG = 2 * CHECK_SECONDS
 """Time for Nomad to run a check and for the exporter to read its result."""
+_KILLED_WITHIN = 30.0
+"""A client that is in touch with a leader kills the tasks of a lost allocation within this time."""
 _HANDOVER = 0.5
 """A task reports its start slightly after Nomad does, so a shorter gap between allocations may not be real."""
 _RECONNECT = 20.0
@@ -271,11 +273,23 @@ class GroupTruth:
             running &= Spans((life.start, life.end) for life in self._allocs[alloc] if life.task == task)
         return running
 
-    def _marked(self, alloc: str) -> float:
-        """Return when Nomad first called the allocation's client down or disconnected."""
+    def _marks(self, alloc: str) -> Spans:
+        """Return when Nomad called the allocation's client down or disconnected."""
         first = self._allocs[alloc][0]
         marks = (mark for mark in self._record.marks if mark.client == first.client and mark.start > first.start)
-        return min((mark.start for mark in marks), default=math.inf)
+        return Spans((mark.start, mark.end) for mark in marks)
+
+    def _marked(self, alloc: str) -> float:
+        """Return when Nomad gave the allocation up with its client.
+
+        The client can return before the scheduler has done that. A returning client kills a lost allocation at once,
+        so one that runs on was never lost.
+        """
+        lives = self._allocs[alloc]
+        marks = self._marks(alloc)
+        out_of_touch = marks | self._leaderless | self._away.get(lives[0].client, Spans())
+        ended = max(life.end for life in lives)
+        return next((start for start, end in marks if ended <= out_of_touch.after(end, _KILLED_WITHIN)), math.inf)
 
     def _maybe(self, alloc: str, lost_before: float) -> Spans:
         """Return when an allocation served, or when Nomad could not know that it had stopped."""
@@ -284,7 +298,7 @@ class GroupTruth:
         unnoticed = Spans(span for span in away if running.within(span[0] - MARGIN, span[1]))
         if self.job.disconnects:
             return running | (unnoticed - Spans((mark.start, mark.end) for mark in self._record.marks))
-        maybe = (running | unnoticed).within(0.0, marked - lost_before)
+        maybe = (running | unnoticed).within(0.0, marked - lost_before) - self._marks(alloc).moved(-lost_before, 0)
         if any(act.kind in _UNWANTED and act.made <= marked < act.undoing for act in self.acts):
             return maybe | running.within(0.0, marked)  # It ran until a person stopped it, so Nomad did not lose it.
         return maybe
@@ -329,7 +343,8 @@ class GroupTruth:
             # A process on a paused client lives on when Nomad stops its allocation.
             changes = Spans((act.began, act.ended + ROLLING) for act in self.acts if act.kind in REPLACING)
             return self._running(alloc) - Spans(span for span in away if changes.within(*span))
-        return (self._running(alloc) - away).within(0.0, self._marked(alloc) - LOST_BEFORE - MARGIN)
+        doubted = away | self._marks(alloc).moved(-LOST_BEFORE - MARGIN, RECOVERY)
+        return (self._running(alloc) - doubted).within(0.0, self._marked(alloc) - LOST_BEFORE - MARGIN)
 
     @cached_property
     def _surely_serving(self) -> Spans:

@@ -215,7 +215,7 @@ def test_blind_time_comes_on_top():
 
 
 @pytest.mark.parametrize(
-    ("ran_until", "stopped_at", "is_down"), [(END, 119, False), (END, 121, True), (100, 119, True)]
+    ("ran_until", "stopped_at", "is_down"), [(253, 119, False), (253, 121, True), (100, 119, True)]
 )
 def test_a_task_that_runs_until_its_job_is_stopped_is_not_lost_afterwards(ran_until, stopped_at, is_down):
     acts = [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1"), of_web(Kind.STOP, stopped_at, END)]
@@ -224,12 +224,19 @@ def test_a_task_that_runs_until_its_job_is_stopped_is_not_lost_afterwards(ran_un
     assert is_down == bool(GroupTruth(drill, WEB, WEB.groups[0], Sight(drill)).certain)
 
 
+@pytest.mark.parametrize(("ran_until", "expected"), [(END, []), (260, [Promise.NO_FALSE_RESOLVED])])
+def test_a_task_that_runs_on_after_its_client_returns_was_never_lost(ran_until, expected):
+    paused = {"acts": [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1")], "marks": [Mark("client-1", 120, 252)]}
+
+    assert expected == broken([life(0, ran_until)], [page(150), over(300)], **paused)
+
+
 def test_a_lost_allocation_is_down_and_a_disconnected_one_is_unknown():
     """The task lives on a paused client. It must page if it is lost, and must not with a disconnect policy."""
     paused = {"acts": [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1")], "marks": [Mark("client-1", 120, 252)]}
     jobs = (replace(WEB, disconnects=True),)
 
-    assert ([MISSED], []) == (broken([life(0)], **paused), broken([life(0)], [page(150)], **paused))
+    assert ([MISSED], []) == (broken([life(0, 253)], **paused), broken([life(0, 253)], [page(150)], **paused))
     assert [] == broken([life(0)], jobs=jobs, **paused)
     assert [FALSE] == broken([life(0)], [page(150), over(290)], jobs=jobs, **paused)
 
