@@ -35,15 +35,16 @@ class Inhibitors:
         """Return the inhibitors to end."""
         return self._posted_at.keys() - self._wanted(outbox)
 
-    def accepted(self, inhibitors: Collection[Fingerprint], posted_at: float | None) -> None:
-        """Note that the Alertmanager has accepted *inhibitors*, or their ends if *posted_at* is None."""
-        for inhibitor in inhibitors:
-            if posted_at is None:
-                del self._posted_at[inhibitor]
-            else:
-                self._posted_at[inhibitor] = posted_at
+    def posted(self, inhibitors: Collection[Fingerprint], now: float) -> None:
+        """Note that the Alertmanager has accepted *inhibitors*."""
+        self._posted_at |= dict.fromkeys(inhibitors, now)
 
-    def forget(self) -> None:
+    def forget(self, inhibitors: Collection[Fingerprint]) -> None:
+        """Note that *inhibitors* have ended."""
+        for inhibitor in inhibitors:
+            del self._posted_at[inhibitor]
+
+    def forget_all(self) -> None:
         """Note that the Alertmanager has restarted."""
         self._posted_at = {}
 

@@ -134,19 +134,19 @@ class Sender:
         # An end must not reach a group that lacks its firing alerts.
         firing = [post for post in posts if post.entry.is_firing]
         ends = [post for post in posts if not post.entry.is_firing]
-        refusals = self._post_inhibitors(writer, are_ends=False)
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
+        with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
+            firing = self._post_inhibitors(writer, firing)
         refused = self._post_batches(firing, writer)
         hollow = {post.entry.incident for post, _ in refused} - {""}
         refused += self._post_batches([post for post in ends if post.entry.incident not in hollow], writer)
         with source.lock:
             for post, _ in refused:
                 source.outbox.note_refusal(post.fingerprint, source.clock.wall())
-        refusals += [error for _, error in refused]
-        refusals += self._post_inhibitors(writer, are_ends=True)
-        if refusals:
-            raise refusals[0]
+        self._end_inhibitors(writer)
+        if refused:
+            raise refused[0].error
 
     def _writer(self) -> Writer:
         source = self._source
@@ -163,23 +163,33 @@ class Sender:
             record_time=source.clock.wall(),
         )
 
-    def _post_inhibitors(self, writer: Writer, *, are_ends: bool) -> list[AlertmanagerRefused]:
-        """Post the firing inhibitors that are due, or the ends. A refusal must not hold back a page."""
+    def _post_inhibitors(self, writer: Writer, firing: list[Post]) -> list[Post]:
+        """Post the due inhibitors with the first of the *firing* alerts, and return the others.
+
+        In two requests, an inhibited alert could notify in between, or a peer could see a muted fall-back without the
+        alert that continues it.
+        """
         source = self._source
         now = source.clock.monotonic()
         is_hung = now - source.board.cluster_judged_at > JUDGED_SECONDS
-        if not self._knows_inhibitors or is_hung:
-            return []
         with source.lock:
-            outbox = source.outbox
-            due = self._inhibitors.ended(outbox) if are_ends else self._inhibitors.lacking(outbox, now)
-        if due:
-            try:
-                self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=not are_ends) for inhibitor in due])
-            except AlertmanagerRefused as error:
-                return [error]
-            self._inhibitors.accepted(due, None if are_ends else now)
-        return []
+            due = self._inhibitors.lacking(source.outbox, now)
+        if not due or is_hung or not self._knows_inhibitors:
+            return firing
+        batch = firing[:BATCH]
+        inhibitors = [writer.inhibitor(inhibitor, is_firing=True) for inhibitor in due]
+        self.api.post_alerts([*inhibitors, *(writer.alert(post.entry, post.change) for post in batch)])
+        self._inhibitors.posted(due, now)
+        with source.lock:
+            self._mirror.accepted(source.outbox, batch, source.clock.wall())
+        return firing[BATCH:]
+
+    def _end_inhibitors(self, writer: Writer) -> None:
+        with self._source.lock:
+            ended = self._inhibitors.ended(self._source.outbox)
+        if ended and self._knows_inhibitors:
+            self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=False) for inhibitor in ended])
+        self._inhibitors.forget(ended)
 
     def _post_batches(self, posts: list[Post], writer: Writer) -> list[Refusal]:
         """Return the refused *posts*. They do not hold back the others."""
@@ -221,14 +231,13 @@ class Sender:
             return
         with source.lock:
             self._mirror.confirm(source.outbox, source.clock.wall())
-        if refusals := self._post_inhibitors(self._writer(), are_ends=False):
-            raise refusals[0]
+        self._post_inhibitors(self._writer(), [])
 
     def _started_at(self) -> str:
         process = self.api.process()
         self._knows_inhibitors = INHIBITOR in process.config.original
         if process.started_at != self._mirror.started_at:
-            self._inhibitors.forget()
+            self._inhibitors.forget_all()
         return process.started_at
 
     def _exchange(self) -> None:

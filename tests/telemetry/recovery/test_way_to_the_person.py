@@ -44,10 +44,18 @@ def got(world):
 
 
 def lose_quorum(world, fallback_name="NomadQuorumLost"):
-    """Kill two servers, and post the fall-back of Prometheus. It ends after 400 s."""
+    kill_majority(world)
+    post_fallback(world, fallback_name)
+
+
+def kill_majority(world):
     for server in world.region.servers[:2]:
         world.region.kill_server(server)
     world.run(30)
+
+
+def post_fallback(world, fallback_name):
+    """Post the alert of Prometheus. It ends after 400 s."""
     start, end = (datetime.fromtimestamp(world.region.now + seconds, UTC) for seconds in (0, 400))
     labels = {"alertname": fallback_name, "cluster": "prod", "region": "global", "severity": "critical"}
     fallback = PostedAlert(labels=labels | {"decided_by": "prometheus"}, annotations={}, starts_at=start, ends_at=end)
@@ -83,6 +91,28 @@ def test_a_fallback_that_has_paged_by_itself_resolves_although_serve_returns(wor
     world.run(400)
 
     assert not has_fallback(world)
+
+
+def test_a_peer_that_reads_between_two_requests_continues_the_fallback_too(world):
+    def post_and_let_the_peer_read(alerts):
+        post_alerts(alerts)
+        if alerts and waiting:
+            waiting.pop().step()
+
+    world.second.start()
+    world.run(20)
+    world.alertmanager.is_reachable = False
+    kill_majority(world)
+    world.alertmanager.is_reachable = True
+    post_fallback(world, "NomadNoLeader")
+    waiting, post_alerts = [world.second.delivery], world.alertmanager.post_alerts
+    world.alertmanager.post_alerts = post_and_let_the_peer_read
+
+    world.run(60)
+
+    assert 1 == len(
+        {message.key for message in world.person.received if message.alerts[0].get("severity") == "critical"}
+    )
 
 
 def test_a_short_restart_of_serve_repeats_no_page(world):
