@@ -216,7 +216,7 @@ def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict
     )
     reports: Reports | None = None
     try:
-        with connect_to_serve(serve) as api:
+        with connect_to_serve(serve, "/report") as api:
             params = {name: value for name, value in query.items() if value}
             reports = api.get("/report", params, decode=decode_reports).value
     except ApiError as error:

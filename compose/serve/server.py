@@ -15,7 +15,7 @@ from compose.serve.service import Service
 from compose.serve.web.site import HTML, STYLE, Site, Visit
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
-from telemetry.apis.serve_api import IDENTITY_PATH
+from telemetry.apis.serve_api import IDENTITY_PARAMETER, IDENTITY_PATH
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.http_server import HttpServer, Lane, Request, Response
@@ -67,6 +67,8 @@ class Server(HttpServer):
         request = self._with_present_name(request)
         path, query, token = request.path, request.query, request.headers.get("X-Nomad-Token", "")
         match path:
+            case _ if path == IDENTITY_PATH or IDENTITY_PARAMETER in query:
+                response = Response(HTTPStatus.OK, _PATHS.encode())
             case _ if path in _PAGES:
                 response = self._page(request)
             case trial.PATH:
@@ -92,7 +94,7 @@ class Server(HttpServer):
             case _ if f"{path}/".startswith(f"{RUNBOOKS_PATH}/"):
                 response = self._runbook(request)
             case _:
-                response = Response(HTTPStatus.OK if path == IDENTITY_PATH else HTTPStatus.NOT_FOUND, _PATHS.encode())
+                response = Response(HTTPStatus.NOT_FOUND, _PATHS.encode())
         return response
 
     def _with_present_name(self, request: Request) -> Request:

@@ -6,6 +6,8 @@ from telemetry.apis.nomad_api import ApiError, ApiMalformed, ApiSettings, ApiUnr
 
 IDENTITY_PATH = "/outrider"
 """Needs no login. Releases up to 0.5.0 answer it with the same text as later ones, but with the status 404."""
+IDENTITY_PARAMETER = "identify"
+"""Makes any other path answer like `IDENTITY_PATH`, for a proxy that passes only some paths."""
 _GREETINGS = ("Outrider: see /", "see /metrics\n")
 """How `outrider serve` and `outrider exporter` begin their answer."""
 
@@ -14,24 +16,34 @@ class NotOutrider(ApiUnreachable):
     """Another program answers at the address."""
 
 
-def connect_to_serve(settings: ApiSettings) -> NomadApi:
-    """Return a session that follows no redirect. Raises ApiUnreachable, before any secret is sent."""
+def connect_to_serve(settings: ApiSettings, path: str = "") -> NomadApi:
+    """Return a session that follows no redirect. Raises ApiUnreachable, before any secret is sent.
+
+    *path* is the one that the caller needs, if a proxy may pass no other.
+    """
     if settings.credentials:
-        require_outrider(settings)
+        require_outrider(settings, path)
     return NomadApi(settings)
 
 
-def require_outrider(settings: ApiSettings) -> None:
+def require_outrider(settings: ApiSettings, path: str = "") -> None:
     """Ask the address of *settings* what it is, without their token and login. Raises ApiUnreachable."""
     with NomadApi(replace(settings, token="", http_auth="")) as api:
-        try:
-            text, detail = api.get_text(IDENTITY_PATH), "HTTP status 200"
-        except ApiError as error:
-            text, detail = error.body, f"HTTP status {error.status}"
-        except ApiMalformed:
-            text, detail = "", "a response that is too large"
+        text, detail = _answer(api, IDENTITY_PATH, {})
+        if path and not text.startswith(_GREETINGS):
+            text, _ = _answer(api, path, {IDENTITY_PARAMETER: "1"})
     if not text.startswith(_GREETINGS):
         raise NotOutrider(
             f"{settings.address} does not answer as Outrider ({detail} for {IDENTITY_PATH}), so it got no token or"
             " password"
         )
+
+
+def _answer(api: NomadApi, path: str, params: dict[str, str]) -> tuple[str, str]:
+    """Return the body, and a description of the response."""
+    try:
+        return api.get_text(path, params), "HTTP status 200"
+    except ApiError as error:
+        return error.body, f"HTTP status {error.status}"
+    except ApiMalformed:
+        return "", "a response that is too large"

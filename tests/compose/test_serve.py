@@ -210,6 +210,11 @@ def test_one_port_has_the_series_and_agents_of_each_region_and_the_runbooks(runn
     assert 404 == running.get("/runbooks/NomadNothing.md").status_code
 
 
+def test_it_says_that_it_is_outrider(running):
+    for path in ("/outrider", "/history?identify=1", "/report?identify=1"):
+        assert running.get(path).text.startswith("Outrider: see /"), path
+
+
 def test_a_restart_with_a_revoked_token_drops_no_target(running):
     """The list comes from the state, /healthz says why it is old, and /livez does not ask for another restart."""
     saved = running.state / "agents@c@east.json"

@@ -14,6 +14,7 @@ from compose.serve.delivery.trial import Trial
 from compose.settings.deploy import DeploySettings
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.serve_api import connect_to_serve
 from telemetry.exporting.polling import peers
 from telemetry.shared.clock import ManualClock
 from tests.telemetry.exporting.fake_nomad import FakeNomad
@@ -72,6 +73,17 @@ def test_only_outrider_gets_a_secret(tmp_path, ask):
         port.answers["/outrider"] = of_release_0_5
         ask(*given)
         assert (1, []) == (secrets_at(port), far.requests)
+
+
+@pytest.mark.parametrize("path", ["/history", "/report"])
+def test_a_proxy_need_not_pass_another_path(path):
+    with closing(FakeNomad("proxy")) as proxy:
+        proxy.answers = {"/outrider": (403, b"forbidden"), path: (200, b"Outrider: see /, /jobs and /metrics.")}
+
+        connect_to_serve(ApiSettings(address=proxy.url, token="mine"), path).close()
+
+    assert not any("X-Nomad-Token" in headers for _, headers, _ in proxy.requests)
+    assert ["/outrider", path] == proxy.paths()
 
 
 def test_deploy_sends_no_password_to_the_health_check_of_serve(tmp_path):

@@ -53,7 +53,7 @@ class HistorySource:
                 address=source.url, token=nomad.token, ca_cert=self.ca_file, timeout_seconds=TIMEOUT_SECONDS
             )
             try:
-                with connect_to_serve(serve) as api:
+                with connect_to_serve(serve, "/history") as api:
                     exposure = source._exposure(nomad)  # noqa: SLF001, the same class
                     history = source._read(api, nomad, region, namespace, job)  # noqa: SLF001
             except ApiUnreachable as error:
