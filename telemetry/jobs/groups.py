@@ -84,7 +84,7 @@ class Group:
 
     def evaluate(self, now: float, signs: Signs = NO_SIGNS) -> None:
         """Apply the policies to the timeline at *now*."""
-        self.observed.correlate(signs, now)
+        self.observed.correlate(signs, now, needs_probe=self.verdict.state.is_paged)
         if page.is_emptied_on_purpose(self.verdict, self.timeline):
             self._begin(max(allocation.created_index for allocation in self.timeline.allocations) + 1)
         elif self.spec.Count:

@@ -211,6 +211,8 @@ class Signs:
     """The clients that are down, disconnected or unreachable now, each with the time when that was noticed, or 0."""
     silent: Collection[str] = ()
     """The clients of recovering groups that did not answer the last probe."""
+    probed: Collection[str] | None = None
+    """The clients of recovering groups at the last probe. None if this process makes no probes."""
     cordoned: Mapping[str, float] = field(default_factory=dict)
     """The ineligible clients that have just been lost, each with the time. `LossReader` looks for their allocations."""
     occupied: Collection[str] = ()

@@ -182,18 +182,22 @@ class RecoveryProbe(ZonesProbe):
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
         self._silent_since: dict[str, float] = {}
+        reading.board.signs.probed = ()
 
     def step(self) -> float:
         """Probe each such client once."""
         board, now = self._reading.board, self._reading.clock.monotonic()
-        clients = sorted(board.workload.recovering_clients())[:_AT_ONCE] if board.workload else []
+        recovering = board.workload.recovering_clients() if board.workload else set()
+        clients = sorted(recovering)[:_AT_ONCE]
+        server = answering_server(self._settings, self._reading)
         silent = []
-        if clients and (server := answering_server(self._settings, self._reading)):
+        if clients and server:
             with ThreadPoolExecutor(_AT_ONCE) as pool:
                 reached = pool.map(partial(self._is_reached, server), clients)
                 silent = [each for each, is_reached in zip(clients, reached, strict=True) if is_reached is False]
         self._silent_since = {each: self._silent_since.get(each, now) for each in silent}
         board.signs.silent = {each for each, since in self._silent_since.items() if now - since < _SILENT_SECONDS}
+        board.signs.probed = recovering if server else ()  # Those past the limit must not wait for ever.
         return 2 * PROBE_SECONDS
 
 

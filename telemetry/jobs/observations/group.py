@@ -214,11 +214,15 @@ class Observations:
         """Record that Nomad has garbage-collected an allocation."""
         self._put(updates.collected(self.allocations[allocation], now))
 
-    def correlate(self, signs: Signs, now: float) -> None:
-        """Apply to each allocation what is known about its client, the catalog, its job and its replacement."""
+    def correlate(self, signs: Signs, now: float, *, needs_probe: bool = False) -> None:
+        """Apply to each allocation what is known about its client, the catalog, its job and its replacement.
+
+        With *needs_probe*, the client of a serving allocation counts as silent until it has been probed.
+        """
         for known in list(self.allocations.values()):
             allocation = self._with_barrier(known, signs, now)
-            allocation = updates.probed(allocation, is_silent=known.node in signs.silent)
+            is_unprobed = needs_probe and known.serves and signs.probed is not None and known.node not in signs.probed
+            allocation = updates.probed(allocation, is_silent=is_unprobed or known.node in signs.silent)
             if known.node in signs.gone and not self.spec.may_disconnect:
                 allocation = updates.client_gone(allocation, noticed_at=signs.gone[known.node] or now)
             if self.is_stopped_by_revert:

@@ -186,6 +186,26 @@ def test_a_peer_that_was_cut_off_does_not_repeat_an_outage(world):
     assert ["firing", "resolved"] == got(world)
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_a_new_serve_probes_the_client_before_it_resolves_a_page(seed):
+    """Nomad lists the task as running until it marks the dead client down, five minutes after an election."""
+    with living(seed) as world:
+        job = Job(world.region, "web", restarts=0, has_deployments=False).submit()
+        world.run(60)
+        job.live()[0].crash()
+        world.run(50)
+        world.first.stop()
+        job.submit()
+        world.run(40)
+        world.region.kill_client(job.live()[0].client)
+        world.region.elected_at = world.region.now
+
+        world.first.start()
+        world.run(60)
+
+        assert ["firing"] == got(world)
+
+
 # A wrong clock.
 
 
