@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from compose.cli import outrider
 from compose.install.builder import generate
-from compose.serve.delivery import region, timing
+from compose.serve.delivery import region, sender, timing
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
 from compose.serve.service import Service
@@ -102,6 +102,7 @@ def chain(request, tmp_path, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
     monkeypatch.setattr(timing, "EARLY_UPDATE_SECONDS", 4.0)
     monkeypatch.setattr(timing, "NOTIFIED_SECONDS", 3.0)
+    monkeypatch.setattr(sender, "STATUS_SECONDS", 0.25)  # An alert is confirmed before the first update is due.
     monkeypatch.setattr(region, "CUT_OFF_SECONDS", 1.0)
     with ExitStack() as stack:
         yield Chain(stack, request.param, tmp_path)
