@@ -23,6 +23,8 @@ RETRY_SECONDS = 65.0
 BACKOFF_SECONDS = 300.0 + 2 * 60.0
 """After a time-out, a page waits up to five minutes. Two of its requests can still hang."""
 QUIET_BACKOFF_SECONDS = 1_800.0 + 2 * 60.0
+GROUP_INTERVAL_SECONDS = 13.0
+"""Alertmanager tries a failed receiver again within this time."""
 UPDATE_SECONDS = 300.0
 STEADY_SECONDS = 30.0
 WARM_SECONDS = 60.0
@@ -80,6 +82,7 @@ class Judge:
         self._keys = set()
         self._board = None
         self._booting_until = 0.0
+        self._service_failed_at = -math.inf
 
     @property
     def outages_to_report(self):
@@ -106,6 +109,8 @@ class Judge:
     def watch(self):
         board, self._board = self._board, self.world.first.board
         is_running = board is not None and board is self._board
+        if self.world.service.mood is not Mood.ACCEPTS:
+            self._service_failed_at = self._region.now
         has_leader = self._region.leader is not None
         if not is_running:
             self._booting_until = self._region.now + BOOT_SECONDS
@@ -205,9 +210,9 @@ class Judge:
         return ARRIVAL_SECONDS + seconds
 
     def _is_lost_in_alertmanager(self, subject, outage):
-        """A known limit: Alertmanager drops an alert that ends while its own receiver fails."""
-        is_failing = self.world.delivery is Delivery.DIRECT and self.world.service.mood is not Mood.ACCEPTS
-        return is_failing and outage is not subject.outage
+        """A known limit: Alertmanager drops an alert that ends before its failing receiver has taken it."""
+        is_failing = self._region.now - self._service_failed_at <= GROUP_INTERVAL_SECONDS
+        return self.world.delivery is Delivery.DIRECT and is_failing and outage is not subject.outage
 
     def _lacks(self, subject, outage):
         if outage is subject.outage and self._has_page(subject):
