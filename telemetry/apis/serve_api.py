@@ -19,7 +19,7 @@ class NotOutrider(ApiUnreachable):
 def connect_to_serve(settings: ApiSettings, path: str = "") -> NomadApi:
     """Return a session that follows no redirect. Raises ApiUnreachable, before any secret is sent.
 
-    *path* is the one that the caller needs, if a proxy may pass no other.
+    If a proxy blocks `IDENTITY_PATH`, ask at *path*, which the caller is about to request.
     """
     if settings.credentials:
         require_outrider(settings, path)

@@ -45,7 +45,7 @@ class VanishedGroups:
         return iter(self._groups.values())
 
     def note(self, group: StoredGroup, owner: Owner, losses: Losses, stub: JobStub | None, now: float) -> None:
-        """Add *group* if it had served, and is among the *losses*. *stub* is its job as Nomad lists it now."""
+        """Add *group* if it has served and is among the *losses*. *stub* is its job as Nomad lists it now."""
         if not owner.alerts or group.verdict.state is GroupState.STARTING:
             return
         job = group.key[:2]
@@ -56,7 +56,7 @@ class VanishedGroups:
             self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels))
 
     def hand_over(self, key: GroupKey, group: Group) -> None:
-        """Note that Nomad wants *group*. If it had vanished, its page stays open until it serves."""
+        """Note that Nomad wants *group*. The page of a vanished group stays open until it serves."""
         self._rolled_back.pop(key, None)
         if vanished := self._groups.pop(key, None):
             group.verdict = Verdict(GroupState.DOWN, vanished.since, vanished.since + DOWN_AFTER_SECONDS)

@@ -184,7 +184,7 @@ class Timeline(NamedTuple):
     failed_replacements: Mapping[float, FailedReplacement]
     """For the start of each gap that began on purpose, the first replacement of its rollout or drain that failed."""
     after_unread_stop: tuple[StatusSpan, ...]
-    """The spans since Nomad stopped an allocation that is presumed failing, if it had in fact recovered."""
+    """The spans after the stop of an allocation whose checks are unread, on the assumption that it had recovered."""
     began_at: float
     """From when the allocations that Nomad still has can show an outage; `OPEN` if they cannot."""
     disconnected_at: float

@@ -395,7 +395,8 @@ class GroupTruth:
 
     def _most_grace_from(self, stopped: float) -> float:
         is_away = self.was_away(stopped - MARGIN, stopped + _PLACED)
-        is_replaced = any(act.began - _PLACED * is_away <= stopped <= act.ended + ROLLING for act in self._replacing())
+        early = _PLACED if is_away else 0.0
+        is_replaced = any(act.began - early <= stopped <= act.ended + ROLLING for act in self._replacing())
         if not is_replaced or not (is_away or self._was_stopped(stopped)):
             return stopped
         limit = self.job.healthy_deadline + MARGIN
