@@ -16,7 +16,7 @@ from alert_rules.queries.matchers import one_of
 from alert_rules.queries.series import BY_METRICS, FALLBACK, OVERRULED, judges_of, labels_of, subject_of
 from alert_rules.recording.evidence import current
 from alert_rules.texts.causes import with_cause
-from telemetry.judging.definition import Alert
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.scrape.duration import format_duration
 
 _PROCESS = "cluster, region, instance"
@@ -57,7 +57,7 @@ class _Form:
 class _Writer:
     """Writes the rules of one fall-back."""
 
-    alert: Alert
+    alert: AlertDefinition
     fallback: Fallback
     group: Group
     settings: RuleSettings

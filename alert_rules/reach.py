@@ -26,8 +26,8 @@ from alert_rules.queries.tree import (
     Subquery,
 )
 from alert_rules.rule_set import RuleSet
+from telemetry.alerting import alerts
 from telemetry.catalogue import verdicts
-from telemetry.judging import alerts
 
 _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
     "==": operator.eq,

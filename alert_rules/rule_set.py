@@ -13,9 +13,9 @@ from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.model import budget, unknown
 from alert_rules.model.groups import RULES_MAX, Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import AlertRule, Latch, Part, RecordingRule, RuleError
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
-from alert_rules.promised import PROMISES
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
@@ -115,21 +115,21 @@ def computed_seconds(rule: AlertRule, times: Times) -> float:
     return rule.promised_seconds(times) + rule.stated_seconds
 
 
-def deadline_seconds(rule: AlertRule, settings: RuleSettings) -> float:
-    """Return the promised time of *rule*, plus the time that *settings* add to the defaults."""
+def deadline_seconds(rule: AlertRule, settings: RuleSettings, promise: Promise) -> float:
+    """Return the time of *promise* for *rule*, plus the time that *settings* add to the defaults."""
     has_serve = _has_serve(settings)
     defaults = RuleSettings(
         cluster=settings.cluster, regions=settings.regions, has_serve=has_serve, delivery=settings.delivery
     )
     by_default = computed_seconds(rule_set(defaults).alert(rule.alert), defaults.times)
     servers = max(region.expected_servers for region in settings.regions)
-    promise = PROMISES[rule.alert].of(servers=servers, has_serve=has_serve, is_direct=settings.is_direct)
-    return promise + computed_seconds(rule, settings.times) - by_default
+    promised = promise.of(servers=servers, has_serve=has_serve, is_direct=settings.is_direct)
+    return promised + computed_seconds(rule, settings.times) - by_default
 
 
 def reliable_seconds(rule: AlertRule, settings: RuleSettings) -> float:
     """Return the time to show an operator: the deadline, or the computed time if the rule can miss the deadline."""
-    return max(deadline_seconds(rule, settings), computed_seconds(rule, settings.times))
+    return max(deadline_seconds(rule, settings, BY_NAME[rule.alert].promise), computed_seconds(rule, settings.times))
 
 
 def _has_serve(settings: RuleSettings) -> bool:

@@ -72,6 +72,7 @@ nav:
   - Contributor:
       - Architecture: contributing/architecture.md
       - How to add things: contributing/adding.md
+      - Glossary: contributing/glossary.md
       - Tests: contributing/tests.md
       - The drill: contributing/drill.md
       - Releases: contributing/releases.md

@@ -11,8 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
-from alert_rules.alertmanager.name_lists import name_lists
-from alert_rules.alertmanager.routes import label, route_of
+from alert_rules.alertmanager.routes import label, names_by_route, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.settings import NOBODY, PREFIX, WATCHDOG, RuleSettings, Severity
 from alert_rules.queries.dialect import INHIBITOR
@@ -112,7 +111,7 @@ def routed_clusters(settings: RuleSettings) -> list[str]:
 
 def parent_routes(settings: RuleSettings, alerts: list[str], scope: list[str]) -> Iterator[dict[str, Any]]:
     """Yield the top-level routes for those *alerts* that match *scope*. Skip empty routes."""
-    for names in name_lists(sorted(alerts)):
+    for names in names_by_route(sorted(alerts)):
         for taken, ours in _told_apart(settings, names):
             if taken:
                 route = route_of(settings, prefix_of(settings))

@@ -4,15 +4,15 @@ Alerts are grouped by name and region, so a page never waits for the `group_inte
 are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from alert_rules.alertmanager.name_lists import name_lists
+from alert_rules.alerts import BY_NAME
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
-from telemetry.judging import alerts as judging
+from telemetry.alerting import alerts as judging
 from telemetry.scrape.duration import format_duration
 
 EQUAL_LABELS = ("cluster", "region")
@@ -150,7 +150,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
         urgent = [each.name for each in judging.BY_NAME.values() if each.skips_group_wait]
-        at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in name_lists(urgent)]
+        at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in names_by_route(urgent)]
         others: dict[str, Any] = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
         pages = (each | {"group_interval": _interval(settings)} for each in (*at_once, others))
         children = [*_job_routes(settings, receiver), *pages]
@@ -216,3 +216,17 @@ def _scope(settings: RuleSettings, receiver: Receiver) -> Iterator[str]:
     if receiver.clusters:
         # If the alerts have no cluster label, this matcher matches none of them.
         yield one_of(label(settings, "cluster") or "cluster", receiver.clusters)
+
+
+def names_by_route(alerts: Sequence[str]) -> Iterator[list[str]]:
+    """Split *alerts* into the names for each route. Each list keeps the order of *alerts*."""
+    releases = {name: _route_of_release(name) for name in alerts}
+    for release in sorted(set(releases.values()) - {""}, key=lambda release: [*map(int, release.split("."))]):
+        yield [name for name in alerts if releases[name] == release]
+    yield from ([name] for name in alerts if not releases[name])
+
+
+def _route_of_release(alert: str) -> str:
+    if alert == "OutriderTest":  # The alert of `outrider alert test` has no spec.
+        return "0.4"
+    return BY_NAME[alert].route_of_release if alert in BY_NAME else ""

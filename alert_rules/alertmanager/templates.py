@@ -9,7 +9,7 @@ import re
 from importlib.resources import files
 
 from alert_rules.choices.settings import RuleSettings
-from telemetry.judging.records import CULPRIT, EXPIRED, FLAPPING
+from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING
 
 INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
 HAS_EXPIRED = "This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."
@@ -73,7 +73,7 @@ _VARIABLES = {
     "HAS_EXPIRED": f'"{HAS_EXPIRED}"',
     "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # The sentence that names what broke the job, or "".
-    "CULPRIT": f'(reReplaceAll "(?s)^.*?{CULPRIT}(.{{1,300}}?)[.]( .*)?$|^.*$" "$1" (index .Alerts.Firing 0).Annotations.description)',
+    "CULPRIT": f'(reReplaceAll "(?s)^.*?{CAUSE_MARK}(.{{1,300}}?)[.]( .*)?$|^.*$" "$1" (index .Alerts.Firing 0).Annotations.description)',
     # $began, and for alerts that have ended also $ended and $duration.
     "DURATION": """$began := (index .Alerts 0).StartsAt }}{{ $ended := (index .Alerts 0).EndsAt }}
 {{- range .Alerts }}{{ if .StartsAt.Before $began }}{{ $began = .StartsAt }}{{ end }}{{ if .EndsAt.After $ended }}{{ $ended = .EndsAt }}{{ end }}{{ end }}

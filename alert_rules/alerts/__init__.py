@@ -1,4 +1,7 @@
-"""All alerts, with one module per subject. Each alert is fully defined by one `AlertSpec`."""
+"""All alerts, with one module per subject. Each has one `AlertSpec`.
+
+An alert that `serve` decides also has a definition in `telemetry/alerting/alerts.py`, which may not import this package.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -20,7 +23,9 @@ from alert_rules.alerts import (
     starting,
     storage,
 )
+from alert_rules.model.rule_types import RuleError
 from alert_rules.model.spec import AlertSpec
+from telemetry.alerting import alerts as definitions
 
 SPECS: tuple[AlertSpec, ...] = (
     *quorum.ALERTS,
@@ -46,6 +51,19 @@ SPECS: tuple[AlertSpec, ...] = (
 """All alerts except the Watchdog, which has no settings and notifies no person."""
 
 BY_NAME: Mapping[str, AlertSpec] = {spec.alert: spec for spec in (*SPECS, monitoring.DEAD_MANS_SWITCH)}
+
+
+def require_specs(defined: Iterable[str]) -> None:
+    """Raise RuleError for an alert that `serve` has *defined*, but that has no spec here."""
+    for name in defined:
+        if name not in BY_NAME:
+            raise RuleError(
+                f"{name} is defined in telemetry/alerting/alerts.py, but has no texts; add a spec made with `decided`"
+                " to its subject's module in alert_rules/alerts/, and list it in `ALERTS` at the end of that module"
+            )
+
+
+require_specs(definitions.BY_NAME)
 
 
 def silenced_by(alert: str) -> tuple[str, ...]:

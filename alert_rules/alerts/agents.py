@@ -7,6 +7,7 @@ from alert_rules.alerts.blindness import QUORUM_HOLDS, RENEWAL_LEFT, RENEWAL_SHA
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special
 from alert_rules.recording.evidence import SCRAPED, current
@@ -101,6 +102,7 @@ MISSING = AlertSpec(
         ),
     ),
     onset=budget.WINDOW,
+    promise=Promise(87),
     hold_seconds=45.0,
     hold_why="Longer than a restart. The leader also needs time to stop counting a lost server.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -122,6 +124,7 @@ MISSING = AlertSpec(
         Also(TELEMETRY, ("Agent memory usage",), "whether an agent ran out of memory"),
     ),
     fault="metrics-off",
+    route_of_release="0.4",
 )
 
 FROZEN = AlertSpec(
@@ -145,6 +148,7 @@ FROZEN = AlertSpec(
     )
     """,
     onset=budget.WINDOW,
+    promise=Promise(117),
     special=Special(waits_for_other_groups=False),
     hold_seconds=80.0,
     hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
@@ -175,6 +179,7 @@ FROZEN = AlertSpec(
         "NomadScrapeSlow",
     ),
     no_fault="Needs an agent that answers while its collection hangs.",
+    route_of_release="0.4",
 )
 
 SCRAPE_SLOW = AlertSpec(
@@ -189,6 +194,7 @@ SCRAPE_SLOW = AlertSpec(
     unless on (cluster, region, instance) outrider:client_silent
     """,
     onset=budget.SCRAPE,
+    promise=Promise(75),
     special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a burst of work.",
@@ -219,6 +225,7 @@ SCRAPE_SLOW = AlertSpec(
         "Samples per scrape",
     ),
     no_fault="Needs an agent that answers late.",
+    route_of_release="0.4",
 )
 
 _AUTHORITY = Part(
@@ -259,6 +266,7 @@ CERTIFICATE_EXPIRING = AlertSpec(
     expr=_EXPIRES,
     parts=(_CERTIFICATE, _AUTHORITY),
     onset=budget.SCRAPE,
+    promise=Promise(255),
     hold_seconds=240.0,
     hold_why="An agent needs a moment to read a new certificate.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -275,6 +283,7 @@ CERTIFICATE_EXPIRING = AlertSpec(
     panels=("Certificate expiry",),
     silenced_by=("NomadCertificateAlmostExpired",),
     fault="certificate-expiring",
+    route_of_release="0.4",
 )
 
 CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
@@ -286,6 +295,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     expr=_EXPIRES,
     parts=(_CERTIFICATE, _AUTHORITY),
     onset=budget.SCRAPE,
+    promise=Promise(35),
     hold_seconds=20.0,
     hold_why="Two scrapes.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -311,6 +321,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
     fault="certificate-expires-today",
+    route_of_release="0.4",
 )
 
 DESCRIPTORS = AlertSpec(
@@ -325,6 +336,7 @@ DESCRIPTORS = AlertSpec(
     / last_over_time(process_max_fds{role="client"}[$window]) > $share
     """,
     onset=budget.SCRAPE,
+    promise=Promise(75),
     hold_seconds=60.0,
     hold_why="Longer than a burst of connections.",
     unit=Unit.RATIO,
@@ -349,6 +361,7 @@ DESCRIPTORS = AlertSpec(
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),
     fault="few-descriptors",
+    route_of_release="0.4",
 )
 
 VERSION_SKEW = AlertSpec(
@@ -377,6 +390,7 @@ VERSION_SKEW = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
+    promise=Promise(3_615),
     hold_seconds=3_600.0,
     hold_why="Longer than a rolling upgrade of all servers.",
     special=Special(hold_is_stated=True),
@@ -390,6 +404,7 @@ VERSION_SKEW = AlertSpec(
     dashboard=FLEET,
     panels=("Server versions by region",),
     no_fault="Needs two versions of the agent.",
+    route_of_release="0.4",
 )
 
 ALERTS = (

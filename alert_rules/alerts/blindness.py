@@ -5,18 +5,19 @@ from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, judged
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import current
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import TELEMETRY
+from telemetry.alerting import alerts
+from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.jobs.sight import STALE_SECONDS
-from telemetry.judging import alerts
-from telemetry.judging.alerts import MEMORY_SECONDS
+from telemetry.jobs.visibility import STALE_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
 
 RESTART_SECONDS = 60.0
@@ -41,7 +42,7 @@ QUORUM_HOLDS = f"""(
 
 _MEMORY = Number(
     name="memory",
-    default=MEMORY_SECONDS,
+    default=RETENTION_SECONDS,
     unit=Unit.SECONDS,
     least=3_600.0,
     is_window=True,
@@ -69,6 +70,7 @@ EXPORTER_DOWN = AlertSpec(
     )
     """,
     onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,
+    promise=Promise(80),
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than a restart.",
     unit=UP.unit,
@@ -84,6 +86,7 @@ EXPORTER_DOWN = AlertSpec(
     panels=("Target availability", _SIGHT, "Servers reached by serve"),
     special=Special(is_about_serve=True),
     fault="exporter-dead",
+    route_of_release="0.4",
 )
 
 _UNWATCHED = f"""
@@ -132,6 +135,7 @@ JOBS_UNWATCHED = decided(
         ),
     ),
     onset=_NOTICED,
+    promise=Promise(85),
     hold_why="Longer than `serve` needs to start and read the jobs.",
     numbers=(
         Number(
@@ -150,6 +154,7 @@ JOBS_UNWATCHED = decided(
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by serve"),
     fault="exporter-misdirected",
+    route_of_release="0.4",
 )
 
 BLIND = AlertSpec(
@@ -169,6 +174,7 @@ BLIND = AlertSpec(
     )
     """,
     onset=_NOTICED,
+    promise=Promise(925),
     hold_seconds=900.0,
     special=Special(
         hold_is_stated=True,
@@ -191,12 +197,14 @@ BLIND = AlertSpec(
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
     fault="exporter-dead-for-long",
+    route_of_release="0.4",
 )
 
 NAMESPACES_UNWATCHED = decided(
     alerts.NAMESPACES_UNWATCHED,
     group=Group.EXPORTER,
     onset=_NOTICED,
+    promise=Promise(85),
     hold_why="Somebody may be changing the policy.",
     summary=f"{_SERVE} monitors only some namespaces.",
     description=f"""
@@ -207,12 +215,14 @@ NAMESPACES_UNWATCHED = decided(
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
     no_fault=_NEEDS_ACLS,
+    route_of_release="0.4",
 )
 
 EXPORTER_DENIED = decided(
     alerts.EXPORTER_DENIED,
     group=Group.EXPORTER,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
+    promise=Promise(105),
     hold_why="With a new token, `serve` needs one polling round to read every source again.",
     summary=f"{_SERVE} has a token with too few permissions.",
     description=f"""
@@ -222,18 +232,21 @@ EXPORTER_DENIED = decided(
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault=_NEEDS_ACLS,
+    route_of_release="0.4",
 )
 
 JOBS_SKIPPED = decided(
     alerts.JOBS_SKIPPED,
     group=Group.EXPORTER,
     onset=_NOTICED,
+    promise=Promise(85),
     hold_why="After a start or a large deployment, `serve` is behind for a moment.",
     summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"Run `outrider check`. {CAUSE} If one of them fails, you may not be notified.",
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault="Needs a job past a limit, or thousands of checks.",
+    route_of_release="0.4",
 )
 
 RENEWAL_LEFT = Number(
@@ -264,6 +277,7 @@ CREDENTIAL_EXPIRING = AlertSpec(
     )
     """,
     onset=Onset(scrapes=1, seconds=60.0),
+    promise=Promise(165),
     hold_seconds=90.0,
     hold_why="`serve` looks at a renewed certificate within a minute.",
     keep_firing_seconds=RESTART_SECONDS,
@@ -281,6 +295,7 @@ CREDENTIAL_EXPIRING = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
     no_fault=_NEEDS_ACLS,
+    route_of_release="0.4",
 )
 
 DISCOVERY_STALE = AlertSpec(
@@ -295,6 +310,7 @@ DISCOVERY_STALE = AlertSpec(
     unless on (cluster, region) {_SERVERS_GONE}
     """,
     onset=lambda context: Onset(scrapes=1, seconds=context.numbers["age"]),
+    promise=Promise(135),
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than a restart.",
     unit=Unit.BOOLEAN,
@@ -310,6 +326,7 @@ DISCOVERY_STALE = AlertSpec(
     panels=("Target availability",),
     special=Special(is_about_serve=True),
     no_fault="The drill's clusters list their agents in outrider.yaml.",
+    route_of_release="0.4",
 )
 
 HISTORY_FAILING = AlertSpec(
@@ -318,6 +335,7 @@ HISTORY_FAILING = AlertSpec(
     why="Without this alert, a missing history would be noticed only during the next outage.",
     expr=f"max by ({_EXPORTER}, reason) (outrider_history_failing)",
     onset=Onset(scrapes=1, seconds=60.0),
+    promise=Promise(255),
     hold_seconds=180.0,
     hold_why="One failed write is reported for two minutes, and is tried again.",
     unit=Unit.BOOLEAN,
@@ -334,6 +352,7 @@ HISTORY_FAILING = AlertSpec(
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
     fault="history-unwritable",
+    route_of_release="0.4",
 )
 
 ALERTS = (

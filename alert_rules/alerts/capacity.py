@@ -4,13 +4,14 @@ from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling import variables
-from telemetry.judging import alerts
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _STATE = f"{WHY_COMMAND} shows the state of the job."
@@ -33,6 +34,7 @@ NO_SPARE_CLIENT = AlertSpec(
     why="The series exists only while the work of one client would not fit on the other clients of its node pool.",
     expr="outrider:pool_shortage_ratio",
     onset=_RECORDED,
+    promise=Promise(975),
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients, and for a deployment to release its extra allocations.",
     special=Special(hold_is_stated=True),
@@ -52,6 +54,7 @@ NO_SPARE_CLIENT = AlertSpec(
         "CPU allocated by client",
     ),
     fault="no-spare-client",
+    route_of_release="0.4",
 )
 
 _NO_INODES = unknown.Unknown(
@@ -71,6 +74,7 @@ DISK_FILLING = AlertSpec(
     )
     """,
     onset=_RECORDED,
+    promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than it takes to unpack an image.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -105,6 +109,7 @@ DISK_FILLING = AlertSpec(
     dashboard=CLIENTS,
     panels=("Host disk usage",),
     fault="client-disk-filling",
+    route_of_release="0.4",
 )
 
 NODE_PRESSURE = AlertSpec(
@@ -113,6 +118,7 @@ NODE_PRESSURE = AlertSpec(
     why="Tasks fail on a client without free memory or inodes, whatever Nomad has reserved for them.",
     expr=f"{PRESSURE} > $used",
     onset=_RECORDED,
+    promise=Promise(195),
     hold_seconds=120.0,
     hold_why="A starting task may briefly need a lot of memory.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -141,6 +147,7 @@ NODE_PRESSURE = AlertSpec(
         "Host disk usage",
     ),
     fault="client-out-of-inodes",
+    route_of_release="0.4",
 )
 
 
@@ -170,6 +177,7 @@ MEMORY_FILLING = AlertSpec(
     unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills or outrider:group_oom_kills)
     """,
     onset=_RECORDED,
+    promise=Promise(1_875),
     special=Special(waits_for_other_groups=False, hold_is_stated=True),
     hold_seconds=1_800.0,
     hold_why="Equal to the window of the forecast, so that a heap or cache that has stopped growing does not fire.",
@@ -196,6 +204,7 @@ MEMORY_FILLING = AlertSpec(
     dashboard=CLIENTS,
     panels=("Task memory usage",),
     fault="memory-leak",
+    route_of_release="0.4",
 )
 
 THROTTLED = AlertSpec(
@@ -204,6 +213,7 @@ THROTTLED = AlertSpec(
     why="Two minutes have 1,200 CPU periods. The share is clamped, because Nomad samples the counter at its own pace.",
     expr=f"clamp_max(100 * {THROTTLED_PERIODS} / 1200, 100) > $share",
     onset=_RECORDED,
+    promise=Promise(675),
     hold_seconds=600.0,
     hold_why="A starting task may need a lot of CPU for a while.",
     special=Special(hold_is_stated=True),
@@ -227,12 +237,14 @@ THROTTLED = AlertSpec(
     dashboard=CLIENTS,
     panels=("Task CPU usage",),
     no_fault="Only the docker driver limits CPU, and no receiver gets an alert of severity info.",
+    route_of_release="0.4",
 )
 
 AT_MAXIMUM = decided(
     alerts.AT_MAXIMUM,
     group=Group.CAPACITY,
     onset=budget.SCRAPE,
+    promise=Promise(15),
     hold_why="The group has been at its maximum for long enough.",
     numbers=(
         Number(
@@ -249,17 +261,20 @@ AT_MAXIMUM = decided(
     """,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
     fault="scaled-to-maximum",
+    route_of_release="0.4",
 )
 
 CANNOT_RESTART = decided(
     alerts.CANNOT_RESTART,
     group=Group.CAPACITY,
     onset=budget.SCRAPE.plus(seconds=variables.ROUND_SECONDS),
+    promise=Promise(86),
     hold_why="Two lists must lack the variable. A tool may delete it and create it again.",
     summary=group_summary("is running, but could not start again"),
     description=f"Create the missing variable. {CAUSE}",
     panels=("Task groups",),
     no_fault="The simulated region deletes a variable.",
+    route_of_release="0.5",
 )
 
 ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM, CANNOT_RESTART)

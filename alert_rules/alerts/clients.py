@@ -5,6 +5,7 @@ from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, Yield, judged
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -12,10 +13,10 @@ from alert_rules.recording.evidence import LEADERLESS, current, greater
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
+from telemetry.alerting import alerts
+from telemetry.alerting.advice import RESCHEDULED
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling import client_events
-from telemetry.judging import alerts
-from telemetry.judging.advice import RESCHEDULED
 from telemetry.nomad.source import LIST_SECONDS
 
 _MARKED_SECONDS = 30.0
@@ -116,7 +117,7 @@ MANY_DOWN = decided(
         condition=f"outrider:clients_lost >= {_MANY} unless on (cluster, region) outrider:zone_down_fallback == 1",
         why="The number of clients and their share must both be reached, so that one client of a small region does not"
         " page.",
-        onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.hold_seconds),
+        onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.for_seconds),
         steps=_LOSS,
         opens="and outrider:client_loss_confirmed == 1",
         can_be_dismissed=True,
@@ -124,6 +125,7 @@ MANY_DOWN = decided(
         stays="outrider:client_loss_lasts == 1",
     ),
     onset=_LISTED,
+    promise=Promise(45),
     hold_why="Longer than a restart of many agents at once, such as for a new configuration.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
@@ -175,6 +177,7 @@ MANY_DOWN = decided(
         Also(CLUSTER, ("Evaluations by state",), "whether their allocations are placed on other clients"),
     ),
     fault="zone-lost",
+    route_of_release="0.4",
 )
 
 CLIENT_DOWN = decided(
@@ -194,6 +197,7 @@ CLIENT_DOWN = decided(
         ),
     ),
     onset=_LISTED.plus(seconds=15.0),
+    promise=Promise(67, without_serve=45),
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
@@ -217,12 +221,14 @@ CLIENT_DOWN = decided(
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     fault="kill-client",
+    route_of_release="0.4",
 )
 
 FLAPPING = decided(
     alerts.CLIENT_FLAPPING,
     group=Group.NODES,
     onset=Onset(scrapes=1, seconds=2 * client_events.ROUND_SECONDS),
+    promise=Promise(26),
     hold_why="The client has already failed several times.",
     numbers=(
         Number(
@@ -237,7 +243,7 @@ FLAPPING = decided(
             default=alerts.CLIENT_FLAPPING.numbers["within"],
             unit=Unit.SECONDS,
             least=60.0,
-            most=alerts.MEMORY_SECONDS,
+            most=alerts.RETENTION_SECONDS,
             why="Outages that are further apart rarely have one cause.",
         ),
         Number(
@@ -245,7 +251,7 @@ FLAPPING = decided(
             default=alerts.CLIENT_FLAPPING.numbers["quiet"],
             unit=Unit.SECONDS,
             least=60.0,
-            most=alerts.MEMORY_SECONDS,
+            most=alerts.RETENTION_SECONDS,
             why="The alert resolves this long after the last outage. A new leader needs five minutes to notice one.",
         ),
     ),
@@ -254,6 +260,7 @@ FLAPPING = decided(
     dashboard=CLIENTS,
     panels=("Client availability", "Host CPU usage"),
     no_fault="The simulated region stalls a client three times.",
+    route_of_release="0.5",
 )
 
 _INITIALIZING = 'nomad_client_allocations_running{node_status="initializing"}'
@@ -271,6 +278,7 @@ NOT_READY = AlertSpec(
     """,
     special=Special(waits_for_other_groups=False),
     onset=budget.SCRAPE,
+    promise=Promise(135),
     hold_seconds=120.0,
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
     # Keep firing until NomadClientDown takes over, or the restarted agent exports its status again.
@@ -287,6 +295,7 @@ NOT_READY = AlertSpec(
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
     silenced_by=(*OUTAGE, "NomadKeyringBroken"),
     no_fault="Needs a client that has never registered.",
+    route_of_release="0.4",
 )
 
 HEARTBEATS_MISSED = AlertSpec(
@@ -318,6 +327,7 @@ HEARTBEATS_MISSED = AlertSpec(
         ),
     ),
     onset=lambda context: Onset(scrapes=1.2, seconds=60.0 if context.settings.has_serve else 0.0),
+    promise=Promise(76, without_serve=16),
     special=Special(waits_for_other_groups=False),
     hold_seconds=0.0,
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
@@ -347,6 +357,7 @@ HEARTBEATS_MISSED = AlertSpec(
         ),
     ),
     fault="cut-client",
+    route_of_release="0.4",
 )
 
 HEARTBEATS_STRETCHED = AlertSpec(
@@ -356,6 +367,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
     " later.",
     expr="outrider:heartbeats_active / $rate > $limit",
     onset=budget.SCRAPE,
+    promise=Promise(615),
     special=Special(waits_for_other_groups=False, hold_is_stated=True),
     hold_seconds=600.0,
     hold_why="The interval depends on the size of the cluster and is not urgent.",
@@ -386,6 +398,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),
     no_fault="Needs thousands of clients.",
+    route_of_release="0.4",
 )
 
 INELIGIBLE = AlertSpec(
@@ -401,6 +414,7 @@ INELIGIBLE = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
+    promise=Promise(3_735),
     hold_seconds=3_720.0,
     hold_why="Maintenance usually takes less than an hour. Two more minutes let NomadDrainStuck fire first.",
     special=Special(hold_is_stated=True, same_onset_as="NomadDrainStuck"),
@@ -418,6 +432,7 @@ INELIGIBLE = AlertSpec(
     ),
     silenced_by=("NomadDrainStuck",),
     no_fault="Fires only after hours.",
+    route_of_release="0.4",
 )
 
 DRAIN_STUCK = decided(
@@ -433,6 +448,7 @@ DRAIN_STUCK = decided(
         onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     ),
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
+    promise=Promise(3_675),
     hold_why="The default deadline of a drain in Nomad.",
     special=Special(hold_is_stated=True),
     summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
@@ -446,6 +462,7 @@ DRAIN_STUCK = decided(
         "Running allocations by client",
     ),
     fault="drained-too-long",
+    route_of_release="0.4",
 )
 
 ALERTS = (MANY_DOWN, CLIENT_DOWN, FLAPPING, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)

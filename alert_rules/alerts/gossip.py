@@ -4,6 +4,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import ALIVE, events
@@ -47,6 +48,7 @@ FLAPPING = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
+    promise=Promise(80),
     special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage or a dead server fire first.",
@@ -81,6 +83,7 @@ FLAPPING = AlertSpec(
     panels=("Gossip member changes",),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk"),
     fault="member-flapping",
+    route_of_release="0.4",
 )
 
 FAILED = AlertSpec(
@@ -132,6 +135,7 @@ FAILED = AlertSpec(
         ),
     ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
+    promise=Promise(290),
     special=Special(waits_for_other_groups=False),
     hold_seconds=150.0,
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
@@ -157,6 +161,7 @@ FAILED = AlertSpec(
         "NomadMemberFlapping",
     ),
     fault="member-failed",
+    route_of_release="0.4",
 )
 
 
@@ -181,6 +186,7 @@ DISAGREE = AlertSpec(
         ),
     ),
     onset=_lists,
+    promise=Promise(795),
     hold_seconds=600.0,
     hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",
     special=Special(hold_is_stated=True),
@@ -206,6 +212,7 @@ DISAGREE = AlertSpec(
         "NomadMemberFailed",
     ),
     no_fault="A partition between servers also makes a member fail, which inhibits this alert.",
+    route_of_release="0.4",
 )
 
 ALERTS = (FLAPPING, FAILED, DISAGREE)

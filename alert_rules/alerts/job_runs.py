@@ -3,16 +3,18 @@
 from alert_rules.alerts.jobs import EVENT_SECONDS, job_summary
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import Number, decided
 from alert_rules.texts.causes import CAUSE
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.runs import SETTLED_SECONDS
-from telemetry.judging import alerts
 
 FAILED = decided(
     alerts.RUN_FAILED,
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
+    promise=Promise(26),
     hold_why="The run is over, and Nomad does not retry it.",
     numbers=(
         Number(
@@ -28,12 +30,14 @@ FAILED = decided(
     description=CAUSE,
     panels=("Last run", "Task restarts and failures"),
     fault="batch-job-failed",
+    route_of_release="0.4",
 )
 
 MISSED = decided(
     alerts.RUN_MISSED,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
+    promise=Promise(15),
     hold_why="The job is late already.",
     numbers=(
         Number(
@@ -48,12 +52,14 @@ MISSED = decided(
     description=CAUSE,
     panels=("Last run",),
     fault="periodic-job-missed",
+    route_of_release="0.4",
 )
 
 SLOW = decided(
     alerts.RUN_SLOW,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
+    promise=Promise(15),
     hold_why="The run has taken too long already.",
     numbers=(
         Number(
@@ -74,12 +80,14 @@ SLOW = decided(
     description=CAUSE,
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
+    route_of_release="0.4",
 )
 
 NOT_STARTING = decided(
     alerts.RUN_NOT_STARTING,
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
+    promise=Promise(16),
     hold_why="The run has waited long enough.",
     numbers=(
         Number(
@@ -94,12 +102,14 @@ NOT_STARTING = decided(
     description=CAUSE,
     panels=("Last run",),
     fault="batch-run-waits",
+    route_of_release="0.4",
 )
 
 BLOCKED = decided(
     alerts.RUN_BLOCKING,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
+    promise=Promise(15),
     hold_why="The job has been blocked long enough.",
     numbers=(
         Number(
@@ -114,6 +124,7 @@ BLOCKED = decided(
     description=CAUSE,
     panels=("Last run", "CPU usage by allocation"),
     fault="periodic-job-blocked",
+    route_of_release="0.4",
 )
 
 ALERTS = (FAILED, MISSED, SLOW, NOT_STARTING, BLOCKED)

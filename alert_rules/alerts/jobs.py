@@ -11,14 +11,15 @@ from dataclasses import replace
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import JOBS, Also
+from telemetry.alerting import alerts
+from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.alerts.warnings import GENERAL
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
-from telemetry.judging import alerts
-from telemetry.judging.alerts import MEMORY_SECONDS
 
 EVENT_SECONDS = 1.0
 """Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""
@@ -39,7 +40,7 @@ _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
 _JOB_BY_FLAG = "-namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}"
 WHY_COMMAND = f"`outrider why {_JOB}`"
 LOOK = f"{WHY_COMMAND} shows the likely cause. `nomad alloc logs -stderr {_JOB_BY_FLAG}` shows the logs."
-"""The commands of alerts on Nomad's metrics. `telemetry.judging.advice` writes those of the alerts of `serve`."""
+"""The commands of alerts on Nomad's metrics. `telemetry.alerting.advice` writes those of the alerts of `serve`."""
 
 
 def group_summary(title: str) -> str:
@@ -62,11 +63,12 @@ DOWN = decided(
     alerts.JOB_DOWN,
     group=Group.JOB_HEALTH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
+    promise=Promise(60, direct=50),
     hold_why="`serve` already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
     numbers=(
         Number(
             name="memory",
-            default=MEMORY_SECONDS,
+            default=RETENTION_SECONDS,
             unit=Unit.SECONDS,
             least=600.0,
             is_window=True,
@@ -84,12 +86,14 @@ DOWN = decided(
         ),
     ),
     fault="job-down",
+    route_of_release="0.4",
 )
 
 CRASH_LOOPING = decided(
     alerts.CRASH_LOOPING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(16),
     hold_why="The failures have already happened. The count resets after the task has run for five minutes.",
     numbers=(
         Number(
@@ -105,6 +109,7 @@ CRASH_LOOPING = decided(
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
     see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
     fault="crash-looping-task",
+    route_of_release="0.4",
 )
 
 OUT_OF_MEMORY = decided(
@@ -112,6 +117,7 @@ OUT_OF_MEMORY = decided(
     group=Group.JOB_WARNINGS,
     fallback=Fallback(condition="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD),
     onset=_TOLD,
+    promise=Promise(16),
     hold_why="The kernel has killed a task already. If that interrupts the whole group, the promised time counts from"
     " when the group has served again for 30 s.",
     summary=group_summary("ran out of memory"),
@@ -122,24 +128,28 @@ OUT_OF_MEMORY = decided(
     panels=("Out-of-memory kills", "Memory usage by allocation"),
     see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are affected"),),
     fault="out-of-memory",
+    route_of_release="0.4",
 )
 
 DEPLOYMENT_FAILED = decided(
     alerts.DEPLOYMENT_FAILED,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(16),
     hold_why="The deployment has already failed.",
     summary=job_summary("The last deployment of {job} failed"),
     description=CAUSE,
     panels=("Last deployment", "Last failures", "Task groups"),
     see_also=(Also(JOBS, ("Failed deployments",), "whether others failed, too"),),
     fault="deployment-failed",
+    route_of_release="0.4",
 )
 
 DEPLOYMENT_STUCK = decided(
     alerts.DEPLOYMENT_STUCK,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(16),
     hold_why="The deployment has waited long enough.",
     numbers=(
         Number(
@@ -163,12 +173,14 @@ DEPLOYMENT_STUCK = decided(
     description=CAUSE,
     panels=("Last deployment", "Task groups"),
     fault="deployment-stuck",
+    route_of_release="0.4",
 )
 
 NOT_STARTING = decided(
     alerts.NOT_STARTING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(16),
     hold_why="The allocation has waited long enough.",
     numbers=(
         Number(
@@ -183,6 +195,7 @@ NOT_STARTING = decided(
     description=CAUSE,
     panels=("Task groups",),
     fault="task-waits",
+    route_of_release="0.4",
 )
 
 _PLACED_AGAIN = "Nomad reschedules a failed allocation after 30 s, and the next time after a minute."
@@ -191,29 +204,34 @@ ALLOCATIONS_MISSING = decided(
     alerts.ALLOCATIONS_MISSING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(136),
     hold_why=_PLACED_AGAIN,
     summary=group_summary("has too few working allocations"),
     description=CAUSE,
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
     see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs cannot be placed either"),),
     fault="job-too-large",
+    route_of_release="0.4",
 )
 
 SYSTEM_MISSING = decided(
     alerts.SYSTEM_MISSING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
+    promise=Promise(76),
     hold_why="A client that has just joined starts its system jobs one after the other.",
     summary=group_summary("does not run everywhere it should"),
     description=CAUSE,
     panels=("Task groups", "Allocations"),
     fault="system-job-missing",
+    route_of_release="0.4",
 )
 
 SIDECAR_DOWN = decided(
     alerts.SIDECAR_DOWN,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
+    promise=Promise(76),
     hold_why="Longer than one restart, for which Nomad waits 15 s by default.",
     numbers=(
         replace(
@@ -225,12 +243,14 @@ SIDECAR_DOWN = decided(
     description=CAUSE,
     panels=("Last failures", "Sidecars, checks and placement"),
     fault="sidecar-dead",
+    route_of_release="0.4",
 )
 
 SERVICE_FAILING = decided(
     alerts.SERVICE_FAILING,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
+    promise=Promise(316),
     special=Special(hold_is_stated=True),
     hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
     summary=group_summary("is failing its health checks"),
@@ -240,17 +260,20 @@ SERVICE_FAILING = decided(
     """,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="check-never-passes",
+    route_of_release="0.4",
 )
 
 ALLOCATIONS_UNKNOWN = decided(
     alerts.ALLOCATIONS_UNKNOWN,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
+    promise=Promise(76),
     hold_why="A job with a `disconnect` block expects short disconnects.",
     summary=group_summary("has allocations in an unknown state"),
     description=CAUSE,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="client-disconnected",
+    route_of_release="0.4",
 )
 
 ALERTS = (

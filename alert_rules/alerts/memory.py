@@ -3,6 +3,7 @@
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.texts.views import TELEMETRY
 from telemetry.catalogue.metric import Unit
@@ -17,6 +18,7 @@ SERVER_MEMORY = AlertSpec(
     > $share
     """,
     onset=budget.SCRAPE,
+    promise=Promise(135),
     hold_seconds=120.0,
     hold_why="A snapshot or a large response needs more memory for a moment.",
     keep_firing_seconds=60.0,
@@ -51,6 +53,7 @@ SERVER_MEMORY = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Agent memory usage",),
     fault="server-memory-low",
+    route_of_release="0.4",
 )
 
 ALERTS = (SERVER_MEMORY,)

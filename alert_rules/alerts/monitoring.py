@@ -3,15 +3,16 @@
 from alert_rules.choices.settings import WATCHDOG, Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import AlertSpec, Context, Number, Special, decided
 from alert_rules.recording.evidence import current
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
+from telemetry.alerting import alerts
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling.prometheus_reader import ROUND_SECONDS, TIMEOUT_SECONDS
-from telemetry.judging import alerts
 
 # A moved copy leaves the series of its old address behind.
 _PROMETHEUS_UP, _ALERTMANAGER_UP = current('up{role="prometheus"}'), current('up{role="alertmanager"}')
@@ -34,6 +35,7 @@ RULES_FAILING = AlertSpec(
     )
     """,
     onset=budget.over(30.0),
+    promise=Promise(45),
     hold_why="Not needed, because a short burst does not fire.",
     numbers=(
         Number(
@@ -62,6 +64,7 @@ RULES_FAILING = AlertSpec(
         "Rule evaluation duration",
     ),
     no_fault="Needs a rule that fails when it is evaluated.",
+    route_of_release="0.4",
 )
 
 CONFIG_REJECTED = AlertSpec(
@@ -74,6 +77,7 @@ CONFIG_REJECTED = AlertSpec(
     alertmanager_config_last_reload_successful{role="alertmanager"} == 0
     """,
     onset=budget.SCRAPE,
+    promise=Promise(75),
     hold_seconds=60.0,
     hold_why="Somebody may be correcting the mistake.",
     unit=Unit.BOOLEAN,
@@ -87,6 +91,7 @@ CONFIG_REJECTED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
     fault="configuration-refused",
+    route_of_release="0.4",
 )
 
 NOTIFICATIONS_FAILING = AlertSpec(
@@ -129,6 +134,7 @@ NOTIFICATIONS_FAILING = AlertSpec(
         ),
     ),
     onset=budget.over(60.0),
+    promise=Promise(75),
     hold_seconds=0.0,
     hold_why="Not needed, because a single failure does not fire.",
     numbers=(
@@ -160,6 +166,7 @@ NOTIFICATIONS_FAILING = AlertSpec(
         ),
     ),
     no_fault="The receiver that fails is the one that would be notified.",
+    route_of_release="0.4",
 )
 
 ALERTMANAGER_DOWN = AlertSpec(
@@ -172,6 +179,7 @@ ALERTMANAGER_DOWN = AlertSpec(
     {current('prometheus_notifications_alertmanagers_discovered{role="prometheus"}')} < $alertmanagers
     """,
     onset=budget.GONE,
+    promise=Promise(80),
     hold_seconds=60.0,
     hold_why="Longer than a restart.",
     unit=UP.unit,
@@ -199,6 +207,7 @@ ALERTMANAGER_DOWN = AlertSpec(
         ),
     ),
     no_fault="Needs a second Alertmanager that notifies about the first.",
+    route_of_release="0.4",
 )
 
 PROMETHEUS_DOWN = AlertSpec(
@@ -207,6 +216,7 @@ PROMETHEUS_DOWN = AlertSpec(
     why="Only a second Prometheus can fire this alert. Watchdog covers a single one.",
     expr=f"{_PROMETHEUS_UP} == 0",
     onset=budget.GONE,
+    promise=Promise(80),
     hold_seconds=60.0,
     hold_why="Longer than a restart.",
     unit=UP.unit,
@@ -222,6 +232,7 @@ PROMETHEUS_DOWN = AlertSpec(
         "Prometheus series",
     ),
     no_fault="Needs a second Prometheus that watches the first.",
+    route_of_release="0.4",
 )
 
 COPY_DOWN = AlertSpec(
@@ -233,6 +244,7 @@ COPY_DOWN = AlertSpec(
     and on (monitoring_copy) up{{role="alertmanager", monitoring_copy!=""}} == 0
     """,
     onset=budget.GONE,
+    promise=Promise(65),
     hold_seconds=45.0,
     hold_why="Longer than a restart, and shorter than that of the alerts about the copy's programs, which it inhibits.",
     keep_firing_seconds=30.0,
@@ -248,6 +260,7 @@ COPY_DOWN = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     no_fault="Needs a deployed job with two copies. `make year` drains and moves one.",
+    route_of_release="0.4",
 )
 
 ALERTS = (COPY_DOWN, PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NOTIFICATIONS_FAILING)
@@ -264,6 +277,7 @@ PROMETHEUS_UNAVAILABLE = decided(
     alerts.PROMETHEUS_UNAVAILABLE,
     special=Special(needs_direct=True, suggests_why=False),
     onset=_noticed_by_serve,
+    promise=Promise(190),
     hold_why="Longer than a restart, in which Prometheus replays its write-ahead log.",
     summary="Prometheus is down or stores nothing (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description=f"""
@@ -273,6 +287,7 @@ PROMETHEUS_UNAVAILABLE = decided(
     dashboard=TELEMETRY,
     panels=("Prometheus series",),
     no_fault="Only the random drill stops Prometheus.",
+    # It keeps its own route, because a change of `delivery` adds or removes the alert.
 )
 
 DEAD_MANS_SWITCH = AlertSpec(
@@ -282,6 +297,7 @@ DEAD_MANS_SWITCH = AlertSpec(
     " It needs a fresh recorded sample, because a Prometheus that stores nothing can fire no other alert.",
     expr="($clusters) and on () present_over_time(outrider:servers_expected[$stored])",
     onset=budget.NOTHING,
+    promise=Promise(10),
     hold_why="It always fires.",
     severity=Severity.NONE,
     summary="Alerting for Nomad cluster {{ $labels.cluster }} works.",
@@ -292,5 +308,6 @@ DEAD_MANS_SWITCH = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),
     no_fault="It always fires.",
+    route_of_release="0.4",
 )
 """Fires once for each cluster."""

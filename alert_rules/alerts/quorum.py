@@ -11,16 +11,17 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording, decided
 from alert_rules.queries import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
+from telemetry.cluster import servers as verdicts
 from telemetry.exporting.polling.probes import PROBE_SECONDS
-from telemetry.judging import alerts
-from telemetry.judging import servers as verdicts
 from telemetry.nomad.source import LIST_SECONDS
 
 _SMALL = 2
@@ -135,6 +136,7 @@ QUORUM_LOST = decided(
         """,
     ),
     onset=_verdict_on_leader,
+    promise=Promise(27, direct=20, direct_from_servers=3),
     hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
     title="Quorum lost",
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
@@ -149,6 +151,7 @@ QUORUM_LOST = decided(
         "Server state",
     ),
     fault="kill-majority",
+    route_of_release="0.4",
 )
 
 NO_LEADER = decided(
@@ -186,6 +189,7 @@ NO_LEADER = decided(
         """,
     ),
     onset=_verdict_on_leader,
+    promise=Promise(38),
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
     numbers=(
         Number(
@@ -233,6 +237,7 @@ NO_LEADER = decided(
         ),
     ),
     fault="cut-all",
+    route_of_release="0.4",
 )
 
 TWO_LEADERS = decided(
@@ -244,6 +249,7 @@ TWO_LEADERS = decided(
         onset=budget.SCRAPE,
     ),
     onset=budget.SCRAPE,
+    promise=Promise(35),
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     title="Two leaders",
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
@@ -260,6 +266,7 @@ TWO_LEADERS = decided(
     ),
     see_also=(Also(FLEET, ("Leader by region",), "the names of both leaders"),),
     no_fault="The drill cannot produce two leaders: the old leader steps down within its lease.",
+    route_of_release="0.4",
 )
 
 AT_RISK = decided(
@@ -313,6 +320,7 @@ AT_RISK = decided(
         ),
     ),
     onset=probed(),
+    promise=Promise(66, large_without_serve=141),
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s. With more than three"
     " voters, `serve` waits 10 s less, so that the alert fires before autopilot removes the dead servers.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -343,6 +351,7 @@ AT_RISK = decided(
     see_also=(Also(FLEET, ("Regions at risk",), "whether other regions are at risk too"),),
     silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-leader",
+    route_of_release="0.4",
 )
 
 SHRUNK = decided(
@@ -360,6 +369,7 @@ SHRUNK = decided(
         rests_on=recorded.VOTERS_HEALTHY.name,
     ),
     onset=probed(LIST_SECONDS),
+    promise=Promise(94, without_serve=62),
     special=Special(waits_for_other_groups=False),
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -377,6 +387,7 @@ SHRUNK = decided(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-minority",
+    route_of_release="0.4",
 )
 
 SERVER_DOWN = decided(
@@ -397,6 +408,7 @@ SERVER_DOWN = decided(
         onset=budget.GONE,
     ),
     onset=probed(_GOSSIP_SECONDS),
+    promise=Promise(215, without_serve=150),
     special=Special(waits_for_other_groups=False),
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -417,6 +429,7 @@ SERVER_DOWN = decided(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadClusterShrunk"),
     fault="kill-leader",
+    route_of_release="0.4",
 )
 
 SERVER_UNHEALTHY = decided(
@@ -441,6 +454,7 @@ SERVER_UNHEALTHY = decided(
         rests_on=recorded.VOTERS_HEALTHY.name,
     ),
     onset=probed(LIST_SECONDS),
+    promise=Promise(264, without_serve=241),
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -467,6 +481,7 @@ SERVER_UNHEALTHY = decided(
         "NomadFollowersSlow",
     ),
     fault="cut-leader",
+    route_of_release="0.4",
 )
 
 EXPECTED_OUTDATED = AlertSpec(
@@ -479,6 +494,7 @@ EXPECTED_OUTDATED = AlertSpec(
     unless max by (cluster, region) (outrider_raft_voters) <= outrider:servers_expected
     """,
     onset=budget.SCRAPE,
+    promise=Promise(620),
     hold_seconds=600.0,
     hold_why="A new server runs for a while beside the server that it replaces.",
     special=Special(hold_is_stated=True),
@@ -495,6 +511,7 @@ EXPECTED_OUTDATED = AlertSpec(
         "Failures tolerated by region",
     ),
     fault="expected-size-outdated",
+    route_of_release="0.4",
 )
 
 COUNT_UNWISE = AlertSpec(
@@ -508,6 +525,7 @@ COUNT_UNWISE = AlertSpec(
     outrider:servers_expected > $most
     """,
     onset=budget.NOTHING,
+    promise=Promise(10),
     hold_why="The alert depends only on the settings.",
     numbers=(
         Number(
@@ -531,6 +549,7 @@ COUNT_UNWISE = AlertSpec(
         "Failures tolerated by region",
     ),
     no_fault="It never notifies.",
+    route_of_release="0.4",
 )
 
 ALERTS = (

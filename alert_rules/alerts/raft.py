@@ -4,6 +4,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import RAFT_BUSY, RAFT_LAG, mean, own
@@ -21,6 +22,7 @@ FLAPPING = AlertSpec(
     why="A rolling restart can cause one election for each server, so the limit is at least the number of servers.",
     expr="outrider:elections > clamp_min(outrider:servers_expected, $elections)",
     onset=budget.EVENT,
+    promise=Promise(110),
     hold_seconds=90.0,
     hold_why="Lets the alerts about an outage or lost leases fire first.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -61,6 +63,7 @@ FLAPPING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadLeaseLost"),
     fault="leader-flapping",
+    route_of_release="0.4",
 )
 
 LEASE_LOST = AlertSpec(
@@ -69,6 +72,7 @@ LEASE_LOST = AlertSpec(
     why="A leader steps down when it does not reach a majority within its lease.",
     expr="outrider:lease_losses >= $losses",
     onset=budget.EVENT,
+    promise=Promise(80),
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage fire first. The leader also loses its lease in an outage.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -96,6 +100,7 @@ LEASE_LOST = AlertSpec(
     ),
     silenced_by=OUTAGE,
     fault="lease-flapping",
+    route_of_release="0.4",
 )
 
 _FOLLOWER_SILENT = unknown.Unknown(
@@ -108,6 +113,7 @@ FOLLOWERS_SLOW = AlertSpec(
     why="The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.",
     expr=f"max by (cluster, region) ({mean('nomad_raft_leader_lastContact')}) > $limit < $away * $limit",
     onset=_mean,
+    promise=Promise(225),
     hold_seconds=150.0,
     hold_why="A dead server raises the mean until autopilot removes it (up to 67 s). NomadServerDown needs 150 s to"
     " report it.",
@@ -151,6 +157,7 @@ FOLLOWERS_SLOW = AlertSpec(
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
     special=Special(same_onset_as="NomadRaftSaturated"),
     no_fault="Needs latency between the servers, which takes privileges on one machine.",
+    route_of_release="0.4",
 )
 
 COMMIT_SLOW = AlertSpec(
@@ -159,6 +166,7 @@ COMMIT_SLOW = AlertSpec(
     why="Every change in Nomad waits for a Raft commit.",
     expr=f"max by (cluster, region) ({mean('nomad_raft_commitTime')}) > $limit",
     onset=_mean,
+    promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than a snapshot or a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -191,6 +199,7 @@ COMMIT_SLOW = AlertSpec(
     silenced_by=("NomadRaftSaturated",),
     special=Special(same_onset_as="NomadRaftSaturated"),
     fault="disk-slow",
+    route_of_release="0.4",
 )
 
 LOG_GROWING = AlertSpec(
@@ -217,6 +226,7 @@ LOG_GROWING = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
+    promise=Promise(75),
     special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",
@@ -255,6 +265,7 @@ LOG_GROWING = AlertSpec(
         "Log entries since last snapshot",
     ),
     no_fault="Needs 40,000 entries without a snapshot.",
+    route_of_release="0.4",
 )
 
 LAGGING = AlertSpec(
@@ -263,6 +274,7 @@ LAGGING = AlertSpec(
     why="Only servers that answer count. NomadServerDown reports the others.",
     expr=f'{RAFT_LAG} > $entries and on (cluster, region, instance) up{{role="server"}} == 1',
     onset=Onset(scrapes=3, seconds=10.0),
+    promise=Promise(185),
     hold_seconds=150.0,
     hold_why="A restarted server needs time to catch up. NomadServerDown reports a dead server after 150 s.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -292,6 +304,7 @@ LAGGING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown"),
     no_fault="In the drill, a follower is either down or less than one scrape behind.",
+    route_of_release="0.4",
 )
 
 SATURATED = AlertSpec(
@@ -300,6 +313,7 @@ SATURATED = AlertSpec(
     why="A Raft thread that is always busy delays every write.",
     expr=f"{RAFT_BUSY} > $share",
     onset=_mean,
+    promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -333,6 +347,7 @@ SATURATED = AlertSpec(
         Also(CLUSTER, ("RPC requests",), "whether the server is flooded with requests"),
     ),
     fault="disk-slow",
+    route_of_release="0.4",
 )
 
 ALERTS = (SATURATED, LEASE_LOST, FLAPPING, FOLLOWERS_SLOW, COMMIT_SLOW, LOG_GROWING, LAGGING)

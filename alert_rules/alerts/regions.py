@@ -6,6 +6,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.fallback import Fallback, Yield
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
 from alert_rules.queries import series as recorded
@@ -13,8 +14,8 @@ from alert_rules.recording.evidence import LEADERLESS, current
 from alert_rules.recording.rules import cut_off
 from alert_rules.texts.causes import cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
-from telemetry.judging import alerts
 
 _ZONE = "cluster, region, datacenter"
 
@@ -51,6 +52,7 @@ ZONE_DOWN = decided(
         """,
     ),
     onset=probed(),
+    promise=Promise(35),
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     # A returning server has no vote for up to 33 s. NomadQuorumAtRisk must resolve first.
     keep_firing_seconds=60.0,
@@ -63,6 +65,7 @@ ZONE_DOWN = decided(
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
     fault="zone-lost-labelled",
+    route_of_release="0.4",
 )
 
 _ANY_REGION_LEADERLESS = unknown.Unknown(
@@ -79,6 +82,7 @@ CUT_OFF = AlertSpec(
     oldest_nomad="1.4.3",
     expr=f"{cut_off('$lists')} unless {LEADERLESS}",
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
+    promise=Promise(300),
     hold_seconds=155.0,
     hold_why="Gossip finds a returning region within 30 s, and the member counts show it up to two minutes later.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -95,6 +99,7 @@ CUT_OFF = AlertSpec(
     panels=("Gossip members", On(FLEET, "Region status")),
     silenced_by=OUTAGE,
     fault="cut-regions",
+    route_of_release="0.4",
 )
 
 REPLICATION_STALLED = AlertSpec(
@@ -123,6 +128,7 @@ REPLICATION_STALLED = AlertSpec(
         ),
     ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
+    promise=Promise(225),
     special=Special(waits_for_other_groups=False),
     hold_seconds=180.0,
     hold_why="Lets NomadRegionCutOff fire first.",
@@ -140,6 +146,7 @@ REPLICATION_STALLED = AlertSpec(
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
     fault="replication-token-revoked",
+    route_of_release="0.4",
 )
 
 _FAILING_AGENT_DOWN = unknown.Unknown(
@@ -153,6 +160,7 @@ CONSUL_FAILING = AlertSpec(
     why="Nomad exports the counter for 60 s after each failure, and an agent tries again within 30 s.",
     expr="count by (cluster, region) (max by (cluster, region, instance) (changes(nomad_client_consul_sync_failure[$retries])) > 0)",
     onset=budget.SCRAPE.plus(seconds=40.0),
+    promise=Promise(175),
     hold_seconds=120.0,
     hold_why="Together with `retries`, longer than a restart of Consul.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -179,6 +187,7 @@ CONSUL_FAILING = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     no_fault="The drill's clusters have no Consul. `make production` stops one and expects this alert.",
+    route_of_release="0.4",
 )
 
 BETWEEN_REGIONS = (CUT_OFF, REPLICATION_STALLED)

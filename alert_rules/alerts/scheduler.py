@@ -7,6 +7,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number, Special
 from alert_rules.recording.rules import SCHEDULING, events
@@ -31,6 +32,7 @@ SCHEDULING_SLOW = AlertSpec(
     expr=f"({_RUN_MILLISECONDS}) > $limit",
     parts=(Part("scheduler_run_milliseconds", _RUN_MILLISECONDS, "Mean duration of a scheduler run; 0 without runs."),),
     onset=_mean,
+    promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than it takes to schedule one very large job.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -62,6 +64,7 @@ SCHEDULING_SLOW = AlertSpec(
     silenced_by=("NomadCommitSlow",),
     special=Special(same_onset_as="NomadCommitSlow"),
     no_fault="Needs ten thousand placements at once.",
+    route_of_release="0.4",
 )
 
 STUCK = AlertSpec(
@@ -74,6 +77,7 @@ STUCK = AlertSpec(
     unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count[$patience])) > 0
     """,
     onset=_patience,
+    promise=Promise(195),
     hold_seconds=60.0,
     hold_why="An unfinished evaluation goes to another worker after a minute, which may succeed.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -103,6 +107,7 @@ STUCK = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that hangs.",
+    route_of_release="0.4",
 )
 
 PLAN_QUEUE = AlertSpec(
@@ -111,6 +116,7 @@ PLAN_QUEUE = AlertSpec(
     why="The leader applies plans one after the other, so a queue delays every placement.",
     expr="max by (cluster, region) (nomad_nomad_plan_queue_depth) > $plans",
     onset=budget.SCRAPE,
+    promise=Promise(205),
     hold_seconds=190.0,
     hold_why="Lets NomadCommitSlow and NomadSchedulingSlow fire first.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -140,6 +146,7 @@ PLAN_QUEUE = AlertSpec(
         "NomadSchedulingSlow",
     ),
     no_fault="Needs more writers than a machine with two cores can feed.",
+    route_of_release="0.4",
 )
 
 BACKLOG = AlertSpec(
@@ -148,6 +155,7 @@ BACKLOG = AlertSpec(
     why="Evaluations arrive faster than the workers finish them.",
     expr="max by (cluster, region) (nomad_nomad_broker_total_ready) > $evaluations",
     onset=budget.SCRAPE,
+    promise=Promise(215),
     hold_seconds=200.0,
     hold_why="Lets the alerts about its causes fire first. Nomad needed 20 s for 2,000 jobs that were registered at once.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -184,6 +192,7 @@ BACKLOG = AlertSpec(
         *NOT_SCHEDULING,
     ),
     no_fault="Needs more evaluations than a machine with two cores can create.",
+    route_of_release="0.4",
 )
 
 BLOCKED = AlertSpec(
@@ -195,6 +204,7 @@ BLOCKED = AlertSpec(
     and on (cluster, region) max_over_time(outrider:job_waited_seconds[$mean]) >= $hold_seconds
     """,
     onset=budget.SCRAPE,
+    promise=Promise(915),
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -218,6 +228,7 @@ BLOCKED = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     fault="unplaceable-job",
+    route_of_release="0.4",
 )
 
 REJECTED = AlertSpec(
@@ -234,6 +245,7 @@ REJECTED = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
+    promise=Promise(20),
     hold_seconds=0.0,
     hold_why="Not needed, because a single event does not fire.",
     numbers=(
@@ -258,6 +270,7 @@ REJECTED = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),
     no_fault="Needs schedulers that disagree for long.",
+    route_of_release="0.4",
 )
 
 _FOLLOW_UPS = 'nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up"}'
@@ -283,6 +296,7 @@ FAILING = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
+    promise=Promise(60),
     hold_seconds=40.0,
     hold_why="Lets NomadKeyringBroken fire first.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -309,6 +323,7 @@ FAILING = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that fails each time.",
+    route_of_release="0.4",
 )
 
 ALERTS = (SCHEDULING_SLOW, STUCK, PLAN_QUEUE, BACKLOG, BLOCKED, REJECTED, FAILING)

@@ -5,13 +5,14 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
+from telemetry.cluster.figures import ROUND_SECONDS
 from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
-from telemetry.judging import alerts, figures
-from telemetry.judging.figures import ROUND_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
 
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
@@ -21,6 +22,7 @@ KEYRING = decided(
     alerts.KEYRING_BROKEN,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=ROUND_SECONDS),
+    promise=Promise(50),
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
     title="Server {{ $labels.server }} is missing a root key",
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
@@ -33,11 +35,13 @@ KEYRING = decided(
     panels=("Evaluation throughput", "Missed heartbeats"),
     special=Special(lengthens_holds=False),
     fault="keyring-locked",
+    route_of_release="0.4",
 )
 
 BROKER_PAUSED = decided(
-    figures.BROKER_PAUSED,
+    alerts.BROKER_PAUSED,
     group=Group.SCHEDULER,
+    promise=Promise(85),
     hold_why="Operators pause the broker for a moment to delete evaluations.",
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
@@ -48,6 +52,7 @@ BROKER_PAUSED = decided(
     panels=("Evaluation throughput",),
     special=Special(lengthens_holds=False),
     fault="broker-paused",
+    route_of_release="0.4",
 )
 
 NO_WORKERS = AlertSpec(
@@ -60,6 +65,7 @@ NO_WORKERS = AlertSpec(
     )
     """,
     onset=budget.WINDOW,
+    promise=Promise(97),
     hold_seconds=60.0,
     hold_why="Longer than the restart of the only server that has workers.",
     keep_firing_seconds=RESTART_SECONDS,
@@ -74,24 +80,28 @@ NO_WORKERS = AlertSpec(
     panels=("Evaluation queue", "Busy workers"),
     special=Special(lengthens_holds=False),
     fault="backlog",
+    route_of_release="0.4",
 )
 
 DRIVER = decided(
     alerts.DRIVER_UNHEALTHY,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
+    promise=Promise(120),
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s.",
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description=f"Check the driver's daemon on the client. {CAUSE}",
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
     fault="docker-dead",
+    route_of_release="0.4",
 )
 
 VAULT = decided(
     alerts.SECRETS_UNAVAILABLE,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
+    promise=Promise(76),
     hold_why="Longer than a leader election in Vault.",
     numbers=(
         Number(
@@ -110,6 +120,7 @@ VAULT = decided(
     dashboard=JOBS,
     panels=("Jobs",),
     fault="vault-sealed",
+    route_of_release="0.4",
 )
 
 _STEPS = {
@@ -127,6 +138,7 @@ TEST_JOB = AlertSpec(
     why="The value is the step that failed. With two processes of `outrider serve`, one successful run is enough.",
     expr="min by (cluster, region) (outrider_test_job_failed_step) > 0",
     onset=Onset(scrapes=1, seconds=INTERVAL_SECONDS + DEADLINE_SECONDS),
+    promise=Promise(270),
     hold_seconds=150.0,
     hold_why="Three consecutive runs. An election or the restart of a client can fail one run.",
     keep_firing_seconds=RESTART_SECONDS,
@@ -143,6 +155,7 @@ TEST_JOB = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Evaluation throughput", On(CLIENTS, "Ineligible clients")),
     fault="test-job-unplaced",
+    route_of_release="0.4",
 )
 
 TEST_JOB_DENIED = AlertSpec(
@@ -155,6 +168,7 @@ TEST_JOB_DENIED = AlertSpec(
     )
     """,
     onset=Onset(scrapes=1, seconds=INTERVAL_SECONDS),
+    promise=Promise(165),
     hold_seconds=90.0,
     hold_why="The test job must be denied twice in a row, because somebody may be changing the policy.",
     keep_firing_seconds=RESTART_SECONDS,
@@ -172,6 +186,7 @@ TEST_JOB_DENIED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     fault="test-job-denied",
+    route_of_release="0.4",
 )
 
 ALERTS = (KEYRING, BROKER_PAUSED, NO_WORKERS, DRIVER, VAULT, TEST_JOB, TEST_JOB_DENIED)

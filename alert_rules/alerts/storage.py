@@ -2,16 +2,18 @@
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import Promise
 from alert_rules.model.spec import Special, decided
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import JOBS
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
 from telemetry.nomad.source import LIST_SECONDS
 
 CSI_UNHEALTHY = decided(
     alerts.CSI_UNHEALTHY,
     group=Group.CAPACITY,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
+    promise=Promise(645),
     hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
     special=Special(hold_is_stated=True),
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
@@ -21,6 +23,7 @@ CSI_UNHEALTHY = decided(
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),
     fault="csi-plugin-silent",
+    route_of_release="0.4",
 )
 
 ALERTS = (CSI_UNHEALTHY,)

@@ -8,7 +8,7 @@ from alert_rules.model.budget import Context, Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries.series import BY_METRICS, FALLBACK, labels_of
-from telemetry.judging.definition import Alert
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.scrape.duration import format_duration
 
 TAKEOVER_SECONDS = 90.0
@@ -21,7 +21,7 @@ _LOOKBACK_SECONDS = 300.0
 class Yield:
     """Another alert that reports the same outage, so that a fall-back must not notify too."""
 
-    alert: Alert
+    alert: AlertDefinition
     regions: str = ""
     """PromQL for the regions in which the other alert's fall-back reports the outage."""
     to_serve: bool = True
@@ -58,7 +58,7 @@ class Fallback:
             return self.yields_to
         return None
 
-    def held(self, alert: Alert, hold_seconds: float) -> str:
+    def held(self, alert: AlertDefinition, hold_seconds: float) -> str:
         """Return PromQL for the subjects whose recorded condition has lasted long enough."""
         name = BY_METRICS[alert].name
         seconds = hold_seconds + self.wait_seconds
@@ -73,12 +73,12 @@ class Fallback:
         seen_seconds = f"sum_over_time({name}[{format_duration(seconds + _LOOKBACK_SECONDS)}]) * $evaluation_seconds"
         return f"{lasted} unless ({is_old} and {seen_seconds} < {seconds:.15g})"
 
-    def condition_rule(self, alert: Alert, group: Group) -> Recorded:
+    def condition_rule(self, alert: AlertDefinition, group: Group) -> Recorded:
         """Return the rule that records the condition."""
         series = BY_METRICS[alert]
         return Recorded(series, group, flag(alert, self.condition, series.name), self.why)
 
-    def state_rule(self, alert: Alert, group: Group, *, begins: str, overruled: str) -> Recorded:
+    def state_rule(self, alert: AlertDefinition, group: Group, *, begins: str, overruled: str) -> Recorded:
         """Return the rule that records whether the fall-back fires. It is 0 in the regions that are *overruled*."""
         state = FALLBACK[alert]
         subject = ", ".join(labels_of(alert))
@@ -99,29 +99,29 @@ class Fallback:
         return Recorded(state, group, flag(alert, expr, state.name), why)
 
 
-def flag(alert: Alert, expr: str, name: str) -> str:
+def flag(alert: AlertDefinition, expr: str, name: str) -> str:
     """Return PromQL for the series *name*: 1 while *expr* holds, and then 0, because a staleness marker can get lost."""
     zero = f"({name} == 1)" if alert.subject or alert.is_own else "outrider:servers_expected"
     return f"group by ({', '.join(labels_of(alert))}) ({expr}) or 0 * {zero}"
 
 
-def judgement(alert: Alert) -> str:
+def judgement(alert: AlertDefinition) -> str:
     """Return the selector of the series that a process exports while it judges *alert*."""
     return f'outrider_alert_judged_seconds{{alert="{alert.name}"}}'
 
 
-def judged(alert: Alert, within: str) -> str:
+def judged(alert: AlertDefinition, within: str) -> str:
     """Return PromQL for the processes that have judged *alert* *within* a range."""
     return f"present_over_time({judgement(alert)}[{within}])"
 
 
-def judging(alert: Alert) -> str:
+def judging(alert: AlertDefinition) -> str:
     """Return PromQL for the processes that judge *alert* now. It bridges one failed scrape."""
     series = judgement(alert)
     # While remote write stalls, the series has neither new samples nor a staleness marker.
     return f"(count_over_time({series}[$bridge]) or ({series} and {judged(alert, '$bridge')}))"
 
 
-def seen_by_serve(alert: Alert) -> str:
+def seen_by_serve(alert: AlertDefinition) -> str:
     """Return PromQL for the faults that are so old that a `serve`, which judged lately, has decided on them."""
     return f"{BY_METRICS[alert].name} offset 50s == 1 and on (cluster, region) {judged(alert, '$recent')}"

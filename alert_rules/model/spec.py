@@ -16,15 +16,16 @@ from alert_rules.model.budget import Context as Context  # noqa: PLC0414, a rele
 from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
+from alert_rules.model.promise import NO_PROMISE, Promise
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
 from alert_rules.model.unknown import Unknown
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import record_labels
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
+from telemetry.alerting import alerts as definitions
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue.metric import Unit
-from telemetry.judging import alerts as judging
-from telemetry.judging.definition import Alert
-from telemetry.judging.figures import FIGURES, ROUND_SECONDS
+from telemetry.cluster.figures import FIGURES, ROUND_SECONDS
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
@@ -143,6 +144,8 @@ class AlertSpec:
     """The text of the notification. It begins with what to do."""
     onset: Onset | Callable[[Context], Onset]
     """The longest time from the fault until the expression is true, or until `serve` sees the fault."""
+    promise: Promise = NO_PROMISE
+    """The promised time. A test fails if the time computed from `onset` and the `for` exceeds it."""
     hold_seconds: float = 0.0
     """The shortest `for`. It is lengthened until the alerts that inhibit this one fire first."""
     hold_why: str
@@ -172,6 +175,12 @@ class AlertSpec:
     no_fault: str = ""
     """Why the drill has no such fault."""
     special: Special = Special()
+    route_of_release: str = ""
+    """The alerts with the same value share a route in Alertmanager. Without a value, the alert gets its own route.
+
+    The matchers of a route are part of the key by which Alertmanager and the pager know an open page. One more name in
+    a matcher would send the open pages of its other alerts again. So no alert ever joins or leaves a released route.
+    """
 
     @property
     def is_about_a_cluster(self) -> bool:
@@ -189,9 +198,13 @@ class AlertSpec:
         return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
 
     @property
-    def judged(self) -> Alert | None:
+    def judged(self) -> AlertDefinition | None:
         """The alert's definition in `outrider serve`, or None if `expr` decides the alert."""
-        return None if self.expr else judging.BY_NAME[self.alert]
+        if self.expr:
+            return None
+        if self.alert not in definitions.BY_NAME:
+            raise RuleError(f"{self.alert} has no `expr`; give it one, or define it in telemetry/alerting/alerts.py")
+        return definitions.BY_NAME[self.alert]
 
     def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
         """Return the delay from the fault until the alert's `for` begins."""
@@ -305,7 +318,7 @@ class AlertSpec:
         )
 
 
-def decided(alert: Alert, **fields: Any) -> AlertSpec:
+def decided(alert: AlertDefinition, **fields: Any) -> AlertSpec:
     """Return the spec of an alert that `outrider serve` decides, with the fields that follow from *alert*."""
     implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
     if "job" in alert.subject:
@@ -315,11 +328,15 @@ def decided(alert: Alert, **fields: Any) -> AlertSpec:
     if "steady" in alert.numbers:
         why = "An alert that begins this soon after a recovery is flapping, and ends only after this much health. `0s` turns that off."
         steady = Number(
-            name="steady", default=alert.numbers["steady"], unit=Unit.SECONDS, most=judging.MEMORY_SECONDS, why=why
+            name="steady",
+            default=alert.numbers["steady"],
+            unit=Unit.SECONDS,
+            most=definitions.RETENTION_SECONDS,
+            why=why,
         )
         fields["numbers"] = (*fields.get("numbers", ()), steady)
     severity = Severity.CRITICAL if alert.is_critical else Severity.WARNING
-    return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.hold_seconds, **implied, **fields)
+    return AlertSpec(alert=alert.name, severity=severity, hold_seconds=alert.for_seconds, **implied, **fields)
 
 
 def standard(settings: RuleSettings) -> dict[str, str]:
@@ -363,7 +380,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         "restart": format_duration(budget.restart_seconds(times)),
         "forming": format_duration(budget.FORMING_SECONDS),
         "overlap": format_duration(budget.overlap_seconds(times)),
-        "memory": format_duration(judging.MEMORY_SECONDS),
+        "memory": format_duration(definitions.RETENTION_SECONDS),
         "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
         "gap_seconds": f"{times.gap_seconds:.15g}",
         "stored": stored,

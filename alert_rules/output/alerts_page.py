@@ -10,11 +10,10 @@ from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.model.unknown import in_words
 from alert_rules.output.promises import promises
-from alert_rules.promised import PROMISES
 from alert_rules.rule_set import computed_seconds, rule_set
 from alert_rules.texts.causes import with_cause
+from telemetry.alerting.advice import outline
 from telemetry.catalogue.metric import Unit
-from telemetry.judging.advice import outline
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, ordered
 
@@ -118,7 +117,7 @@ def _overview(alerts: tuple[AlertRule, ...]) -> Iterator[str]:
 
 def _promise(alert: str) -> str:
     """Return the promised times of *alert*, and its computed time if that is longer."""
-    promise = PROMISES[alert]
+    promise = BY_NAME[alert].promise
     computed = computed_seconds(rule_set(SHIPPED_DIRECT).alert(alert), SHIPPED.times)
     direct = promise.direct or promise.seconds
     times = {

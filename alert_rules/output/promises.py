@@ -1,6 +1,9 @@
 """The promises about pages and their limits, for the manual."""
 
-from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
+from alert_rules.alerts import BY_NAME
+
+AFTER_MARKED_SECONDS = 20.0
+"""The time of NomadManyClientsDown, counted from when Nomad marks the clients as down."""
 
 _TEXT = f"""\
 ## Promises
@@ -10,7 +13,7 @@ These times hold with `outrider serve`, direct delivery, three or more servers a
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
-| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or no Nomad agent answers. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {PROMISES["NomadQuorumLost"].seconds:g} s. | There is a leader. |
+| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or no Nomad agent answers. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {BY_NAME["NomadQuorumLost"].promise.seconds:g} s. | There is a leader. |
 | NomadNoLeader | Most servers answer, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
@@ -78,4 +81,4 @@ take five minutes.
 
 def promises() -> str:
     """Return the section of the page, in Markdown."""
-    return _TEXT.format_map({alert: promise.direct or promise.seconds for alert, promise in PROMISES.items()})
+    return _TEXT.format_map({alert: spec.promise.direct or spec.promise.seconds for alert, spec in BY_NAME.items()})

@@ -9,11 +9,11 @@ from dataclasses import replace
 from functools import partial
 
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
+from telemetry.alerting import alerts
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
 from telemetry.catalogue.workload import OWNER
-from telemetry.judging import alerts, figures
-from telemetry.judging.definition import Alert
 
 _SOURCE = "alert_rules/recording/rules.py"
 _REGION = ("cluster", "region")
@@ -430,30 +430,32 @@ LOSS_CONFIRMED = _flag(
 LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
 
 
-def judges_of(alert: Alert) -> tuple[str, ...]:
+def judges_of(alert: AlertDefinition) -> tuple[str, ...]:
     """Return the labels that the processes which judge one record of *alert* have in common."""
     # Both processes see the same skipped jobs, so those are one alert for the region.
     return (*_REGION, "instance") if alert.is_own and not alert.subject else _REGION
 
 
-def subject_of(alert: Alert) -> tuple[str, ...]:
+def subject_of(alert: AlertDefinition) -> tuple[str, ...]:
     """Return the labels that say what a notification of *alert* is about."""
     renamed = {"job": "exported_job", "agent": "instance", "zone": "datacenter"}
     return (*judges_of(alert), *(renamed.get(name, name) for name in alert.subject))
 
 
-def labels_of(alert: Alert) -> tuple[str, ...]:
+def labels_of(alert: AlertDefinition) -> tuple[str, ...]:
     """Return the labels from `subject_of`, plus `datacenter` for routing alerts about an agent."""
     return (*subject_of(alert), *(("datacenter",) if "agent" in alert.subject else ()))
 
 
-def record_labels(alert: Alert) -> tuple[str, ...]:
+def record_labels(alert: AlertDefinition) -> tuple[str, ...]:
     """Return the labels that a record of `serve` gives to *alert*."""
     shared, owned = (TOGETHER, ABOUT) * alert.can_share, OWNER * ("job" in alert.subject)
     return (*labels_of(alert), INCIDENT, *shared, *owned)
 
 
-def _for_each(suffix: str, meaning: str, *given: Alert, unit: Unit = Unit.BOOLEAN) -> dict[Alert, Metric]:
+def _for_each(
+    suffix: str, meaning: str, *given: AlertDefinition, unit: Unit = Unit.BOOLEAN
+) -> dict[AlertDefinition, Metric]:
     """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
     names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
     return {
@@ -493,7 +495,7 @@ DISPROVED = _for_each(
 DISPROVED = {alert: replace(each, labels=(*each.labels, "alert")) for alert, each in DISPROVED.items()}
 
 
-def _open(name: str, *given: Alert) -> Metric:
+def _open(name: str, *given: AlertDefinition) -> Metric:
     labels = (*dict.fromkeys(label for alert in given for label in record_labels(alert)), "alertname", "text")
     meaning = "When `outrider serve` last confirmed each open alert of this group; 0 at its end."
     return _sometimes(f"outrider:open_{name}", meaning, unit=Unit.UNIX_SECONDS, labels=labels)
@@ -506,7 +508,7 @@ OPEN = {
     "VOTERS": _open("voters", alerts.AT_RISK),
     "SERVERS": _open("servers", alerts.SERVER_DOWN),
     "STARTING": _open("starting", alerts.KEYRING_BROKEN, alerts.DRIVER_UNHEALTHY),
-    "SCHEDULER": _open("broker", figures.BROKER_PAUSED),
+    "SCHEDULER": _open("broker", alerts.BROKER_PAUSED),
     "REGIONS": _open("catalog", alerts.STALE_INSTANCE),
     "EXPORTER": _open("serve", alerts.JOBS_UNWATCHED, alerts.JOBS_SKIPPED),
     "JOB_WARNINGS": _open("warn", alerts.CRASH_LOOPING),

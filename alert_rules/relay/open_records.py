@@ -13,8 +13,8 @@ from alert_rules.model.rule_types import Recorded, RuleError
 from alert_rules.queries.dialect import ABOUT, TOGETHER
 from alert_rules.queries.matchers import one_of, quoted
 from alert_rules.queries.series import DISPROVED, OPEN, record_labels
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue.metric import Metric
-from telemetry.judging.definition import Alert
 
 _EXPORTED = "10m"
 """How long a record counts as exported after its last sample. This covers slow scrapes and gaps in remote write."""
@@ -24,7 +24,7 @@ _NO_TARGET_LABELS = ("alertname", "text", "exported_job", "task_group", "plugin"
 _WHY = "An alert ends when a newer evaluation by `serve` omits it."
 
 
-def step(group: Group, severities: Mapping[Alert, str]) -> Recorded:
+def step(group: Group, severities: Mapping[AlertDefinition, str]) -> Recorded:
     """Return the step for the alerts of *group*, which are given with their default severities.
 
     The operand with `idelta` keeps a record open while its process still confirms it. Such a record can look outdated
@@ -60,12 +60,12 @@ def step(group: Group, severities: Mapping[Alert, str]) -> Recorded:
     return Recorded(_series(group), group, expr, _WHY)
 
 
-def open_records(alert: Alert, group: Group) -> str:
+def open_records(alert: AlertDefinition, group: Group) -> str:
     """Return PromQL for the open records of *alert*, whose rule is in *group*."""
     return f'(last_over_time({_series(group).name}{{alertname="{alert.name}"}}[$memory]) > 0)'
 
 
-def record_rule(alert: Alert, group: Group, defaults: Mapping[str, str]) -> str:
+def record_rule(alert: AlertDefinition, group: Group, defaults: Mapping[str, str]) -> str:
     """Return PromQL with one series for each open incident of *alert*. Its newest text is in `__name__`.
 
     The owner's labels get their *defaults* before `topk`: two series with equal final labels would fail the whole rule.
@@ -99,7 +99,7 @@ def _with_alertname(expr: str) -> str:
     return f'label_join({expr}, "alertname", "", "alert")'
 
 
-def _with_severities(records: str, severities: Mapping[Alert, str]) -> str:
+def _with_severities(records: str, severities: Mapping[AlertDefinition, str]) -> str:
     """Give each record without a severity its default. `chosen` keeps two records distinct until `max` merges them."""
     records = f'label_join({records}, "chosen", "", "alert", "severity")'
     for severity in dict.fromkeys(severities.values()):
@@ -109,7 +109,7 @@ def _with_severities(records: str, severities: Mapping[Alert, str]) -> str:
     return records
 
 
-def _with_target_labels(records: str, alerts: Iterable[Alert]) -> str:
+def _with_target_labels(records: str, alerts: Iterable[AlertDefinition]) -> str:
     """Replace the `instance` and `datacenter` of `serve` with those of the agent that a record is about."""
     labels = {label for alert in alerts if not alert.is_own for label in record_labels(alert)}
     if "datacenter" in labels:

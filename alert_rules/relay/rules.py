@@ -11,8 +11,8 @@ from alert_rules.model.spec import AlertSpec, standard, substitute
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_of, labels_of, record_labels, subject_of
 from alert_rules.relay import texts
 from alert_rules.relay.open_records import open_records, record_rule, step
-from telemetry.judging.alerts import MEMORY_SECONDS
-from telemetry.judging.definition import Alert
+from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.definition import AlertDefinition
 from telemetry.scrape.duration import format_duration
 
 
@@ -46,7 +46,7 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
 def open_steps(specs: Sequence[AlertSpec], settings: RuleSettings) -> Iterator[RecordingRule]:
     """Yield the rule that records the open alerts of `serve`, for each group that has such alerts."""
     for group in dict.fromkeys(spec.group for spec in specs if spec.judged):
-        severities, memory = {}, MEMORY_SECONDS
+        severities, memory = {}, RETENTION_SECONDS
         for spec in specs:
             if spec.judged and spec.group is group:
                 choice = settings.choices.get(spec.alert, Choice())
@@ -64,7 +64,7 @@ def open_steps(specs: Sequence[AlertSpec], settings: RuleSettings) -> Iterator[R
 
 
 def _fallback_steps(
-    fallback: Fallback, alert: Alert, group: Group, settings: RuleSettings, hold_seconds: float
+    fallback: Fallback, alert: AlertDefinition, group: Group, settings: RuleSettings, hold_seconds: float
 ) -> Iterator[Recorded]:
     if not fallback.names_subject:
         condition = f"{fallback.condition} unless on (cluster, region) {open_records(alert, group)}"
@@ -87,7 +87,7 @@ def _fallback_steps(
         yield Recorded(disproved, Group.ELECTIONS, f'label_replace({expr}, "alert", "{alert.name}", "", "")')
 
 
-def _operand(fallback: Fallback, alert: Alert, hold_seconds: float) -> str:
+def _operand(fallback: Fallback, alert: AlertDefinition, hold_seconds: float) -> str:
     """Return the fall-back's `or` clause. `group` drops the metric name, which would be printed as the cause."""
     if alert in FALLBACK:
         due = f"{FALLBACK[alert].name} == 1"
@@ -99,13 +99,13 @@ def _operand(fallback: Fallback, alert: Alert, hold_seconds: float) -> str:
     return f" or on ({', '.join(subject_of(alert))}) group by ({', '.join(labels_of(alert))}) ({due})"
 
 
-def _held_part(fallback: Fallback, alert: Alert, hold_seconds: float) -> Part:
+def _held_part(fallback: Fallback, alert: AlertDefinition, hold_seconds: float) -> Part:
     """Return the wait as a named part, for an alert about `serve`."""
     name = BY_METRICS[alert].name
     expr = f"({fallback.held(alert, hold_seconds)}) or 0 * {name}"
     return Part(name.removeprefix("outrider:") + "_held", expr, f"1 once `{name}` has lasted; otherwise 0.")
 
 
-def _overruled(fallback: Fallback, alert: Alert) -> str:
+def _overruled(fallback: Fallback, alert: AlertDefinition) -> str:
     """Return PromQL that matches while `serve` evaluates *alert*."""
     return judging(alert) if fallback.stays else judged(alert, format_duration(TAKEOVER_SECONDS))

@@ -1,7 +1,7 @@
 """The templates that print the texts of a record of `outrider serve`."""
 
 from alert_rules.texts.causes import with_cause
-from telemetry.judging.definition import Alert
+from telemetry.alerting.definition import AlertDefinition
 
 WHY = "`serve` decides this alert."
 WHY_WITH_FALLBACK = "`serve` reports the fault, or else Nomad's metrics do."
@@ -12,7 +12,7 @@ _SENTENCES = f'reReplaceAll "(?s)\\t.*" "" {_TEXT}'
 _TAIL = f'reReplaceAll "^[^\\t]*\\t?" "" {_TEXT}'
 
 CAUSE = f"{{{{ {_SENTENCES} }}}}"
-"""Prints the record's cause and commands, which `telemetry.judging.advice` has written."""
+"""Prints the record's cause and commands, which `telemetry.alerting.advice` has written."""
 CAUSE_OR = f"{{{{ with $text := {_SENTENCES} }}}}{{{{ $text }}}}{{{{ else }}}}"
 AFFECTED = f"{{{{ {_TAIL} }}}}"
 """Prints the jobs that a shared incident affected at its start."""
@@ -23,7 +23,7 @@ def title_or(otherwise: str) -> str:
     return f"{{{{ with {_TAIL} }}}}{{{{ . }}}}{{{{ else }}}}{otherwise}{{{{ end }}}}"
 
 
-def fitted(template: str, alert: Alert | None) -> str:
+def fitted(template: str, alert: AlertDefinition | None) -> str:
     """Return *template* so that it prints the record's sentences, without the title or jobs that can follow them."""
     template = with_cause(template, lambda otherwise: CAUSE_OR + otherwise + "{{ end }}" if otherwise else CAUSE)
     if alert is None or alert.has_title or alert.can_share:

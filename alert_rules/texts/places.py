@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from alert_rules.queries.dialect import CLUSTER, REGION, Dialect
-from telemetry.judging.advice import place_word
+from telemetry.alerting.advice import place_word
 from telemetry.shared.commands import IN_TEXT, Place, with_place
 
 

@@ -1,6 +1,6 @@
 """Quotes label values in the descriptions of alerts on Nomad's metrics.
 
-These alerts fire without `serve`, so Prometheus must do what `telemetry.judging.advice` does for the other alerts.
+These alerts fire without `serve`, so Prometheus must do what `telemetry.alerting.advice` does for the other alerts.
 """
 
 import re

@@ -24,9 +24,9 @@ from alert_rules.queries.dialect import (
 )
 from alert_rules.queries.series import subject_of
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.catalogue.verdicts import ALERT_FIRING
-from telemetry.judging.alerts import BY_NAME
 
 
 class _Status(msgspec.Struct, frozen=True):

@@ -17,7 +17,7 @@ from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.settings.file import Settings
-from telemetry.judging.causes import Cause, CauseKind
+from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean
 

@@ -7,8 +7,8 @@ from typing import Any
 from alert_rules.queries.series import record_labels
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
-from telemetry.judging.alerts import BY_NAME
 from telemetry.shared.address import Watcher
 
 _LOGINS = ("basic_auth", "authorization", "oauth2", "sigv4", "http_headers", "proxy_url")

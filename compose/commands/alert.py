@@ -15,17 +15,17 @@ from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettin
 from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.queries.dialect import INCIDENT
 from alert_rules.rule_set import reliable_seconds, rule_set
+from compose.alertmanager.alert_test import TEST_LASTS_SECONDS, labels_of_test, send_test
 from compose.alertmanager.api import AlertmanagerError
 from compose.alertmanager.notified import read_routing
-from compose.alertmanager.trial import TEST_LASTS_SECONDS, labels_of_test, send_test
 from compose.api_access import alertmanagers_for
-from compose.commands.alert_trial import Confirmation, NotDelivered, send_through_serve
+from compose.commands.alert_test import Confirmation, NotDelivered, send_through_serve
 from compose.commands.default_rules import rules_or_defaults
 from compose.commands.notify_options import send_test_notifications, with_notify
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, note, settings_file
 from compose.install.builder.generate import TEST_ALERT
-from compose.serve.delivery.trial import Trial
+from compose.serve.alertmanager.alert_test import AlertTestRequest
 from compose.serve.notify.urls import given_urls
 from compose.settings.file import load_settings
 from compose.settings.yaml_loader import YamlError
@@ -144,7 +144,7 @@ def _test_alertmanager(
     further = settings.external_alert_labels | labels_of_test(rules, severity, further)
     confirmation = Confirmation([] if no_wait else alertmanagers.singly())
     try:
-        trial = Trial(cluster=rules.cluster, severity=severity, labels=further)
+        trial = AlertTestRequest(cluster=rules.cluster, severity=severity, labels=further)
         if rules.is_direct and not alertmanager and (reached := send_through_serve(settings, trial)):
             say(f"`outrider serve` sent {TEST_ALERT} with severity {severity} to Alertmanager at {', '.join(reached)}.")
         else:

@@ -25,9 +25,9 @@ from compose.install.builder.installed import foreign_installation, replacement_
 from compose.install.builder.leftovers import open_alerts
 from compose.install.builder.merge_prometheus import merged_prometheus, with_their_labels
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
+from compose.install.builder.serve_files import build_warnings, password_warnings
 from compose.install.builder.their_texts import preview
 from compose.lab.local.links import LOOPBACK
-from compose.serve.files import build_warnings, password_warnings
 from compose.settings.file import Settings, load_settings
 from compose.settings.receiver_warnings import receiver_warnings
 from compose.settings.telling_apart import are_known_by_instance

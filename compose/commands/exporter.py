@@ -17,7 +17,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.exporter import Exporter
-from telemetry.exporting.state.memory import read_memory
+from telemetry.exporting.state.saved_state import read_saved_state
 from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region, Target
@@ -120,7 +120,7 @@ def exporter_command(
                 timeout_seconds=timeout,
                 checks_per_second=checks_per_second,
                 state_file=state_file,
-                memory=None if state_file is None else read_memory(state_file),
+                saved_state=None if state_file is None else read_saved_state(state_file),
             )
         except ValueError as error:
             raise click.ClickException(str(error)) from None

@@ -11,7 +11,7 @@ import click
 from msgspec.structs import replace
 
 from compose.commands.shared import DEFAULT_FILE, note
-from compose.serve.notify.notifications import Notification, State
+from compose.serve.notify.notifications import Notification, NotificationState
 from compose.serve.notify.service import NotifyService, NotSent, deliver
 from compose.serve.notify.urls import VARIABLE, GivenUrl, services_of
 from compose.settings.serve import ServeSettings, read_serve
@@ -46,7 +46,7 @@ def send_test_notifications(
     The link of the test leads to the `serve` of the settings in *file*.
     """
     test = _test_notification(_serve_in(file).home, is_page=is_page)
-    end = replace(test, state=State.RESOLVED, lines=("The test is over.",), is_loud=False)
+    end = replace(test, state=NotificationState.RESOLVED, lines=("The test is over.",), is_loud=False)
 
     def passes(service: NotifyService) -> bool:
         try:
@@ -93,7 +93,7 @@ def _test_notification(home: str, *, is_page: bool) -> Notification:
     return Notification(
         keys=(f"outrider-test-{uuid4().hex}",),
         at=now,
-        state=State.CRITICAL if is_page else State.WARNING,
+        state=NotificationState.CRITICAL if is_page else NotificationState.WARNING,
         subject="Test notification from Outrider",
         lines=(
             "Nothing is wrong. `outrider alert test` has sent this message.",

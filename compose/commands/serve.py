@@ -21,10 +21,10 @@ from compose.serve.changes import Changes, with_successors
 from compose.serve.notify import heartbeat
 from compose.serve.notify.region import Standalone
 from compose.serve.notify.urls import GivenUrl, given_urls, services_of
-from compose.serve.plan import Options, Plan, read_plan
+from compose.serve.plan import Options, ServePlan, read_plan
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.serve.state import default_folder
 from compose.settings.serve import DEFAULT_ADDRESS, is_loopback
 from compose.settings.yaml_reader import SettingsError
@@ -131,7 +131,7 @@ class _Given:
         api = given_api(self.token_file, self.credentials)
         return Options(file=self.file, api=api, token_file=self.token_file, checks_per_second=self.checks_per_second)
 
-    def folder(self, server: Server) -> Path:
+    def folder(self, server: ServePort) -> Path:
         return self.state_dir or default_folder(os.environ, server.server_address[1])
 
 
@@ -139,7 +139,7 @@ def _serve_with_prometheus(given: _Given) -> None:
     changes = Changes(given.file)
     plan = read_plan(given.options())
     serve = plan.settings.serve
-    server = listening(given.listen or (serve.listen if serve else DEFAULT_ADDRESS), Server)
+    server = listening(given.listen or (serve.listen if serve else DEFAULT_ADDRESS), ServePort)
 
     def reload() -> str:
         changes.note_reload()
@@ -161,12 +161,12 @@ def _serve_standalone(given: _Given) -> None:
     file = given.file if given.has_file else None
     switch = "" if given.dead_mans_switch is None else heartbeat.checked_url(given.dead_mans_switch)
     changes = Changes(given.file)
-    server = listening(given.listen or listen_address(file), Server)
+    server = listening(given.listen or listen_address(file), ServePort)
     folder = given.folder(server)
     host, port = server.server_address[:2]
     plans = StandalonePlans(file, folder, str(host), port, SystemClock())
 
-    def read() -> Plan:
+    def read() -> ServePlan:
         services = services_of(given.urls(), folder / "apprise")
         return plans.read(given.options(), Standalone(services=services, dead_mans_switch=switch))
 
@@ -194,14 +194,14 @@ def _serve_standalone(given: _Given) -> None:
     _run(Process(reload, is_due), server, plan, folder)
 
 
-def _follow(service: Service, plan: Plan) -> str:
+def _follow(service: WatchedRegions, plan: ServePlan) -> str:
     service.follow(with_successors(plan, service))
     return f"regions={_names(service.plan)}"
 
 
-def _run(process: Process, server: Server, plan: Plan, folder: Path) -> None:
+def _run(process: Process, server: ServePort, plan: ServePlan, folder: Path) -> None:
     host, port = server.server_address[:2]
-    server.service = Service(plan, folder, SystemClock(), version("outrider"))
+    server.service = WatchedRegions(plan, folder, SystemClock(), version("outrider"))
     log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
     try:
         process.serve(server, server.service.tend, TOKEN_SECONDS)
@@ -209,5 +209,5 @@ def _run(process: Process, server: Server, plan: Plan, folder: Path) -> None:
         server.service.stop()
 
 
-def _names(plan: Plan) -> str:
+def _names(plan: ServePlan) -> str:
     return ",".join(f"{cluster}/{region}" for cluster, region in plan.regions)

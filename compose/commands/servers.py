@@ -21,7 +21,7 @@ from compose.inspection.servers.verdict import Code
 from compose.locating.request import Destination, Request
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
-from telemetry.judging.quorum import RUNNING
+from telemetry.cluster.quorum import RUNNING
 from telemetry.shared.address import split_address
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail, say

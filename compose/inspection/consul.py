@@ -10,7 +10,7 @@ from compose.settings.topology import read_consuls
 from compose.settings.yaml_reader import read_sections
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.consul import ConsulChecks
-from telemetry.exporting.state.board import Board
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import BodyError
 
@@ -34,11 +34,11 @@ def no_consul() -> ConsulHealth:
     return ConsulHealth({}, problem="Consul's address is not known; set `consul_checks` in outrider.yaml")
 
 
-def last_read_of(board: Board) -> ConsulHealth:
+def last_read_of(region_state: RegionState) -> ConsulHealth:
     """Return what `outrider serve` has last read, so that its pages send no request to Consul."""
-    if board.sight.is_consul_lost or board.sight.awaits_consul or board.workload is None:
+    if region_state.visibility.is_consul_lost or region_state.visibility.awaits_consul or region_state.workload is None:
         return ConsulHealth({}, problem="`outrider serve` cannot read Consul")
-    results = board.workload.consul_results()
+    results = region_state.workload.consul_results()
     return no_consul() if results is None else ConsulHealth(results)
 
 

@@ -13,9 +13,9 @@ from typing import NamedTuple
 import msgspec
 
 from compose.inspection.report import Report, Reports
-from compose.inspection.why.answer import span
+from telemetry.alerting.records import listed
 from telemetry.history.availability import SERVING_TYPES
-from telemetry.judging.records import listed
+from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
 _WIDTH_MAX = 60
@@ -49,7 +49,7 @@ def _percent(share: float | None) -> str:
 
 def _heading(report: Report) -> tuple[str, str]:
     filters = "".join(f", {name} {value}" for name in ("team", "namespace") if (value := getattr(report, name)))
-    period = f"{date_of(report.since)} to {date_of(report.until)} UTC ({span(report.until - report.since)})"
+    period = f"{date_of(report.since)} to {date_of(report.until)} UTC ({short_duration(report.until - report.since)})"
     return f"Report for {report.cluster}/{report.region}{filters}", period
 
 
@@ -60,7 +60,7 @@ def _tables(report: Report) -> Iterator[_Table]:
         [
             (
                 date_of(each.opened_at),
-                span(each.duration_seconds) + ("" if each.ended_at else ", open"),
+                short_duration(each.duration_seconds) + ("" if each.ended_at else ", open"),
                 each.title,
                 listed(map("/".join, each.jobs)) or "-",
                 each.cause or "-",
@@ -77,8 +77,8 @@ def _tables(report: Report) -> Iterator[_Table]:
                 each.team or "-",
                 str(each.jobs),
                 _percent(each.availability),
-                span(each.down_seconds),
-                span(each.unknown_seconds),
+                short_duration(each.down_seconds),
+                short_duration(each.unknown_seconds),
             )
             for each in report.teams
         ],
@@ -89,7 +89,12 @@ def _tables(report: Report) -> Iterator[_Table]:
         [
             (
                 *(f"{each.namespace}/{each.job}", each.team or "-", _percent(each.availability)),
-                *(span(each.down_seconds), span(each.unknown_seconds), str(each.outages), each.state.value),
+                *(
+                    short_duration(each.down_seconds),
+                    short_duration(each.unknown_seconds),
+                    str(each.outages),
+                    each.state.value,
+                ),
             )
             for each in report.jobs
             if each.type in SERVING_TYPES
@@ -109,7 +114,7 @@ def _tables(report: Report) -> Iterator[_Table]:
     yield _Table(
         "Alerts that fired most",
         ("Alert", "Times", "Firing"),
-        [(each.alert, str(each.count), span(each.firing_seconds)) for each in report.alerts],
+        [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
     )
 
 

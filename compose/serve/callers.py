@@ -10,7 +10,7 @@ from typing import TypeVar
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
 from compose.locating.identity import Agents, Match
 from compose.serve.plan import Key, chosen_by
-from compose.serve.service import Service, Watched
+from compose.serve.service import WatchedRegion, WatchedRegions
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -32,15 +32,15 @@ def in_parallel(read: Callable[[T], R], regions: Sequence[T]) -> list[R]:
         return list(threads.map(read, regions))
 
 
-def is_dark(watched: Watched) -> bool:
+def is_dark(watched: WatchedRegion) -> bool:
     """Return whether no server answered the last polls. A request to the region would only wait for a timeout."""
-    if watched.exporter.board.candidates():
+    if watched.exporter.region_state.candidates():
         return False
     quorum = watched.exporter.status().quorum
     return bool(quorum.servers) and quorum.gone == set(quorum.servers)
 
 
-def asked_regions(service: Service, query: Mapping[str, str]) -> list[Key]:
+def asked_regions(service: WatchedRegions, query: Mapping[str, str]) -> list[Key]:
     """Return the regions that *query* asks about. Raises Refused if there is none."""
     found = [key for key in chosen_by(query, service.plan.regions) if key in service.regions]
     if not found:
@@ -48,14 +48,14 @@ def asked_regions(service: Service, query: Mapping[str, str]) -> list[Key]:
     return found
 
 
-def unclear_region(service: Service) -> Refused:
+def unclear_region(service: WatchedRegions) -> Refused:
     """Return the error for a request that must choose another region, or only one."""
     names = ", ".join("/".join(key) for key in service.plan.regions)
     text = f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region"
     return Refused(HTTPStatus.BAD_REQUEST, text)
 
 
-def cluster_of_caller(service: Service, query: Mapping[str, str]) -> str:
+def cluster_of_caller(service: WatchedRegions, query: Mapping[str, str]) -> str:
     """Return the only cluster that may receive the token in the header; empty if it is unknown.
 
     The name of a region proves nothing, because clusters share such names. Raises Refused if the caller's fingerprint
@@ -80,7 +80,7 @@ def cluster_of_caller(service: Service, query: Mapping[str, str]) -> str:
     return ""
 
 
-def _matches(service: Service, theirs: Fingerprint) -> dict[Key, Match]:
+def _matches(service: WatchedRegions, theirs: Fingerprint) -> dict[Key, Match]:
     keys = asked_regions(service, {})
     if not theirs.peers:
         return dict.fromkeys(keys, Match.UNKNOWN)
@@ -88,7 +88,7 @@ def _matches(service: Service, theirs: Fingerprint) -> dict[Key, Match]:
     return {key: theirs.match(own) for key, own in zip(keys, fingerprints, strict=True)}
 
 
-def _fingerprint(service: Service, key: Key) -> Fingerprint:
+def _fingerprint(service: WatchedRegions, key: Key) -> Fingerprint:
     watched = service.regions[key]
     if is_dark(watched):
         return Fingerprint()

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from compose.serve.plan import Plan
-from compose.serve.service import Service
+from compose.serve.plan import ServePlan
+from compose.serve.service import WatchedRegions
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import beside_listed
@@ -22,7 +22,7 @@ class Changes:
         """Mark the file as loaded, so that an edit plus a SIGHUP reloads once. Each reload pauses alert evaluation."""
         self._loaded = self._seen = self._stamp()
 
-    def are_due(self, service: Service) -> bool:
+    def are_due(self, service: WatchedRegions) -> bool:
         """Return whether to reload. An edit must be stable for two polls, because a half-written file can be valid."""
         before, self._seen = self._seen, self._stamp()
         if self._loaded != before == self._seen:
@@ -38,7 +38,7 @@ class Changes:
         return found.st_ino, found.st_size, found.st_mtime_ns
 
 
-def with_successors(plan: Plan, service: Service) -> Plan:
+def with_successors(plan: ServePlan, service: WatchedRegions) -> ServePlan:
     """Return *plan* with departed servers replaced by the servers that *service* has discovered."""
     regions = dict(plan.regions)
     for key, each in plan.regions.items():

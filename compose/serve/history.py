@@ -13,20 +13,20 @@ from compose.inspection.why.history import HistorySource, noted
 from compose.serve.callers import Refused, asked_regions, cluster_of_caller, unclear_region
 from compose.serve.last_verified import NO_ACLS, own_token
 from compose.serve.plan import Key
-from compose.serve.service import Service
+from compose.serve.service import WatchedRegions
+from telemetry.alerting.alerts import CANNOT_RESTART
+from telemetry.alerting.causes import sentence
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
-from telemetry.judging.alerts import CANNOT_RESTART
-from telemetry.judging.causes import sentence
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.http_server import PLAIN
 
 REQUESTS_MAX = 8
 """The limit on concurrent requests. Requests that wait for Nomad or the disk must leave connections for Prometheus."""
-HIDDEN_CULPRIT = "A job failed that your token may not read."
+HIDDEN_CAUSE = "A job failed that your token may not read."
 _DO_NOT_RESTART = "Do not restart or update this job: a variable that it needs is gone. NomadJobCannotRestart names it."
 """Without the path, because the variable can be in a namespace that the caller may not read."""
 _PROBES_MAX = 3
@@ -38,7 +38,7 @@ class HistoryEndpoint:
     def __init__(self) -> None:
         self._slots = threading.BoundedSemaphore(REQUESTS_MAX)
 
-    def answer(self, service: Service, query: Mapping[str, str], token: str) -> tuple[HTTPStatus, bytes, str]:
+    def answer(self, service: WatchedRegions, query: Mapping[str, str], token: str) -> tuple[HTTPStatus, bytes, str]:
         """Return the status, body and type of the answer about the job that *query* names."""
         if not self._slots.acquire(blocking=False):
             return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for the history; try again\n", PLAIN
@@ -61,7 +61,7 @@ class HistoryEndpoint:
 class KeptHistory(HistorySource):
     """Reads the history in-process for the incident page, without an HTTP request to /history."""
 
-    service: Service
+    service: WatchedRegions
     region: str
 
     def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
@@ -75,7 +75,7 @@ class KeptHistory(HistorySource):
             return noted(f"The job history was not read: {error}")
 
 
-def _history(service: Service, query: Mapping[str, str], token: str) -> History:
+def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
         raise Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
@@ -101,13 +101,13 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if history.logs and (note := why_no_logs(theirs, namespace)):
         history.logs.clear()
         history.notes.append(note)
-    workload = watched.exporter.board.workload
+    workload = watched.exporter.region_state.workload
     if workload is None:
         return history
     history.groups.extend(workload.stored_of((namespace, job)))
-    if any(record.job == (namespace, job) for record in workload.ledger.open(CANNOT_RESTART).values()):
+    if any(record.job == (namespace, job) for record in workload.alert_store.open(CANNOT_RESTART).values()):
         history.notes.append(_DO_NOT_RESTART)
-    culprit = workload.culprit((namespace, job))
+    culprit = workload.cause((namespace, job))
     if culprit is None:
         return history
     try:
@@ -116,11 +116,11 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     except ApiFailure as error:
         if not is_refusal(error):
             raise
-        return msgspec.structs.replace(history, culprit=HIDDEN_CULPRIT)
+        return msgspec.structs.replace(history, culprit=HIDDEN_CAUSE)
     return msgspec.structs.replace(history, culprit=sentence(culprit), needed_job=culprit.job or culprit.through)
 
 
-def _region(service: Service, query: Mapping[str, str], token: str) -> Key:
+def _region(service: WatchedRegions, query: Mapping[str, str], token: str) -> Key:
     """Return the one region that *query* means. Guessing would send the token to another cluster."""
     cluster = cluster_of_caller(service, query)
     found = asked_regions(service, {**query, "cluster": cluster})

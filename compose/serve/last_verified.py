@@ -67,7 +67,7 @@ def own_token(api: NomadApi) -> Token:
         return Token()
 
 
-class _Stored(msgspec.Struct, frozen=True):
+class _StoredAccess(msgspec.Struct, frozen=True):
     has_acls: bool | None = None
 
 
@@ -84,7 +84,9 @@ class LastVerified:
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._stored = read_state(file, msgspec.json.Decoder(_Stored).decode, "the saved ACL mode") or _Stored()
+        self._stored = (
+            read_state(file, msgspec.json.Decoder(_StoredAccess).decode, "the saved ACL mode") or _StoredAccess()
+        )
         self._lock = threading.Lock()
         self._grants: dict[bytes, _Grants] = {}
         self._probe: threading.Thread | None = None
@@ -121,7 +123,7 @@ class LastVerified:
         with self._lock:
             if has_acls == self.has_acls or self._is_stopped:
                 return
-            self._stored = _Stored(has_acls)
+            self._stored = _StoredAccess(has_acls)
             try:
                 # If the disk is full, an outdated "no ACLs" must not outlive a restart.
                 self._file.unlink(missing_ok=True)

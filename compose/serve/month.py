@@ -5,8 +5,8 @@ import threading
 from concurrent.futures import Future, wait
 from typing import NamedTuple
 
-from telemetry.history.availability import JobAvailability, State
-from telemetry.history.keeper import Keeper
+from telemetry.history.availability import AvailabilityState, JobAvailability
+from telemetry.history.job_history import JobHistory
 from telemetry.shared.clock import Clock
 
 DAYS = 30
@@ -14,11 +14,11 @@ DAY_SECONDS = 86_400
 REUSE = 20
 REUSE_SECONDS_MAX = 30.0
 """A read of t seconds is reused for 20t, so that visitors take little of the time of a process with many jobs."""
-PATIENCE_SECONDS = 0.2
+TIMEOUT_SECONDS = 0.2
 """A visitor waits this long for a new read, and then gets the last one. 20,000 jobs take about a second."""
 RENEW_SECONDS = 300.0
 """After the first visit, the last read is renewed this often."""
-RANKS = {state: place for place, state in enumerate(State)}
+RANKS = {state: place for place, state in enumerate(AvailabilityState)}
 
 
 class Month(NamedTuple):
@@ -37,8 +37,8 @@ def rank_of(job: JobAvailability) -> tuple[float, float]:
 class MonthReader:
     """Reads in a thread, and never twice at a time. Thread-safe."""
 
-    def __init__(self, keeper: Keeper, clock: Clock) -> None:
-        self._keeper, self._clock = keeper, clock
+    def __init__(self, job_history: JobHistory, clock: Clock) -> None:
+        self._job_history, self._clock = job_history, clock
         self._lock = threading.Lock()
         self._reading: Future[Month] | None = None
         self._last: Month | None = None
@@ -47,8 +47,8 @@ class MonthReader:
     def get(self) -> Month:
         """Return the last 30 days, today included. Raises StoreError."""
         reading, last = self._current(), self._last
-        is_recent = last is not None and self._keeper.now() - last.at <= 2 * RENEW_SECONDS
-        return last if last and is_recent and not wait([reading], PATIENCE_SECONDS).done else reading.result()
+        is_recent = last is not None and self._job_history.now() - last.at <= 2 * RENEW_SECONDS
+        return last if last and is_recent and not wait([reading], TIMEOUT_SECONDS).done else reading.result()
 
     def renew(self) -> None:
         """Begin a read if the last one is old."""
@@ -63,11 +63,11 @@ class MonthReader:
             return self._reading
 
     def _read(self, reading: Future[Month]) -> None:
-        began, now = self._clock.monotonic(), self._keeper.now()
+        began, now = self._clock.monotonic(), self._job_history.now()
         until = (now // DAY_SECONDS + 1) * DAY_SECONDS
         since = until - DAYS * DAY_SECONDS
         try:
-            month = Month(now, since, sorted(self._keeper.availability(since, until, slices=DAYS), key=rank_of))
+            month = Month(now, since, sorted(self._job_history.availability(since, until, slices=DAYS), key=rank_of))
         except Exception as error:  # noqa: BLE001 - `get` raises it
             self._end(began, None)
             reading.set_exception(error)

@@ -19,11 +19,11 @@ from compose.settings.serve import HistorySettings
 from compose.settings.thresholds import load_thresholds, thresholds_of
 from compose.settings.topology import handed_over, handed_over_access, load_consuls
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, token_or_remedy
 from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
-from telemetry.judging.alerts import Thresholds
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.scrape.discovery import TIMEOUT_SECONDS, Discovery
@@ -56,7 +56,7 @@ class RegionPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class ServePlan:
     """All regions."""
 
     settings: Settings
@@ -69,7 +69,7 @@ class Plan:
         """The settings of the history for `outrider why`."""
         return self.settings.serve.history if self.settings.serve else HistorySettings()
 
-    def with_token(self, file: Path, token: str) -> "Plan":
+    def with_token(self, file: Path, token: str) -> "ServePlan":
         """Return the same plan with a new token in the regions that take theirs from *file*."""
         regions = dict(self.regions)
         for key, region in self.regions.items():
@@ -111,12 +111,12 @@ def cluster_logins(settings: Settings, options: Options) -> dict[str, ClusterLog
     return logins
 
 
-def read_plan(options: Options) -> Plan:
+def read_plan(options: Options) -> ServePlan:
     """Read outrider.yaml, the tokens and the TLS files. Raises SettingsError."""
     return plan_of(load_settings(options.file), options)
 
 
-def plan_of(settings: Settings, options: Options, standalone: Standalone | None = None) -> Plan:
+def plan_of(settings: Settings, options: Options, standalone: Standalone | None = None) -> ServePlan:
     """Read the tokens and the TLS files of *settings*. Raises SettingsError."""
     serve = settings.serve
     password_file = handed_over(serve.password_file) if serve and serve.password_file else ""
@@ -129,7 +129,7 @@ def plan_of(settings: Settings, options: Options, standalone: Standalone | None 
     for cluster, login in logins.items():
         for plan in _plans_of(cluster, login, settings, options, password_file):
             regions[cluster, plan.region.name] = _without_prometheus(plan) if standalone else plan
-    return Plan(settings, regions, password_file, standalone)
+    return ServePlan(settings, regions, password_file, standalone)
 
 
 def _without_prometheus(plan: RegionPlan) -> RegionPlan:

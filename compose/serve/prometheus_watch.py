@@ -5,8 +5,8 @@ from alert_rules.model import budget
 from alert_rules.queries.series import SERVERS_EXPECTED
 from compose.serve.logins import in_this_process
 from compose.settings.file import Settings
+from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.exporting.state.settings import PrometheusWatch
-from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
 

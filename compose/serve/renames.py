@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from compose.serve.damaged_state import read_state
-from compose.serve.plan import Key, Plan
-from compose.serve.state import RegionState
+from compose.serve.plan import Key, ServePlan
+from compose.serve.state import RegionFiles
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 log = logging.getLogger("outrider.serve")
@@ -21,7 +21,7 @@ log = logging.getLogger("outrider.serve")
 FILE = "regions.json"
 
 
-class KnownServer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ServerIdentity(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Either field is empty if it is unknown."""
 
     address: str = ""
@@ -33,7 +33,7 @@ class KnownRegion(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     cluster: str
     region: str
-    servers: tuple[KnownServer, ...]
+    servers: tuple[ServerIdentity, ...]
     former_names: tuple[str, ...] = ()
     moving_to: str = ""
 
@@ -43,7 +43,7 @@ class KnownRegion(msgspec.Struct, kw_only=True, omit_defaults=True):
         return self.cluster, self.region
 
 
-class _File(msgspec.Struct, tag_field="version", tag=1):
+class _RegionsFile(msgspec.Struct, tag_field="version", tag=1):
     regions: list[KnownRegion] = []
 
 
@@ -54,18 +54,18 @@ def is_same_nomad(one: KnownRegion, other: KnownRegion) -> bool:
     )
 
 
-def _is_same_server(one: KnownServer, other: KnownServer) -> bool:
+def _is_same_server(one: ServerIdentity, other: ServerIdentity) -> bool:
     if one.raft_id and other.raft_id:
         return one.raft_id == other.raft_id
     return bool(one.address) and one.address.lower() == other.address.lower()
 
 
-def regions_of(plan: Plan) -> list[KnownRegion]:
+def regions_of(plan: ServePlan) -> list[KnownRegion]:
     """Return the regions of *plan*, with their listed servers and those that have replaced them."""
     regions = []
     for (cluster, region), region_plan in plan.regions.items():
         targets = (*region_plan.region.servers, *region_plan.exporter.servers)
-        servers = dict.fromkeys(KnownServer(address=target.address, raft_id=target.raft_id) for target in targets)
+        servers = dict.fromkeys(ServerIdentity(address=target.address, raft_id=target.raft_id) for target in targets)
         regions.append(KnownRegion(cluster=cluster, region=region, servers=tuple(servers)))
     return regions
 
@@ -75,7 +75,9 @@ class KnownRegions:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        stored = read_state(folder / FILE, msgspec.json.Decoder(_File).decode, "the known regions") or _File()
+        stored = (
+            read_state(folder / FILE, msgspec.json.Decoder(_RegionsFile).decode, "the known regions") or _RegionsFile()
+        )
         self._regions = stored.regions
         self.present_names: dict[str, str] = {}
         """The present name of each renamed cluster, by a former name that no cluster has now."""
@@ -87,11 +89,11 @@ class KnownRegions:
         elif self._stored_as(found.key) is None:
             self._regions.append(found)
 
-    def heirs(self, plan: Plan) -> dict[Key, Key]:
+    def heirs(self, plan: ServePlan) -> dict[Key, Key]:
         """Return the region of *plan* that continues each known region, by the names on the files."""
         return {known.key: key for key, known in self._matches(regions_of(plan)).items()}
 
-    def follow(self, plan: Plan) -> dict[Key, RegionState]:
+    def follow(self, plan: ServePlan) -> dict[Key, RegionFiles]:
         """Move the files of renamed clusters, which must be closed, and return the files of each region of *plan*.
 
         Files that cannot be moved stay in use under their old name.
@@ -116,7 +118,7 @@ class KnownRegions:
             self._save()
         except NotWritten as error:
             log.warning("the known regions cannot be saved error=%r", str(error))
-        return {key: RegionState(self._folder, *key, stored_as=matches[key].cluster) for key in plan.regions}
+        return {key: RegionFiles(self._folder, *key, stored_as=matches[key].cluster) for key in plan.regions}
 
     def _matches(self, wanted: list[KnownRegion]) -> dict[Key, KnownRegion]:
         """Return the known region that each of *wanted* continues. None is continued twice."""
@@ -154,15 +156,15 @@ class KnownRegions:
     def _vacate(self, key: Key) -> None:
         """Move the files of *key* to a spare name. If their Nomad is still watched, they move on from there."""
         holder = self._stored_as(key)
-        if holder is None and RegionState(self._folder, *key).files():
+        if holder is None and RegionFiles(self._folder, *key).files():
             holder = self._register(KnownRegion(cluster=key[0], region=key[1], servers=()))
         if holder is not None:
             self._move(holder, self._spare_name(key))
 
     def _move(self, known: KnownRegion, cluster: str) -> None:
         """Raises OSError, after moving the files back."""
-        source = RegionState(self._folder, *known.key)
-        target = RegionState(self._folder, cluster, known.region)
+        source = RegionFiles(self._folder, *known.key)
+        target = RegionFiles(self._folder, cluster, known.region)
         known.moving_to = cluster
         try:
             self._save()
@@ -184,10 +186,12 @@ class KnownRegions:
         cluster, region = key
         names = (f"{cluster}~{number}" for number in count(1))
         unknown = (name for name in names if self._stored_as((name, region)) is None)
-        return next(name for name in unknown if not RegionState(self._folder, name, region).files())
+        return next(name for name in unknown if not RegionFiles(self._folder, name, region).files())
 
     def _save(self) -> None:
-        write_files([File(self._folder / FILE, msgspec.json.encode(_File(self._regions)), Way.REPLACE, mode=0o600)])
+        write_files(
+            [File(self._folder / FILE, msgspec.json.encode(_RegionsFile(self._regions)), Way.REPLACE, mode=0o600)]
+        )
 
 
 def _present_names(matches: dict[Key, KnownRegion]) -> dict[str, str]:

@@ -19,19 +19,18 @@ from compose.inspection.report import (
     worst_first,
 )
 from compose.inspection.report_formats import date_of
-from compose.serve import chronicle
 from compose.serve.callers import Refused, asked_regions, cluster_of_caller, in_parallel
-from compose.serve.chronicle import Incident
+from compose.serve.evidence.incidents import KEPT_MAX, Incident
 from compose.serve.plan import Key
-from compose.serve.service import Service, Watched
+from compose.serve.service import WatchedRegion, WatchedRegions
 from compose.serve.web.visitors import UNVERIFIED, Rights
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.causes import counted
+from telemetry.alerting.records import AlertRecord, listed
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.causes import counted
-from telemetry.judging.records import Record, listed
 from telemetry.shared.http_server import PLAIN
 
 REPORTS_MAX = 2
@@ -57,7 +56,7 @@ class _Choice:
     def has_job(self, namespace: str, team: str) -> bool:
         return self.namespace in {"", namespace} and self.team in {"", team} and self.rights.reads_jobs(namespace)
 
-    def has_record(self, record: Record) -> bool:
+    def has_record(self, record: AlertRecord) -> bool:
         is_namespaced = "namespace" in BY_NAME[record.alert].subject
         is_asked = self.namespace in {"", record.subject[0] if is_namespaced else ""}
         return is_asked and self.team in {"", record.owner[0]} and self.rights.reads(record)
@@ -70,7 +69,7 @@ class ReportEndpoint:
         self._slots = threading.BoundedSemaphore(REPORTS_MAX)
 
     def answer(
-        self, service: Service, query: Mapping[str, str], token: str, *, needs_token: bool
+        self, service: WatchedRegions, query: Mapping[str, str], token: str, *, needs_token: bool
     ) -> tuple[HTTPStatus, bytes, str]:
         """Return the status, body and type of the answer. *needs_token* is set if a required login is missing."""
         if not self._slots.acquire(blocking=False):
@@ -84,7 +83,7 @@ class ReportEndpoint:
             self._slots.release()
 
 
-def _report(service: Service, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report | Reports:
+def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report | Reports:
     """Return a `Report` if *query* asks about one region. Raises Refused if no region can be read."""
     plan = service.plan
     if not plan.history.enabled:
@@ -147,32 +146,32 @@ def _expect_token(rights: Rights) -> None:
         raise Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
 
 
-def _assembled(place: Key, watched: Watched, choice: _Choice) -> Report:
+def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
     slices = choice.slices
-    keeper, ledger = watched.history, watched.exporter.board.ledger
-    kept = keeper.kept()
-    since, until, now = kept.end - choice.seconds, kept.end, keeper.now()
-    everything = keeper.availability(since, until)
+    job_history, alert_store = watched.history, watched.exporter.region_state.alert_store
+    kept = job_history.kept()
+    since, until, now = kept.end - choice.seconds, kept.end, job_history.now()
+    everything = job_history.availability(since, until)
     if slices and slices * len(everything) > choice.slices_in_all_max:
         raise Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer")
-    everything = keeper.availability(since, until, slices=slices) if slices else everything
+    everything = job_history.availability(since, until, slices=slices) if slices else everything
     jobs = sorted((each for each in everything if choice.has_job(each.namespace, each.team)), key=worst_first)
-    failed = [each for each in keeper.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
-    incidents = watched.chronicle.incidents(ledger.records())
+    failed = [each for each in job_history.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
+    incidents = watched.incident_history.incidents(alert_store.records())
     chosen = [
         (each, own)
         for each in incidents
         if (own := [one for one in each.records if (one.ended_at or now) >= since and choice.has_record(one)])
     ]
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
-    notes = [*_notes(choice, everything, jobs, failed), *(each.text for each in keeper.troubles())]
+    notes = [*_notes(choice, everything, jobs, failed), *(each.text for each in job_history.problems())]
     if since < kept.start:
         notes.insert(
             0, f"The history begins at {date_of(kept.start)} UTC. The time before that counts as neither up nor down."
         )
     ended = [one.opened_at for each in incidents for one in each.records if one.ended_at]
-    if len(ended) >= chronicle.KEPT_MAX and since < min(ended):
-        notes.append(f"Outrider keeps {chronicle.KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")
+    if len(ended) >= KEPT_MAX and since < min(ended):
+        notes.append(f"Outrider keeps {KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")
     return Report(
         cluster=place[0],
         region=place[1],
@@ -228,13 +227,13 @@ def _left_out(choice: _Choice, everything: list[JobAvailability]) -> Iterator[st
         yield "Your token lacks node:read, so incidents of servers and clients are left out."
 
 
-def _incident(whole: Incident, records: list[Record], rights: Rights, now: float) -> ReportedIncident:
+def _incident(whole: Incident, records: list[AlertRecord], rights: Rights, now: float) -> ReportedIncident:
     """Return the part of an incident that *records* are. A shared title can name any of its jobs and clients."""
     first, ended_at = records[0], Incident(records).ended_at
-    title = (first.shared.title if first.shared else first.about.removesuffix(".")) or " ".join(
+    title = (first.shared_incident.title if first.shared_incident else first.about.removesuffix(".")) or " ".join(
         (first.alert, *first.subject[:1])
     )
-    if first.shared and not (all(map(rights.reads, whole.records)) and rights.reads_culprit(first)):
+    if first.shared_incident and not (all(map(rights.reads, whole.records)) and rights.reads_cause_of(first)):
         title = f"{counted(len(records), 'alert')} of a larger incident"
     return ReportedIncident(
         title=title,
@@ -247,7 +246,7 @@ def _incident(whole: Incident, records: list[Record], rights: Rights, now: float
     )
 
 
-def _alerts(records: Iterable[Record], since: float, now: float) -> list[AlertCount]:
+def _alerts(records: Iterable[AlertRecord], since: float, now: float) -> list[AlertCount]:
     counts, seconds = Counter[str](), dict[str, float]()
     for each in records:
         counts[each.alert] += 1

@@ -7,11 +7,11 @@ from http import HTTPStatus
 from urllib.parse import urlencode
 
 from compose.serve import runbooks
-from compose.serve.delivery import trial
+from compose.serve.alertmanager import alert_test
 from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.report import ReportEndpoint
-from compose.serve.service import Service
+from compose.serve.service import WatchedRegions
 from compose.serve.web.site import HTML, STYLE, Site, Visit
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
@@ -30,10 +30,10 @@ _LOGIN = b"log in as `outrider`, with the password from serve.password_file or f
 _NEEDS_PASSWORD = b"other hosts can reach it, so it needs `serve.password_file`\n"
 
 
-class Server(HttpServer):
+class ServePort(HttpServer):
     """Binds immediately, so that startup fails if the port is in use. Set `service` before serving."""
 
-    service: Service
+    service: WatchedRegions
     methods = ("GET", "POST")
 
     def __init__(self, address: tuple[str, int]) -> None:
@@ -60,7 +60,7 @@ class Server(HttpServer):
             return self._discovery
         if self.site.is_signed_in(request.headers.get("Cookie", ""), self.clock.wall()):
             return self._signed_in
-        return self._strangers if request.path in {*_PAGES, "/history", "/report", trial.PATH} else self._quick
+        return self._strangers if request.path in {*_PAGES, "/history", "/report", alert_test.PATH} else self._quick
 
     def respond(self, request: Request) -> Response:
         """Route a request."""
@@ -71,7 +71,7 @@ class Server(HttpServer):
                 response = Response(HTTPStatus.OK, _PATHS.encode())
             case _ if path in _PAGES:
                 response = self._page(request)
-            case trial.PATH:
+            case alert_test.PATH:
                 response = self._test_alert(request)
             case _ if request.method == "POST":
                 response = Response(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
@@ -88,7 +88,7 @@ class Server(HttpServer):
                 answer = self.report.answer(self.service, query, token, needs_token=not self._admits("/", request))
                 response = Response(*answer, headers={"Cache-Control": "no-store"})
             case "/healthz" | "/livez":
-                response = self._health(is_about_sight=path == "/healthz")
+                response = self._health(is_about_visibility=path == "/healthz")
             case "/style.css":
                 response = Response(HTTPStatus.OK, STYLE, "text/css")
             case _ if f"{path}/".startswith(f"{RUNBOOKS_PATH}/"):
@@ -123,7 +123,7 @@ class Server(HttpServer):
             return Response(HTTPStatus.CONFLICT, b"it uses no Alertmanager; run `outrider alert test --notify URL`\n")
         if self._is_open_to_strangers():
             return Response(HTTPStatus.FORBIDDEN, _NEEDS_PASSWORD)
-        return trial.answer(request, plan.settings, self.clock)
+        return alert_test.answer(request, plan.settings, self.clock)
 
     def _page(self, request: Request) -> Response:
         serve, headers, path = self.service.plan.settings.serve, request.headers, request.path
@@ -165,18 +165,18 @@ class Server(HttpServer):
             return Response(*targets_answer(discoveries, request.query))
         return Response(HTTPStatus.NOT_FOUND, b"no agents are listed; write `discovery: http` in outrider.yaml\n")
 
-    def _health(self, *, is_about_sight: bool) -> Response:
+    def _health(self, *, is_about_visibility: bool) -> Response:
         problems = [
             f"{cluster}/{region}: {problem}\n"
             for (cluster, region), watched in self.service.regions.items()
             for problem in (
                 *(() if watched.exporter.is_alive else ("a reader has ended",)),
-                *(watched.problems() if is_about_sight else ()),
+                *(watched.problems() if is_about_visibility else ()),
             )
         ]
-        if is_about_sight and self.service.certificate.problem:
+        if is_about_visibility and self.service.certificate.problem:
             problems.append(f"{self.service.certificate.problem}\n")
-        if is_about_sight:
+        if is_about_visibility:
             problems += [f"{problem}\n" for problem in self.service.notification_problems()]
         status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
         return Response(status, ("".join(problems) or "ok\n").encode())
@@ -187,7 +187,7 @@ class Server(HttpServer):
         alert = request.path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md")
         settings, regions = self.service.plan.settings, self.service.regions
         chosen = chosen_by(request.query, regions)
-        place = regions[chosen[0]].exporter.board.place() if len(chosen) == 1 else None
+        place = regions[chosen[0]].exporter.region_state.place() if len(chosen) == 1 else None
         found = runbooks.page(settings, alert, request.query, place) if alert else (runbooks.index(), HTML)
         if found is None:
             return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())

@@ -6,26 +6,26 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.certificate import Certificate
-from compose.serve.chronicle import BEFORE_SECONDS, Chronicle
-from compose.serve.delivery.region import RegionDelivery
+from compose.serve.evidence.collector import SnapshotCollector
+from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
+from compose.serve.evidence.unreachable import Reachability
 from compose.serve.last_verified import LastVerified
 from compose.serve.month import MonthReader
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
-from compose.serve.plan import ClusterLogin, Key, Plan, RegionPlan, discovery_of, token_from
+from compose.serve.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
 from compose.serve.renames import KnownRegions
-from compose.serve.state import RegionState
-from compose.serve.unreachable import Reachability
-from compose.serve.witness import Witness
+from compose.serve.state import RegionFiles
 from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.alerts import JOB, NO_LEADER, QUORUM_LOST
+from telemetry.alerting.records import Subject
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.history.keeper import Keeper
-from telemetry.history.store import Store
-from telemetry.judging.alerts import JOB, NO_LEADER, QUORUM_LOST
-from telemetry.judging.records import Subject
+from telemetry.history.job_history import JobHistory
+from telemetry.history.store import HistoryStore
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, Place
 from telemetry.scrape.lookup import HttpLookup
@@ -42,7 +42,7 @@ _NOBODY_IS_NOTIFIED = "nobody is notified; start `outrider serve` with --notify 
 class Following:
     """Runs the rounds of one region's discovery in a thread, and saves the agents that it finds."""
 
-    def __init__(self, discovery: Discovery, state: RegionState, unsaved: Callable[[], None]) -> None:
+    def __init__(self, discovery: Discovery, state: RegionFiles, unsaved: Callable[[], None]) -> None:
         self.discovery = discovery
         self._unsaved = unsaved
         self._state = state
@@ -77,31 +77,33 @@ class Following:
                 log.exception("task failed task=discovery")
 
 
-class Watched:
+class WatchedRegion:
     """One region: its exporter, and its discovery if Prometheus asks for one."""
 
     def __init__(
         self,
         plan: RegionPlan,
         settings: Settings,
-        state: RegionState,
+        state: RegionFiles,
         clock: Clock,
         version: str,
         *,
         is_standalone: bool = False,
     ) -> None:
-        self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
+        self.exporter = RegionExporter(replace(plan.exporter, saved_state=state.saved_state()), clock, version)
         self.delivery: RegionDelivery | RegionNotifications
         if is_standalone:
             self.delivery = RegionNotifications(self.exporter, state, settings, clock)
         else:
             self.delivery = RegionDelivery(self.exporter, state, settings, clock)
-        self.history = Keeper(Store(state.history_file), clock)
+        self.history = JobHistory(HistoryStore(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
         self.last_verified = LastVerified(state.acls_file)
-        self.chronicle = Chronicle(state.incidents_file)
-        self._reachability = Reachability(state.region, self._last_jobs, self.chronicle.unreachable)
-        self._witness = Witness(self.exporter, self.history, self.chronicle.snapshots, clock)
+        self.incident_history = IncidentHistory(state.incidents_file)
+        self._reachability = Reachability(state.region, self._last_jobs, self.incident_history.unreachable)
+        self._snapshot_collector = SnapshotCollector(
+            self.exporter, self.history, self.incident_history.snapshots, clock
+        )
         self._is_unsaved = False
         self.state = state
         self._clock = clock
@@ -117,7 +119,7 @@ class Watched:
         """Switch to *plan*, keeping the known state of jobs and agents."""
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
-        self._witness.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
+        self._snapshot_collector.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
         self.exporter.watch(replace(observed, state_file=self.state.checks_file))
         before = self._following
@@ -132,7 +134,7 @@ class Watched:
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self.state, self.exporter.count_unsaved_state)
 
-    def deliver(self, plan: Plan) -> None:
+    def deliver(self, plan: ServePlan) -> None:
         """Send the alerts as *plan* says."""
         if isinstance(self.delivery, RegionDelivery):
             self.delivery.follow(plan.settings)
@@ -144,34 +146,37 @@ class Watched:
         """Whether `--notify` would report a fault."""
         if not isinstance(self.delivery, RegionNotifications):
             return False
-        is_failing = any(trouble.seconds >= FAILING_SECONDS for trouble in self.delivery.notifier.troubles())
-        return self.exporter.is_alive and self.exporter.is_judging and not is_failing
+        is_failing = any(problem.seconds >= FAILING_SECONDS for problem in self.delivery.notifier.problems())
+        return self.exporter.is_alive and self.exporter.is_evaluating and not is_failing
 
     def stop(self, *, is_removed: bool = False) -> None:
         """Stop reading. The alerts end only if the region *is_removed* from the settings."""
         self.exporter.stop()
         self.delivery.stop(ends_alerts=is_removed)
         self.history.stop()
-        self._witness.stop()
+        self._snapshot_collector.stop()
         self.last_verified.stop()
         if self._following is not None:
             self._following.stop()
 
     def keep_incidents(self) -> None:
-        """Save the resolved alerts. The ledger keeps only the latest per subject, and only for a day."""
-        board, was_unsaved, self._is_unsaved = self.exporter.board, self._is_unsaved, False
+        """Save the resolved alerts. The alert store keeps only the latest per subject, and only for a day."""
+        region_state, was_unsaved, self._is_unsaved = self.exporter.region_state, self._is_unsaved, False
         now = self._clock.wall()
-        # Pass only recent job submissions. The chronicle has already stored the older submissions that it needs.
-        submitted = board.workload.submitted(now - 2 * BEFORE_SECONDS) if board.workload else {}
-        snapshots = self._witness.hand_over()
+        # Pass only recent job submissions. The incident history has already stored the older submissions that it needs.
+        submitted = region_state.workload.submitted(now - 2 * BEFORE_SECONDS) if region_state.workload else {}
+        snapshots = self._snapshot_collector.hand_over()
         has_paged = (
-            bool(board.ledger.notified(QUORUM_LOST, NO_LEADER)) or not board.ledger.thresholds.has_second_opinion
+            bool(region_state.alert_store.notified(QUORUM_LOST, NO_LEADER))
+            or not region_state.alert_store.thresholds.has_second_opinion
         )
-        records = board.ledger.records() + self._reachability.follow(
+        records = region_state.alert_store.records() + self._reachability.follow(
             self.exporter.status().quorum, now, has_paged=has_paged
         )
         try:
-            self.chronicle.take(records, submitted, now, snapshots, keeps_logs=self._witness.keeps_logs)
+            self.incident_history.take(
+                records, submitted, now, snapshots, keeps_logs=self._snapshot_collector.keeps_logs
+            )
         except NotWritten as error:
             if not was_unsaved:
                 log.warning("the past incidents cannot be saved error=%r", str(error))
@@ -179,7 +184,7 @@ class Watched:
             self.exporter.count_unsaved_state()
 
     def _last_jobs(self) -> list[Subject]:
-        return [group.key[: len(JOB)] for group in self.exporter.board.memory().groups]
+        return [group.key[: len(JOB)] for group in self.exporter.region_state.saved_state().groups]
 
     def problems(self) -> list[str]:
         """Describe the parts of the region that cannot be read, and alerts that cannot be sent."""
@@ -191,13 +196,13 @@ class Watched:
         return [*self.exporter.problems(), *stale, *unsent]
 
 
-class Service:
+class WatchedRegions:
     """All regions. One thread changes it, and any thread may read `plan` and `regions`, which are replaced whole."""
 
-    def __init__(self, plan: Plan, folder: Path, clock: Clock, version: str = "") -> None:
+    def __init__(self, plan: ServePlan, folder: Path, clock: Clock, version: str = "") -> None:
         """Start watching. *folder* is for the state."""
         self.plan = plan
-        self.regions: dict[Key, Watched] = {}
+        self.regions: dict[Key, WatchedRegion] = {}
         self.known = KnownRegions(folder)
         self.renames = 0
         """How often a reload has renamed a cluster."""
@@ -226,7 +231,7 @@ class Service:
         if self.plan.standalone is None:
             return []
         gaps = [] if self.plan.standalone.services else [_NOBODY_IS_NOTIFIED]
-        workloads = (watched.exporter.board.workload for watched in self.regions.values())
+        workloads = (watched.exporter.region_state.workload for watched in self.regions.values())
         if any(workload and workload.lacks_consul() for workload in workloads):
             gaps.append(_CONSUL_IS_NOT_READ)
         return gaps
@@ -234,13 +239,13 @@ class Service:
     def _can_notify(self) -> bool:
         return all(watched.can_notify for watched in self.regions.values())
 
-    def follow(self, plan: Plan) -> None:
+    def follow(self, plan: ServePlan) -> None:
         """Watch the regions of *plan* from now on, and no others."""
         self._stop_renamed(plan)
         states = self.known.follow(plan)
         regions = {}
         for key, each in plan.regions.items():
-            regions[key] = self.regions.get(key) or Watched(
+            regions[key] = self.regions.get(key) or WatchedRegion(
                 each, plan.settings, states[key], self._clock, self._version, is_standalone=plan.standalone is not None
             )
         deliveries = [each.delivery for each in regions.values() if isinstance(each.delivery, RegionDelivery)]
@@ -254,7 +259,7 @@ class Service:
         for watched in gone:
             watched.stop(is_removed=True)
 
-    def renamed_by(self, plan: Plan) -> set[Key]:
+    def renamed_by(self, plan: ServePlan) -> set[Key]:
         """Return the watched regions to which *plan* gives another name, or whose name it gives to another of them."""
         renames = {stored: key for stored, key in self.known.heirs(plan).items() if stored != key}
         return {
@@ -263,7 +268,7 @@ class Service:
             if key in renames.values() or watched.state.stored_key in renames or watched.state.stored_key != key
         }
 
-    def _stop_renamed(self, plan: Plan) -> None:
+    def _stop_renamed(self, plan: ServePlan) -> None:
         """Close the files that must move. A region's alerts end only if *plan* watches its Nomad under no name."""
         heirs = self.known.heirs(plan)
         renamed = self.renamed_by(plan)
@@ -284,7 +289,7 @@ class Service:
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
         for key, watched in self.regions.items():
             watched.keep_incidents()
-            if watched.exporter.board.candidates():
+            if watched.exporter.region_state.candidates():
                 answering = watched.exporter.leader_first(self.plan.regions[key].exporter)
                 watched.last_verified.renew(answering.reader(), self._clock.monotonic())
             if self.plan.history.enabled:

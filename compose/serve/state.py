@@ -1,4 +1,4 @@
-"""The state that `outrider serve` keeps across a restart: each region's alerts, verdicts and agents.
+"""The state that `outrider serve` keeps across a restart: each region's alerts, jobs and agents.
 
 A read or write error never stops the process, because no alert about a job can page without it.
 """
@@ -11,7 +11,7 @@ from urllib.parse import quote
 import msgspec
 
 from compose.serve.damaged_state import read_state
-from telemetry.exporting.state.memory import BYTES_MAX, Memory, decoded
+from telemetry.exporting.state.saved_state import BYTES_MAX, SavedState, decoded
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
@@ -30,7 +30,7 @@ def default_folder(environment: Mapping[str, str], port: int) -> Path:
 
 
 @dataclass(frozen=True, slots=True)
-class RegionState:
+class RegionFiles:
     """The files of one region below *folder*."""
 
     folder: Path
@@ -78,7 +78,7 @@ class RegionState:
         """Return the files that exist, with SQLite's journals and the damaged files that were kept."""
         return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))
 
-    def move_to(self, other: "RegionState") -> None:
+    def move_to(self, other: "RegionFiles") -> None:
         """Give these files to *other*, and overwrite none. A second call completes an interrupted move. Raises OSError."""
         targets = {path: path.with_name(path.name.replace(self.suffix, other.suffix)) for path in self.files()}
         for target in targets.values():
@@ -92,9 +92,9 @@ class RegionState:
         """The file that says whether the region has ACLs."""
         return self._file("acls")
 
-    def memory(self) -> Memory:
-        """Return the stored alerts and verdicts."""
-        return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or Memory()
+    def saved_state(self) -> SavedState:
+        """Return the stored alerts and jobs."""
+        return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or SavedState()
 
     def agents(self) -> dict[Place, Known]:
         """Return the agents that were found before the restart."""

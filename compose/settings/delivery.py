@@ -4,7 +4,7 @@ from alert_rules.choices.settings import Delivery, RuleSettings
 from compose.settings.backend import Login, read_login
 from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import Section
-from telemetry.judging.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.scrape.description import ClusterDescription
 
 _LOGIN = "alertmanager_login"

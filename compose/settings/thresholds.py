@@ -9,7 +9,8 @@ from alert_rules.rule_set import rule_set
 from compose.settings.rules import rule_choices
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_sections
-from telemetry.judging.alerts import BY_NAME, Thresholds
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.thresholds import Thresholds
 
 
 def thresholds_of(settings: RuleSettings) -> Thresholds:
@@ -33,7 +34,7 @@ def _thresholds(choices: Mapping[str, Choice]) -> Thresholds:
         choice = choices.get(name, Choice())
         values = {**choice.numbers, "for": choice.hold_seconds, "enabled": float(choice.enabled)}
         values["critical"] = None if choice.severity is None else float(choice.severity is Severity.CRITICAL)
-        defaults = {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0, "critical": float(alert.is_critical)}
+        defaults = {**alert.numbers, "for": alert.for_seconds, "enabled": 1.0, "critical": float(alert.is_critical)}
         for setting, default in defaults.items():
             if (value := values.get(setting)) is not None and value != default:
                 chosen[name, setting] = value

@@ -114,7 +114,7 @@ STATE_SECONDS = _trouble(
     "outrider_job_state_seconds",
     Unit.SECONDS,
     "How long a group that should be running has not been serving steadily. `state` is starting, replacing,"
-    " interrupted, unknown, down or recovering. `cause` explains what broke.",
+    " interrupted, unknown, booting, down or recovering. `cause` explains what broke.",
     *_GROUP,
     "state",
     "cause",

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import Timeline
 from telemetry.nomad.job_bodies import Allocation, Job
@@ -11,7 +11,7 @@ from telemetry.nomad.job_bodies import Allocation, Job
 class GroupEvidence:
     """One group of *job*, which is the current version in *evidence*."""
 
-    def __init__(self, evidence: Evidence, job: Job, timeline: Timeline) -> None:
+    def __init__(self, evidence: JobEvidence, job: Job, timeline: Timeline) -> None:
         self.evidence = evidence
         self.job = job
         self.timeline = timeline

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from telemetry.explaining.allocations import GroupEvidence
 from telemetry.explaining.changes import changes_of
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.placement import EVICTIONS
 from telemetry.jobs.policies.durations import ATTEMPTED_FIX_SECONDS, BLAME_SECONDS, PLACED_SECONDS, STREAK_GAP_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
@@ -37,7 +37,7 @@ def onset_of(group: GroupEvidence, fault: Fault, past: Sequence[Fault]) -> Onset
     return Onset(first.at, is_exact=blamed is not None and not is_cut_off, blamed=blamed)
 
 
-def _continues(evidence: Evidence, earlier: Fault, later: Fault) -> bool:
+def _continues(evidence: JobEvidence, earlier: Fault, later: Fault) -> bool:
     assert earlier.allocation is not None
     assert later.allocation is not None
     if later.at - earlier.at > STREAK_GAP_SECONDS or earlier.kind is not later.kind:
@@ -93,7 +93,7 @@ def _was_never_healthy(group: GroupEvidence, version: Job, own: Sequence[Allocat
 
 
 def _has_failed_from_the_start(version: Job, oldest: Allocation, first: Fault) -> bool:
-    """Decide by the task events, because Nomad's verdict on health is missing, or covers only ten seconds."""
+    """Decide by the task events, because Nomad's decision on health is missing, or covers only ten seconds."""
     state = (oldest.TaskStates or {}).get(first.task)
     if state is None or not state.Events or state.Events[0].Type != "Received":
         return False

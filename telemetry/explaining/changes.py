@@ -14,7 +14,7 @@ _OF_PLACEMENT = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class ChangedField:
     """One field that differs. *group* is empty for a field of the job itself."""
 
     group: str
@@ -42,7 +42,7 @@ class Change:
         return int(self.new) > int(self.old) if is_amount else self.path[1] in _OF_PLACEMENT
 
 
-def changes_of(diff: Mapping[str, Any]) -> list[Change]:
+def changes_of(diff: Mapping[str, Any]) -> list[ChangedField]:
     """Return the changed fields in the *diff* of a job, those of tasks first."""
     found = []
     for group in diff.get("TaskGroups") or ():
@@ -57,21 +57,25 @@ def changes_of(diff: Mapping[str, Any]) -> list[Change]:
     return [*found, *_fields("", ("job",), diff)]
 
 
-def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Change:
-    return Change(group, path, "", diff["Name"]) if diff["Type"] == "Added" else Change(group, path, diff["Name"], "")
+def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> ChangedField:
+    return (
+        ChangedField(group, path, "", diff["Name"])
+        if diff["Type"] == "Added"
+        else ChangedField(group, path, diff["Name"], "")
+    )
 
 
-def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Iterator[Change]:
+def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Iterator[ChangedField]:
     fields = [each for each in diff.get("Fields") or () if each["Old"] != each["New"]]
     if diff["Type"] == "Edited":
-        yield from (Change(group, (*path, each["Name"]), each["Old"], each["New"]) for each in fields)
+        yield from (ChangedField(group, (*path, each["Name"]), each["Old"], each["New"]) for each in fields)
     elif fields:
         # A whole block is one line, without the fields that are not set.
         old, new = (
             ", ".join(f"{each['Name']}: {each[side]}" for each in fields if each[side] not in {"", "false", "0"})
             for side in ("Old", "New")
         )
-        yield Change(group, path, old, new)
+        yield ChangedField(group, path, old, new)
     for block in diff.get("Objects") or ():
         yield from _fields(group, (*path, block["Name"]), block)
 

@@ -11,7 +11,7 @@ from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, 
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Evidence:
+class JobEvidence:
     """A job at *now*, from Nomad and from the history together. *notes* say what could not be read."""
 
     namespace: str

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from telemetry.explaining.allocations import GroupEvidence
 from telemetry.explaining.blame import Onset, onset_of
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.placement import unplaced_of
 from telemetry.explaining.services import partial_failures, service_faults
 from telemetry.explaining.timelines import group_of
@@ -29,7 +29,7 @@ class GroupReport:
     working: int
     state: GroupState = GroupState.STARTING
     reason: Reason = Reason.NO_RECORD
-    """That of the present span of its timeline."""
+    """That of the present interval of its timeline."""
     fault: Fault | None = None
     is_current: bool = False
     since: float = 0.0
@@ -53,21 +53,21 @@ class GroupReport:
         return self.is_failing, self.working < self.wanted, self.working == 0, self.fault.at if self.fault else 0.0
 
 
-def reports_of(evidence: Evidence, job: Job) -> list[GroupReport]:
+def reports_of(evidence: JobEvidence, job: Job) -> list[GroupReport]:
     """Return the reports on the groups that should run, the most urgent first."""
     reports = []
     for spec in job.TaskGroups or ():
         if spec.Count:
-            judged = group_of(evidence, spec)
-            reports.append(_report(GroupEvidence(evidence, job, judged.timeline), judged))
+            evaluated = group_of(evidence, spec)
+            reports.append(_report(GroupEvidence(evidence, job, evaluated.timeline), evaluated))
     return sorted(reports, key=lambda report: report.rank, reverse=True)
 
 
-def _report(group: GroupEvidence, judged: Group) -> GroupReport:
-    past = sorted(_past_faults(group, judged), key=lambda fault: fault.at)
+def _report(group: GroupEvidence, evaluated: Group) -> GroupReport:
+    past = sorted(_past_faults(group, evaluated), key=lambda fault: fault.at)
     unplaced = unplaced_of(group, past)
     past = [fault for fault in past if fault.kind is not Kind.DRAIN]
-    ongoing = _ongoing_faults(group, judged, past)
+    ongoing = _ongoing_faults(group, evaluated, past)
     if unplaced.fault and unplaced.is_waiting:
         # Keep only task failures. If a client is still lost, the placement failure already names it.
         ongoing = [unplaced.fault, *(fault for fault in ongoing if fault.task)]
@@ -78,14 +78,14 @@ def _report(group: GroupEvidence, judged: Group) -> GroupReport:
     of_services = list(service_faults(group))
     fault = max(ongoing or of_services or past, key=lambda each: each.at, default=None)
     onset = onset_of(group, fault, past) if fault else Onset()
-    verdict = judged.verdict
-    if verdict.state.is_paged and verdict.served_from:
-        onset = onset._replace(at=verdict.stopped_at)
+    status = evaluated.status
+    if status.state.is_paged and status.served_from:
+        onset = onset._replace(at=status.stopped_at)
 
     working = _without(group.working, of_services)
     return GroupReport(
         group=group.name,
-        state=verdict.state,
+        state=status.state,
         reason=group.timeline.present.reason,
         wanted=_wanted(group, is_waiting=unplaced.is_waiting),
         working=len(working),
@@ -124,10 +124,10 @@ def _wanted(group: GroupEvidence, *, is_waiting: bool) -> int:
     return wanted - sum(allocation.is_paused for allocation in group.timeline.allocations)
 
 
-def _past_faults(group: GroupEvidence, judged: Group) -> Iterator[Fault]:
+def _past_faults(group: GroupEvidence, evaluated: Group) -> Iterator[Fault]:
     for allocation in group.allocations:
         for fault in diagnose(allocation):
-            if _is_harmless_restart(fault, judged):
+            if _is_harmless_restart(fault, evaluated):
                 continue
             if fault.reason == BY_TEMPLATE and (names := templates_of(group.timeline.spec, fault.task)):
                 yield replace(fault, text=f'Task "{fault.task}" was {BY_TEMPLATE}: {names}.')
@@ -135,21 +135,21 @@ def _past_faults(group: GroupEvidence, judged: Group) -> Iterator[Fault]:
                 yield fault
 
 
-def _is_harmless_restart(fault: Fault, judged: Group) -> bool:
-    if fault.kind is not Kind.RESTART or _is_in_loop(fault, judged):
+def _is_harmless_restart(fault: Fault, evaluated: Group) -> bool:
+    if fault.kind is not Kind.RESTART or _is_in_loop(fault, evaluated):
         return False
-    is_in_outage = judged.verdict.state.is_paged and fault.at >= judged.verdict.since
+    is_in_outage = evaluated.status.state.is_paged and fault.at >= evaluated.status.since
     has_run_briefly = fault.ran > 0 and not is_steady(fault.ran)
     return not is_in_outage and not has_run_briefly
 
 
-def _is_in_loop(fault: Fault, judged: Group) -> bool:
-    loop = judged.failures.loop
+def _is_in_loop(fault: Fault, evaluated: Group) -> bool:
+    loop = evaluated.failures.loop
     return fault.reason == BY_TEMPLATE and loop is not None and fault.at >= loop.first_at
 
 
-def _ongoing_faults(group: GroupEvidence, judged: Group, past: list[Fault]) -> list[Fault]:
-    lasting = [fault for fault in past if _is_in_loop(fault, judged) or _goes_on(group, fault)]
+def _ongoing_faults(group: GroupEvidence, evaluated: Group, past: list[Fault]) -> list[Fault]:
+    lasting = [fault for fault in past if _is_in_loop(fault, evaluated) or _goes_on(group, fault)]
     return [*lasting, *_slow_prestart_tasks(group), *_killed_runs(group)]
 
 

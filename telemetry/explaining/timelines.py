@@ -1,6 +1,6 @@
 """Evaluates a task group from one read of its job, with the same timeline and policies as `outrider serve`. Pure."""
 
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.deployments import Progress, rollout_of, versions_as_intended
 from telemetry.jobs.groups import Group
 from telemetry.jobs.owner import owner_of
@@ -9,8 +9,8 @@ from telemetry.nomad.check_results import passes_of
 from telemetry.nomad.job_bodies import NANOSECONDS, TaskGroup
 
 
-def group_of(evidence: Evidence, spec: TaskGroup) -> Group:
-    """Return the group *spec* of the job's current version. A group of a batch job gets no verdict."""
+def group_of(evidence: JobEvidence, spec: TaskGroup) -> Group:
+    """Return the group *spec* of the job's current version. A group of a batch job gets no status."""
     now = evidence.now
     versions = versions_as_intended(evidence.versions)
     job = versions[-1]

@@ -1,1 +1,1 @@
-"""`outrider exporter`: threads that poll Nomad's API, and the conversion of the responses to series."""
+"""What `serve` and `exporter` run for one region: the threads that read Nomad and evaluate alerts, and their state."""

@@ -2,7 +2,7 @@
 
 It reads the API of a region's servers, and writes only the optional test job. It omits values that it cannot read: a
 stale value would look fresh, and 0 would look like a lost leader. The rules then fall back to Nomad's metrics. Jobs are
-the exception: their last verdicts stay, and another series reports that the exporter is blind.
+the exception: their last statuses stay, and another series reports that the exporter is blind.
 """
 
 import threading
@@ -20,12 +20,12 @@ from telemetry.catalogue.verdicts import ALERT_JUDGED
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
 from telemetry.exporting.polling.state_file import StateWriter
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.region_clock import RegionClock
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.exporting.state.status import Status
+from telemetry.exporting.state.status import RegionStatus
 from telemetry.jobs.jobs import text_of
-from telemetry.jobs.sight import Blindness
+from telemetry.jobs.visibility import StaleReason
 from telemetry.jobs.workload import Workload
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
@@ -33,7 +33,7 @@ from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.http_server import HttpServer, Request, Response
 
 CONNECTIONS_MAX = 16
-JUDGED_SECONDS = 30.0
+EVALUATED_SECONDS = 30.0
 REQUEST_TIMEOUT_SECONDS = 10.0
 
 _Family = CounterMetricFamily | GaugeMetricFamily
@@ -47,10 +47,12 @@ class RegionExporter:
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
         self.clock = clock = RegionClock(clock, len(settings.servers))
-        self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
-        self._poller = Poller(self.board, clock)
+        self.region_state = RegionState(
+            replace(settings, saved_state=with_peers(settings)), clock.monotonic(), clock.wall()
+        )
+        self._poller = Poller(self.region_state, clock)
         self._registry = CollectorRegistry()
-        self._registry.register(_Collector(self.board, clock, version))
+        self._registry.register(_Collector(self.region_state, clock, version))
         self._changing = threading.Lock()
 
     def watch(self, settings: ExporterSettings) -> None:
@@ -69,25 +71,30 @@ class RegionExporter:
             return self._poller.is_alive
 
     @property
-    def is_judging(self) -> bool:
+    def is_evaluating(self) -> bool:
         """Whether the cluster and the jobs were both evaluated recently, with whatever result."""
-        return self.clock.monotonic() - min(self.board.cluster_judged_at, self.board.jobs_judged_at) < JUDGED_SECONDS
+        return (
+            self.clock.monotonic() - min(self.region_state.cluster_evaluated_at, self.region_state.jobs_evaluated_at)
+            < EVALUATED_SECONDS
+        )
 
     def count_unsaved_state(self) -> None:
         """Count a state file that could not be written; `outrider check` reads the count."""
-        self.board.task_failed(StateWriter.task)
+        self.region_state.task_failed(StateWriter.task)
 
     def metrics(self, accept: str, more: bytes = b"", *, can_deliver: bool = True) -> tuple[bytes, str]:
         """Return the series in the format that the header *accept* asks for, and its type. *more* is appended.
 
-        A process that cannot deliver its alerts reports no judgement, so that the fall-backs take over.
+        A process that cannot deliver its alerts reports no evaluation, so that the fall-backs take over.
         """
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
         # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
-        jobs = (self.board.workload or Workload()).scraped(self.clock.wall(), self.board.sight)
+        jobs = (self.region_state.workload or Workload()).scraped(self.clock.wall(), self.region_state.visibility)
         records = text_of(
-            each for each in self.board.records(self.clock.wall()) if can_deliver or each.metric is not ALERT_JUDGED
+            each
+            for each in self.region_state.records(self.clock.wall())
+            if can_deliver or each.metric is not ALERT_JUDGED
         )
         # OpenMetrics ends with "# EOF". Otherwise gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
@@ -95,24 +102,28 @@ class RegionExporter:
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""
-        return state_for_peer(self.board, query), "application/json"
+        return state_for_peer(self.region_state, query), "application/json"
 
-    def status(self) -> Status:
+    def status(self) -> RegionStatus:
         """Return the state of the servers and clients."""
-        return self.board.status(self.clock.monotonic())
+        return self.region_state.status(self.clock.monotonic())
 
     def leader_first(self, settings: ExporterSettings) -> ExporterSettings:
         """Return *settings* with only the responding servers, so that web pages do not wait for dead servers."""
-        servers = tuple(each for name in self.board.candidates() for each in settings.servers if each.name == name)
+        servers = tuple(
+            each for name in self.region_state.candidates() for each in settings.servers if each.name == name
+        )
         return replace(settings, servers=servers or settings.servers[:1])
 
     def problems(self) -> list[str]:
         """Return why jobs are not watched, with fixes. A missing leader is not listed: it is not an exporter fault."""
-        reasons = (self.board.workload or Workload()).blindness(self.clock.wall(), self.board.sight)
+        reasons = (self.region_state.workload or Workload()).stale_reason(
+            self.clock.wall(), self.region_state.visibility
+        )
         return [
             f"jobs are not watched: {reason.value}; {reason.remedy}"
             for reason in reasons
-            if reason is not Blindness.NO_LEADER
+            if reason is not StaleReason.NO_LEADER
         ]
 
 
@@ -179,8 +190,8 @@ class Exporter(HttpServer):
 class _Collector:
     """The series of servers and of this process, as prometheus_client's families."""
 
-    def __init__(self, board: Board, clock: Clock, version: str) -> None:
-        self._board = board
+    def __init__(self, region_state: RegionState, clock: Clock, version: str) -> None:
+        self._region_state = region_state
         self._clock = clock
         self._version = version
         self._process = Process(clock)
@@ -191,7 +202,7 @@ class _Collector:
 
     def collect(self) -> Iterator[Metric]:
         """Yield every family that has a series now."""
-        self._board.scraped(self._clock.monotonic())
+        self._region_state.scraped(self._clock.monotonic())
         families: dict[str, _Family] = {}
         for metric, value, labels in self._samples():
             family = families.get(metric.name)
@@ -202,7 +213,7 @@ class _Collector:
 
     def _samples(self) -> Iterator[Sampled]:
         yield Sampled(exporter.INFO, 1.0, (self._version,))
-        yield from self._board.sample(self._clock.monotonic())
+        yield from self._region_state.sample(self._clock.monotonic())
         yield from self._process.sample()
 
 

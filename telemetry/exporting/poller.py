@@ -1,4 +1,4 @@
-"""The threads of an exporter: two for each server, and one for each other reader and judge.
+"""The threads of an exporter: two for each server, and one for each other reader and evaluator.
 
 A hung server therefore delays no other server's data, and a slow list does not delay leader detection.
 """
@@ -8,14 +8,17 @@ import math
 import threading
 from typing import Protocol
 
+from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
+from telemetry.alerting.records import Ending
+from telemetry.alerting.results import Clear
 from telemetry.exporting.polling.cause_readers import FailureReader, LossReader
 from telemetry.exporting.polling.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.polling.client_events import ClientEventsReader
 from telemetry.exporting.polling.conditions import ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
+from telemetry.exporting.polling.evaluators import ClusterEvaluation, JobsEvaluation
 from telemetry.exporting.polling.instances import InstancesReader
 from telemetry.exporting.polling.job_reader import JobsReader
-from telemetry.exporting.polling.judges import ClusterJudge, JobsJudge
 from telemetry.exporting.polling.peers import PeerReader
 from telemetry.exporting.polling.probes import ClientsProbe, ElectionProbe, RecoveryProbe, ServerProbe, ZonesProbe
 from telemetry.exporting.polling.prometheus_reader import PrometheusReader
@@ -25,11 +28,9 @@ from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.exporting.polling.variables import VariablesReader
 from telemetry.exporting.polling.version_reader import VersionReader
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
-from telemetry.judging.records import Clear, Ending
 from telemetry.nomad.source import LISTS, Source
 from telemetry.shared.clock import Clock
 from telemetry.shared.region_log import log_for
@@ -55,8 +56,8 @@ class _Reader(Protocol):
 class Poller:
     """Starts and stops the readers. Not thread-safe."""
 
-    def __init__(self, board: Board, clock: Clock) -> None:
-        self._board = board
+    def __init__(self, region_state: RegionState, clock: Clock) -> None:
+        self._region_state = region_state
         self._clock = clock
         self._journal = Journal()
         self._stop = threading.Event()
@@ -66,16 +67,16 @@ class Poller:
         """Read the servers of *settings* from now on, and no others."""
         self.stop()
         self._stop = threading.Event()
-        self._board.watch(settings, self._clock.monotonic())
-        reading = Reading(self._board, self._journal, self._clock, self._stop)
-        self._board.sight.is_consul_lost = self._board.sight.awaits_consul = False
+        self._region_state.watch(settings, self._clock.monotonic())
+        reading = Reading(self._region_state, self._journal, self._clock, self._stop)
+        self._region_state.visibility.is_consul_lost = self._region_state.visibility.awaits_consul = False
         if settings.synthetic_job is None:
             for topic in TOPICS:
-                self._board.show(topic, [])
+                self._region_state.show(topic, [])
         if settings.prometheus is None:
-            self._board.report(PROMETHEUS_UNAVAILABLE, [Clear(ending=Ending.TURNED_OFF)], math.inf)
+            self._region_state.report(PROMETHEUS_UNAVAILABLE, [Clear(ending=Ending.TURNED_OFF)], math.inf)
         else:
-            self._board.report(PROMETHEUS_UNAVAILABLE, [], -math.inf)
+            self._region_state.report(PROMETHEUS_UNAVAILABLE, [], -math.inf)
         self._threads = [
             threading.Thread(target=self._run, args=(reader, self._stop, settings), name=name, daemon=True)
             for name, reader in self.readers(settings, reading)
@@ -108,8 +109,8 @@ class Poller:
             ("variables", VariablesReader(settings, reading)),
             ("room", RoomReader(settings, reading)),
             ("bad versions", VersionReader(settings, reading)),
-            ("judge of the cluster", ClusterJudge(reading)),
-            ("judge of the jobs", JobsJudge(reading)),
+            ("judge of the cluster", ClusterEvaluation(reading)),
+            ("judge of the jobs", JobsEvaluation(reading)),
             *(("peer", PeerReader(url, reading, settings.password_file)) for url in settings.peers),
         ]
         if settings.consul is not None:
@@ -145,6 +146,6 @@ class Poller:
                     break  # While the process ends, Python refuses new work for thread pools.
                 # Top level of the thread: log and count the error, then keep running.
                 log.exception("task failed task=%s", reader.task)
-                self._board.task_failed(reader.task)
+                self._region_state.task_failed(reader.task)
                 pause = FAILED_PAUSE_SECONDS
         reader.close()

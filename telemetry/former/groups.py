@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from telemetry.jobs import groups
 from telemetry.jobs.groups import REMEMBERED_MAX
+from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.observations.allocation import ObservedAllocation, Tasks
 from telemetry.jobs.observations.group import Observations, Rollout
 from telemetry.jobs.observations.versions import Version, Versions
@@ -20,9 +21,8 @@ from telemetry.jobs.policies.durations import (
     WELL_SECONDS,
 )
 from telemetry.jobs.policies.failures import Failures, Streak
-from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.policies.shortfall import Change
-from telemetry.jobs.spans import OPEN, Span
 from telemetry.jobs.timeline.model import Timeline
 from telemetry.nomad.job_bodies import Allocation, DeploymentGroup, TaskGroup
 
@@ -90,7 +90,7 @@ class Group(groups.Group):
         if ran or is_told_down:
             state = GroupState.SERVING if self.running else GroupState.INTERRUPTED
             due_at = up_at + self.down_after_seconds
-            self.verdict = Verdict(GroupState.DOWN if is_told_down else state, up_at, due_at, served_from=up_at)
+            self.status = GroupStatus(GroupState.DOWN if is_told_down else state, up_at, due_at, served_from=up_at)
         if drained_until:
             warnings.warn(
                 "Group ignores drained_until; pass the migrating allocation to Group.allocation", stacklevel=2
@@ -114,17 +114,17 @@ class Group(groups.Group):
     lost_client = property(lambda self: bool(shortfall.lost_clients(self.timeline)))
     streaks = property(lambda self: dict(self.failures.streaks))
     ooms = property(lambda self: list(self.failures.oom_kills))
-    ran = property(lambda self: self.verdict.state is not GroupState.STARTING)
-    is_told_down = property(lambda self: self.verdict.state.is_paged)
-    is_tried = property(lambda self: self.verdict.state.is_outage and self.timeline.counts.serving > 0)
+    ran = property(lambda self: self.status.state is not GroupState.STARTING)
+    is_told_down = property(lambda self: self.status.state.is_paged)
+    is_tried = property(lambda self: self.status.state.is_outage and self.timeline.counts.serving > 0)
     standing = property(lambda self: {each.id: _standing(each) for each in self.timeline.wanted})
 
     @property
     def up_at(self) -> float:
         """When the group began serving if it still serves, or else when it stopped."""
-        if self.verdict.state is GroupState.SERVING:
-            return self.verdict.served_from
-        return self.verdict.since if self.ran else 0.0
+        if self.status.state is GroupState.SERVING:
+            return self.status.served_from
+        return self.status.since if self.ran else 0.0
 
     @property
     def drained_until(self) -> float:
@@ -146,7 +146,7 @@ class Group(groups.Group):
 
     def down_seconds(self, now: float) -> float | None:
         """Return the duration of the current outage, or None."""
-        return now - self.verdict.since if self.verdict.state.is_outage else None
+        return now - self.status.since if self.status.state.is_outage else None
 
     def missing(self, now: float) -> int:
         """Return how many allocations are known to be missing or unusable."""
@@ -169,7 +169,7 @@ def _allocation(name: str, standing: Standing) -> ObservedAllocation:
         modified_index=standing.modified,
         client_status=standing.status,
         changed_at=standing.created_at,
-        ran=(Span(standing.started_at, OPEN),) if standing.status == "running" else (),
+        ran=(Interval(standing.started_at, OPEN),) if standing.status == "running" else (),
         tasks=Tasks(standing.status, have_started=standing.has_started),
     )
 

@@ -1,9 +1,15 @@
-"""Former fields of the exporter's `Run`. They are derived from the allocations, so they are read-only."""
+"""Former parameters and fields of the exporter's classes. The fields are derived, so they are read-only."""
 
+import threading
 from collections.abc import Iterable, Mapping
 
-from telemetry.jobs.attempts import Attempt, FailedRun, Run, Stage
-from telemetry.jobs.spans import OPEN
+from telemetry.exporting.poller import Poller
+from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.region_state import RegionState
+from telemetry.jobs.attempts import FailedRun, Run, RunAttempt, Stage
+from telemetry.jobs.intervals import OPEN
+from telemetry.shared.clock import Clock
 
 
 def make_run(
@@ -11,7 +17,7 @@ def make_run(
 ) -> None:
     """Fill *self* with one attempt for each allocation that is *alive* or has *failed*."""
     Run.__init__(self, min(failed.values(), default=FailedRun()).job, started_at, was_placed=True)
-    ended = Attempt(0, "", Stage.ENDED, started_at, changed_at, changed_at, "", "", {})
+    ended = RunAttempt(0, "", Stage.ENDED, started_at, changed_at, changed_at, "", "", {})
     self.attempts = {name: ended._replace(group=each.group, failure=each.reason) for name, each in failed.items()}
     for name in alive:
         stage = Stage.AWAITS_REPLACEMENT if name in failed else Stage.LIVE
@@ -19,10 +25,23 @@ def make_run(
     self.attempts = self.attempts or {"": ended}
 
 
+def make_poller(self: Poller, board: RegionState, clock: Clock) -> None:
+    """Initialise *self* with the former name of `region_state`."""
+    Poller.__init__(self, board, clock)
+
+
+def make_reading(
+    self: Reading, board: RegionState, journal: Journal, clock: Clock, stop: threading.Event | None = None
+) -> None:
+    """Initialise *self* with the former name of `region_state`."""
+    Reading.__init__(self, board, journal, clock, stop)
+
+
 def _failed(self: Run) -> dict[str, FailedRun]:
     return {name: FailedRun(self.job, each.group, each.failure) for name, each in self.attempts.items() if each.failure}
 
 
 alive = property(lambda self: {name for name, each in self.attempts.items() if each.stage is not Stage.ENDED})
+board = property(lambda self: self.region_state)
 changed_at = property(lambda self: max([self.started_at, *(each.reported_at for each in self.attempts.values())]))
 failed = property(_failed)

@@ -1,1 +1,1 @@
-"""The failures of allocations: how to read them from Nomad's bodies, and how `outrider serve` keeps them."""
+"""The history of a region's jobs in SQLite: failures of allocations, availability and runs. `why` and `report` read it."""

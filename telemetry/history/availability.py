@@ -1,6 +1,6 @@
-"""The availability of jobs, and the runs of batch jobs, as callers of `Keeper` get them. Pure.
+"""The availability of jobs, and the runs of batch jobs, as callers of `JobHistory` get them. Pure.
 
-Only exceptions are stored. A job is up whenever its namespace was seen and no stretch says otherwise. Time that was
+Only exceptions are stored. A job is up whenever its namespace was seen and no interval says otherwise. Time that was
 not seen is unknown, so a crash of `serve` or a denied token can never count as up. Times are Unix seconds.
 """
 
@@ -11,14 +11,14 @@ from itertools import accumulate, pairwise
 
 import msgspec
 
-from telemetry.jobs.spans import Span, union, without
+from telemetry.jobs.intervals import Interval, union, without
 
 KEPT_SECONDS = 30 * 86_400.0
 SERVING_TYPES = frozenset({"service", "system", ""})
 """The types of job that have an availability. A job that Outrider could never read has no type."""
 
 
-class State(Enum):
+class AvailabilityState(Enum):
     """The present state of a job, worst first. The value is stored, and shown to people."""
 
     DOWN = "down"
@@ -34,16 +34,16 @@ class State(Enum):
     """Stopped, purged or collected."""
 
 
-class Kind(IntEnum):
-    """Why a job was not up. Where stretches overlap, the lowest value counts. The value is stored."""
+class IntervalKind(IntEnum):
+    """Why a job was not up. Where intervals overlap, the lowest value counts. The value is stored."""
 
     DOWN = 1
     UNKNOWN = 2
     OFF = 3
 
 
-_DOWN, _OFF = Kind.DOWN.value, Kind.OFF.value
-"""Plain numbers, because looking up a member of an enum would dominate the loop over all stretches."""
+_DOWN, _OFF = IntervalKind.DOWN.value, IntervalKind.OFF.value
+"""Plain numbers, because looking up a member of an enum would dominate the loop over all intervals."""
 
 
 class Times(msgspec.Struct, frozen=True, gc=False):
@@ -69,7 +69,7 @@ class JobAvailability(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     team: str
     type: str
     """service, system, batch, sysbatch, periodic or parameterized; "" if the job could never be read."""
-    state: State
+    state: AvailabilityState
     up_seconds: float
     down_seconds: float
     unknown_seconds: float
@@ -105,7 +105,7 @@ class Outcome(Enum):
 FAILURES = (Outcome.FAILED, Outcome.KILLED, Outcome.MISSED)
 
 
-class Run(msgspec.Struct, frozen=True):
+class StoredRun(msgspec.Struct, frozen=True):
     """A run of a batch job. A missed run has the time at which it was due, and no end."""
 
     launched_at: float
@@ -117,7 +117,7 @@ class Run(msgspec.Struct, frozen=True):
 class JobRuns(msgspec.Struct, frozen=True):
     """The last runs of a job, the newest first. *last_success* is when the last successful run ended."""
 
-    runs: tuple[Run, ...] = ()
+    runs: tuple[StoredRun, ...] = ()
     last_success: float | None = None
     next_launch: float | None = None
 
@@ -129,24 +129,24 @@ class FailedRuns(msgspec.Struct, frozen=True):
     job: str
     team: str
     count: int
-    last: Run
+    last: StoredRun
 
 
-Stretch = tuple[int, float, float]
-"""A `Kind`, a start and an end."""
+StoredInterval = tuple[int, float, float]
+"""An `IntervalKind`, a start and an end."""
 
 
 class Period:
     """Divides the time between the first and the last of *edges*, of which *seen* was seen."""
 
-    def __init__(self, seen: Iterable[Span], edges: Sequence[float]) -> None:
-        spans = union(seen)
+    def __init__(self, seen: Iterable[Interval], edges: Sequence[float]) -> None:
+        intervals = union(seen)
         self._edges = edges
-        self._starts, self._ends = [each.start for each in spans], [each.end for each in spans]
-        self._sums = [0.0, *accumulate(end - start for start, end in spans)]
+        self._starts, self._ends = [each.start for each in intervals], [each.end for each in intervals]
+        self._sums = [0.0, *accumulate(end - start for start, end in intervals)]
         self._marks = [self._seen_before(edge) for edge in edges]
-        self._up = [self._without_stretches(*each) for each in pairwise(edges)]
-        self._all = self._without_stretches(edges[0], edges[-1])
+        self._up = [self._without_intervals(*each) for each in pairwise(edges)]
+        self._all = self._without_intervals(edges[0], edges[-1])
 
     def seen_seconds(self, start: float, end: float) -> float:
         """Return how much of the time from *start* to *end* was seen within the period."""
@@ -162,12 +162,14 @@ class Period:
             first_seen = self._ends[index - 1] if index else 0.0
         return max(first_seen, self._edges[0])
 
-    def divided(self, stretches: Iterable[Stretch], existed_from: float = 0.0) -> tuple[Times, tuple[Times, ...]]:
-        """Return the times of the period and of each slice. *stretches* are disjoint.
+    def divided(
+        self, intervals: Iterable[StoredInterval], existed_from: float = 0.0
+    ) -> tuple[Times, tuple[Times, ...]]:
+        """Return the times of the period and of each slice. *intervals* are disjoint.
 
         Before *existed_from*, the time that was not seen is off instead of unknown.
         """
-        total, slices = self._with_stretches(stretches)
+        total, slices = self._with_intervals(intervals)
         if existed_from <= self._edges[0] or not self._all.unknown_seconds:
             return total, slices
         total = self._off_before(existed_from, total, self._edges[0], self._edges[-1])
@@ -177,15 +179,15 @@ class Period:
     def _off_before(self, moment: float, times: Times, start: float, end: float) -> Times:
         if moment <= start or not times.unknown_seconds:
             return times
-        unseen = self._without_stretches(start, min(end, moment)).unknown_seconds
+        unseen = self._without_intervals(start, min(end, moment)).unknown_seconds
         unknown = max(0.0, round(times.unknown_seconds - unseen, 3))
         return Times(times.up_seconds, times.down_seconds, unknown, times.off_seconds + unseen)
 
-    def _with_stretches(self, stretches: Iterable[Stretch]) -> tuple[Times, tuple[Times, ...]]:
-        # Positions count only the seconds that were seen, so a stretch takes nothing from unseen time.
+    def _with_intervals(self, intervals: Iterable[StoredInterval]) -> tuple[Times, tuple[Times, ...]]:
+        # Positions count only the seconds that were seen, so an interval takes nothing from unseen time.
         marks, slices, total = self._marks, self._up.copy(), self._all
         first, last, is_sliced = marks[0], marks[-1], len(slices) > 1
-        for kind, start, end in stretches:
+        for kind, start, end in intervals:
             at = first if start <= self._edges[0] else self._seen_before(start)
             until = last if end >= self._edges[-1] else self._seen_before(end)
             if at < until:
@@ -196,7 +198,7 @@ class Period:
                 slices[index - 1], at = _moved(slices[index - 1], kind, step - at), step
         return total, tuple(slices) if is_sliced else (total,)
 
-    def _without_stretches(self, start: float, end: float) -> Times:
+    def _without_intervals(self, start: float, end: float) -> Times:
         seen = self.seen_seconds(start, end)
         return Times(seen, 0.0, max(0.0, round(end - start - seen, 3)))
 
@@ -218,19 +220,19 @@ def _moved(times: Times, kind: int, seconds: float) -> Times:
     return Times(up, times.down_seconds, times.unknown_seconds + seconds, times.off_seconds)
 
 
-def disjoint(stretches: list[Stretch]) -> list[Stretch]:
-    """Return *stretches* without overlaps. They are usually in order and disjoint already."""
+def disjoint(intervals: list[StoredInterval]) -> list[StoredInterval]:
+    """Return *intervals* without overlaps. They are usually in order and disjoint already."""
     last = -1.0
-    for _, start, end in stretches:
+    for _, start, end in intervals:
         if start <= last:
             break
         last = end
     else:
-        return stretches
-    found: list[Stretch] = []
-    taken: list[Span] = []
-    for kind in Kind:
-        if spans := union(Span(start, end) for each, start, end in stretches if each == kind):
-            found += ((kind, *span) for span in without(spans, taken))
-            taken = union((*taken, *spans))
+        return intervals
+    found: list[StoredInterval] = []
+    taken: list[Interval] = []
+    for kind in IntervalKind:
+        if of_kind := union(Interval(start, end) for each, start, end in intervals if each == kind):
+            found += ((kind, *interval) for interval in without(of_kind, taken))
+            taken = union((*taken, *of_kind))
     return found

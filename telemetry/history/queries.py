@@ -9,68 +9,68 @@ from typing import Any
 from telemetry.history.availability import (
     KEPT_SECONDS,
     SERVING_TYPES,
+    AvailabilityState,
     FailedRuns,
+    IntervalKind,
     JobAvailability,
     JobRuns,
-    Kind,
     Outage,
     Outcome,
     Period,
-    Run,
-    State,
-    Stretch,
+    StoredInterval,
+    StoredRun,
     Times,
     disjoint,
 )
 from telemetry.history.tables import IS_FAILURE
-from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.jobs.evaluated import EVERY_NAMESPACE
+from telemetry.jobs.intervals import OPEN, Interval, union
 from telemetry.jobs.runs import RUNS_EACH
-from telemetry.jobs.spans import OPEN, Span, union
 
 FRESH_SECONDS = 15.0
 """The stored state of a job is its present state if its namespace was seen this recently."""
 
 _OWN = "job = (SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
-_ALWAYS_OFF: list[Stretch] = [(Kind.OFF, 0.0, OPEN)]
-_STATES = {each.value: each for each in State}
+_ALWAYS_OFF: list[StoredInterval] = [(IntervalKind.OFF, 0.0, OPEN)]
+_STATES = {each.value: each for each in AvailabilityState}
 
 
-class Seen:
+class SeenTimes:
     """When each namespace was seen, as far as that is still kept."""
 
     def __init__(self, database: sqlite3.Connection, now: float) -> None:
         self._now = now
-        self._spans: dict[str, list[Span]] = {}
+        self._intervals: dict[str, list[Interval]] = {}
         database.execute("BEGIN")
         query = "SELECT namespace, max(start, ?1), stop FROM seen WHERE stop > ?1"
         for namespace, start, stop in database.execute(query, (now - KEPT_SECONDS,)):
-            self._spans.setdefault(namespace, []).append(Span(start, stop))
+            self._intervals.setdefault(namespace, []).append(Interval(start, stop))
 
     @property
-    def kept(self) -> Span:
+    def kept(self) -> Interval:
         """From the first moment that was seen until the present, which is the last write unless that is overdue."""
-        spans = [each for own in self._spans.values() for each in own]
-        last = max((each.end for each in spans), default=0.0)
-        return Span(min(spans).start if spans else self._now, last if self.is_fresh(last) else self._now)
+        intervals = [each for own in self._intervals.values() for each in own]
+        last = max((each.end for each in intervals), default=0.0)
+        return Interval(min(intervals).start if intervals else self._now, last if self.is_fresh(last) else self._now)
 
     def is_fresh(self, moment: float) -> bool:
         """Return whether *moment* counts as the present."""
         return abs(self._now - moment) <= FRESH_SECONDS
 
     def scope(self, namespace: str) -> str:
-        """Return a name that namespaces with the same spans share."""
-        return namespace if namespace in self._spans else EVERY_NAMESPACE
+        """Return a name that namespaces with the same intervals share."""
+        return namespace if namespace in self._intervals else EVERY_NAMESPACE
 
-    def of(self, namespace: str) -> list[Span]:
+    def of(self, namespace: str) -> list[Interval]:
         """Return when *namespace* was seen."""
-        return union(span for name in {namespace, EVERY_NAMESPACE} for span in self._spans.get(name, ()))
+        return union(interval for name in {namespace, EVERY_NAMESPACE} for interval in self._intervals.get(name, ()))
 
 
 def availability(
     database: sqlite3.Connection, now: float, since: float, until: float, slices: int
 ) -> list[JobAvailability]:
     """Return each job that existed in the period."""
-    seen = Seen(database, now)
+    seen = SeenTimes(database, now)
     jobs = database.execute(
         "SELECT id, namespace, job, team, type, state, first_seen, last_seen FROM jobs"
         " WHERE last_seen > ? AND first_seen <= ? ORDER BY namespace, job",
@@ -80,32 +80,37 @@ def availability(
         "SELECT job, kind, start, stop FROM stretches WHERE stop > ? AND start < ? ORDER BY job, start", (since, until)
     ).fetchall()
     database.rollback()
-    stretches = {job: [each[1:] for each in own] for job, own in groupby(rows, itemgetter(0))}
+    intervals = {job: [each[1:] for each in own] for job, own in groupby(rows, itemgetter(0))}
     present, parts = seen.kept.end, max(slices, 1)
     edges = [min(since + (until - since) * each / parts, present) for each in range(parts + 1)]
-    return list(_divided(jobs, stretches, seen, edges, has_slices=bool(slices)))
+    return list(_divided(jobs, intervals, seen, edges, has_slices=bool(slices)))
 
 
 def _divided(
-    jobs: list[Any], stretches: dict[int, list[Stretch]], seen: Seen, edges: list[float], *, has_slices: bool
+    jobs: list[Any],
+    intervals: dict[int, list[StoredInterval]],
+    seen: SeenTimes,
+    edges: list[float],
+    *,
+    has_slices: bool,
 ) -> Iterator[JobAvailability]:
-    down, unknown = Kind.DOWN.value, State.UNKNOWN
+    down, unknown = IntervalKind.DOWN.value, AvailabilityState.UNKNOWN
     views: dict[str, tuple[Period, float, bool]] = {}
-    # Most jobs have no stretch and were first seen at the same moment, so they share one result.
-    shared: dict[tuple[str, float, tuple[Stretch, ...]], tuple[Times, tuple[Times, ...]]] = {}
+    # Most jobs have no interval and were first seen at the same moment, so they share one result.
+    shared: dict[tuple[str, float, tuple[StoredInterval, ...]], tuple[Times, tuple[Times, ...]]] = {}
     for number, namespace, job, team, kind, state, first_seen, last_seen in jobs:
         if (scope := seen.scope(namespace)) not in views:
-            spans = seen.of(scope)
-            first = max(edges[0], spans[0].start) if spans else OPEN
-            views[scope] = Period(spans, edges), first, bool(spans) and seen.is_fresh(spans[-1].end)
+            watched = seen.of(scope)
+            first = max(edges[0], watched[0].start) if watched else OPEN
+            views[scope] = Period(watched, edges), first, bool(watched) and seen.is_fresh(watched[-1].end)
         period, first, is_fresh = views[scope]
         own = _ALWAYS_OFF
         if kind in SERVING_TYPES:
-            own = [(Kind.OFF, 0.0, first_seen)] if first_seen > first else []
-            own += stretches.get(number, ())
-            own = disjoint([*own, (Kind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
+            own = [(IntervalKind.OFF, 0.0, first_seen)] if first_seen > first else []
+            own += intervals.get(number, ())
+            own = disjoint([*own, (IntervalKind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
         existed_from = period.existed_from(first_seen)
-        if number in stretches:
+        if number in intervals:
             times, slices = period.divided(own, existed_from)
         else:
             key = scope, existed_from, tuple(own)
@@ -128,12 +133,12 @@ def _divided(
 
 def outages(database: sqlite3.Connection, now: float, key: tuple[str, str], since: float, until: float) -> list[Outage]:
     """Return the outages of a job that reach into the period, the newest first."""
-    period = Period(Seen(database, now).of(key[0]), (since, until))
+    period = Period(SeenTimes(database, now).of(key[0]), (since, until))
     query = f"SELECT start, stop FROM stretches WHERE {_OWN} AND kind = ?"  # noqa: S608
-    spans = union(Span(*each) for each in database.execute(query, (*key, Kind.DOWN)))
+    intervals = union(Interval(*each) for each in database.execute(query, (*key, IntervalKind.DOWN)))
     return [
         Outage(start, None if end == OPEN else end, period.seen_seconds(start, end))
-        for start, end in reversed(spans)
+        for start, end in reversed(intervals)
         if start < min(end, until) and end > since
     ]
 
@@ -143,7 +148,7 @@ def runs(database: sqlite3.Connection, now: float, key: tuple[str, str]) -> JobR
     query = "SELECT last_success, next_launch, running_since FROM jobs WHERE namespace = ? AND job = ?"
     last_success, next_launch, running_since = database.execute(query, key).fetchone() or (0.0, 0.0, 0.0)
     query = f"SELECT launched_at, ended_at, result, reason FROM runs WHERE {_OWN} ORDER BY 1 DESC LIMIT ?"  # noqa: S608
-    found = {running_since: Run(running_since, None, Outcome.RUNNING)} if running_since else {}
+    found = {running_since: StoredRun(running_since, None, Outcome.RUNNING)} if running_since else {}
     found |= {each[0]: _run(*each) for each in database.execute(query, (*key, RUNS_EACH))}
     newest_first = tuple(found[at] for at in sorted(found, reverse=True))
     return JobRuns(newest_first, last_success or None, next_launch if next_launch > now - FRESH_SECONDS else None)
@@ -161,5 +166,5 @@ def failed_runs(database: sqlite3.Connection, since: float, until: float) -> lis
     return [FailedRuns(namespace, job, team, count, _run(*last)) for namespace, job, team, count, *last in rows]
 
 
-def _run(launched_at: float, ended_at: float | None, result: str, reason: str) -> Run:
-    return Run(launched_at, ended_at, Outcome(result), reason)
+def _run(launched_at: float, ended_at: float | None, result: str, reason: str) -> StoredRun:
+    return StoredRun(launched_at, ended_at, Outcome(result), reason)

@@ -9,11 +9,11 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from telemetry.history.availability import Kind, Outcome, State
+from telemetry.history.availability import AvailabilityState, IntervalKind, Outcome
+from telemetry.history.intervals import WHOLE_JOB
 from telemetry.history.pages import DEFAULT_PAGE_BYTES, Cell, cells
 from telemetry.history.records import Log
-from telemetry.history.stretches import WHOLE_JOB
-from telemetry.jobs.spans import OPEN
+from telemetry.jobs.intervals import OPEN
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
@@ -22,8 +22,8 @@ _End = Annotated[float, msgspec.Meta(ge=0)]
 """A time that may be infinite."""
 _COLUMNS = {
     "records": tuple[str, str, Literal["allocation", "evaluation"], str, float, bytes, bytes | None],
-    "jobs": tuple[None, str, str, str, str, State, _Time, _End, _Time, _Time, _End],
-    "stretches": tuple[int, _Time, Kind, str, _End],
+    "jobs": tuple[None, str, str, str, str, AvailabilityState, _Time, _End, _Time, _Time, _End],
+    "stretches": tuple[int, _Time, IntervalKind, str, _End],
     "runs": tuple[int, _Time, _Time | None, Outcome, str],
     "seen": tuple[str, _Time, _Time],
 }
@@ -47,15 +47,18 @@ def carry_over(damaged: Path, database: sqlite3.Connection) -> int:
     # The index still has the name of a job whose row is lost. The next write fills in the rest.
     database.executemany(
         "INSERT OR IGNORE INTO jobs VALUES (?, ?, ?, '', '', ?, 0, 0, 0, ?, ?)",
-        ((number, namespace, job, State.UNKNOWN.value, first, OPEN) for namespace, job, number in indexed_jobs),
+        (
+            (number, namespace, job, AvailabilityState.UNKNOWN.value, first, OPEN)
+            for namespace, job, number in indexed_jobs
+        ),
     )
     # A new job would inherit these rows with their number.
     database.execute("DELETE FROM stretches WHERE job NOT IN (SELECT id FROM jobs)")
     database.execute("DELETE FROM runs WHERE job NOT IN (SELECT id FROM jobs)")
-    # Time without a stretch counts as up, so a lost outage would improve the job's availability.
+    # Time without an interval counts as up, so a lost outage would improve the job's availability.
     for number, start, stop in database.execute("SELECT id, first_seen, min(last_seen, ?) FROM jobs", (last,)):
         if number not in complete and start < stop:
-            unknown = (number, start, Kind.UNKNOWN, WHOLE_JOB, stop)
+            unknown = (number, start, IntervalKind.UNKNOWN, WHOLE_JOB, stop)
             database.execute("REPLACE INTO stretches VALUES (?, ?, ?, ?, ?)", unknown)
     return rows
 
@@ -105,7 +108,7 @@ def _decodes(body: bytes, kind: type) -> bool:
 
 
 def _complete_jobs(damaged: Path, database: sqlite3.Connection) -> set[int]:
-    """Return the jobs for which SQLite confirms that every stretch was carried over."""
+    """Return the jobs for which SQLite confirms that every interval was carried over."""
     query = "SELECT * FROM stretches WHERE job = ?"
     complete = set()
     with closing(sqlite3.connect(f"{damaged.as_uri()}?immutable=1", uri=True)) as source:

@@ -63,7 +63,7 @@ class Repaired(NamedTuple):
     rows: int
 
 
-class Store:
+class HistoryStore:
     """The file at *path*. Every method may block on the disk, and raises StoreError. Safe to use from several threads."""
 
     def __init__(self, path: Path, bytes_max: int = BYTES_MAX) -> None:

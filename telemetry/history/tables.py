@@ -4,14 +4,14 @@ import sqlite3
 from bisect import bisect_right
 from collections.abc import Iterator
 
-from telemetry.history.availability import FAILURES, KEPT_SECONDS, Kind, State
-from telemetry.history.logbook import Changes
-from telemetry.history.stretches import WHOLE_JOB
-from telemetry.jobs.judged import EVERY_NAMESPACE
+from telemetry.history.availability import FAILURES, KEPT_SECONDS, AvailabilityState, IntervalKind
+from telemetry.history.buffer import HistoryWrite
+from telemetry.history.intervals import WHOLE_JOB
+from telemetry.jobs.evaluated import EVERY_NAMESPACE
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.runs import RUNS_EACH
-from telemetry.jobs.spans import OPEN
 
-STRETCHES_MAX = 200_000
+INTERVALS_MAX = 200_000
 RUNS_MAX = 200_000
 FAILED_EACH_MAX = 1_000
 """A job keeps its last `RUNS_EACH` runs, and this many that did not succeed."""
@@ -38,7 +38,7 @@ CREATE TABLE IF NOT EXISTS seen (
 ) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS last_write (id INTEGER PRIMARY KEY CHECK (id = 1), mark TEXT NOT NULL);
 """
-"""`last_seen` and `stop` are infinite while the job exists and while the stretch lasts."""
+"""`last_seen` and `stop` are infinite while the job exists and while the interval lasts."""
 IS_FAILURE = f"result IN {tuple(each.value for each in FAILURES)}"
 _ID = "(SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
 
@@ -54,17 +54,17 @@ class Earlier:
         rows = database.execute(
             "SELECT namespace, jobs.job, task_group, max(stop) FROM stretches JOIN jobs ON id = stretches.job"
             " WHERE kind = ? GROUP BY id, task_group",
-            (Kind.DOWN,),
+            (IntervalKind.DOWN,),
         )
         self._ends = {each[:3]: each[3] for each in rows}
 
     def start_of(self, group: tuple[str, str, str], start: float) -> float:
-        """Return from when this process may write a stretch that began at *start*."""
+        """Return from when this process may write an interval that began at *start*."""
         return max(start, self._until) if start < self._ends.get(group, 0.0) else start
 
 
 def write(
-    database: sqlite3.Connection, changes: Changes, last_mark: str, mark: str, earlier: Earlier | None = None
+    database: sqlite3.Connection, changes: HistoryWrite, last_mark: str, mark: str, earlier: Earlier | None = None
 ) -> bool:
     """Write *changes* under a new *mark*. Return False instead if the file lacks the changes before them."""
     database.execute("BEGIN IMMEDIATE")
@@ -76,7 +76,7 @@ def write(
     database.executemany(
         "INSERT OR IGNORE INTO stretches SELECT id, last_seen, ?, ?, ? FROM jobs"
         " WHERE namespace = ? AND job = ? AND last_seen < ?",
-        ((Kind.OFF, WHOLE_JOB, appeared, *key, appeared) for key, (_, appeared, _) in changes.jobs.items()),
+        ((IntervalKind.OFF, WHOLE_JOB, appeared, *key, appeared) for key, (_, appeared, _) in changes.jobs.items()),
     )
     database.executemany(
         "INSERT INTO jobs VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (namespace, job) DO UPDATE SET"
@@ -85,18 +85,18 @@ def write(
         " next_launch = excluded.next_launch, running_since = excluded.running_since, last_seen = excluded.last_seen",
         _job_rows(changes, _last_seen(database) if changes.created else 0.0),
     )
-    stretches = [
+    intervals = [
         (*key, earlier.start_of((*key, group), start) if earlier else start, kind, group, end)
-        for (key, group, kind, start), end in changes.stretches.items()
+        for (key, group, kind, start), end in changes.intervals.items()
     ]
-    stretches += [(*key, start, Kind.OFF, WHOLE_JOB, end) for key, start, end in changes.absences]
+    intervals += [(*key, start, IntervalKind.OFF, WHOLE_JOB, end) for key, start, end in changes.absences]
     database.executemany(
         f"DELETE FROM stretches WHERE job = {_ID} AND start = ? AND kind = ? AND task_group = ?",  # noqa: S608
-        (each[:-1] for each in stretches if each[-1] <= each[2]),
+        (each[:-1] for each in intervals if each[-1] <= each[2]),
     )
     database.executemany(
         "REPLACE INTO stretches SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2 AND ?6 > ?3",
-        stretches,
+        intervals,
     )
     database.executemany(
         "REPLACE INTO runs SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2",
@@ -114,13 +114,13 @@ def write(
     return True
 
 
-def _job_rows(changes: Changes, last_seen_at: float) -> Iterator[tuple[object, ...]]:
+def _job_rows(changes: HistoryWrite, last_seen_at: float) -> Iterator[tuple[object, ...]]:
     """A new job that was submitted while nothing was seen gets the time of its submission as `first_seen`."""
     for key, (row, appeared_at, changed_at) in changes.jobs.items():
         first_seen = appeared_at
         if key in changes.created:
             first_seen = min(appeared_at, max(changes.created[key], last_seen_at))
-        last_seen = changed_at if row.state is State.GONE else OPEN
+        last_seen = changed_at if row.state is AvailabilityState.GONE else OPEN
         times = row.last_success, row.next_launch, row.running_since, first_seen, last_seen
         yield *key, row.team, row.type, row.state.value, *times
 
@@ -129,15 +129,15 @@ def _last_seen(database: sqlite3.Connection) -> float:
     return float(database.execute("SELECT coalesce(max(stop), 0) FROM seen").fetchone()[0])
 
 
-def _close_the_past(database: sqlite3.Connection, changes: Changes) -> None:
-    """End the stored stretches and the missing jobs at the last moment that was seen. *changes* reopens what lasts."""
+def _close_the_past(database: sqlite3.Connection, changes: HistoryWrite) -> None:
+    """End the stored intervals and the missing jobs at the last moment that was seen. *changes* reopens what lasts."""
     last = _last_seen(database)
     database.execute("UPDATE stretches SET stop = max(start, ?) WHERE stop = ?", (last, OPEN))
     present = database.execute("SELECT id, namespace, job FROM jobs WHERE last_seen = ?", (OPEN,)).fetchall()
     database.executemany(
         "UPDATE jobs SET state = ?, last_seen = max(first_seen, ?), next_launch = 0, running_since = 0 WHERE id = ?",
         (
-            (State.GONE.value, last, number)
+            (AvailabilityState.GONE.value, last, number)
             for number, namespace, job in present
             if (namespace, job) not in changes.jobs and not changes.namespaces.isdisjoint((namespace, EVERY_NAMESPACE))
         ),
@@ -145,7 +145,7 @@ def _close_the_past(database: sqlite3.Connection, changes: Changes) -> None:
 
 
 def prune(database: sqlite3.Connection, now: float) -> None:
-    """Delete what is too old, and what exceeds a limit. Time whose stretches are deleted becomes unknown."""
+    """Delete what is too old, and what exceeds a limit. Time whose intervals are deleted becomes unknown."""
     oldest = now - KEPT_SECONDS
     database.execute("DELETE FROM seen WHERE stop < ?", (oldest,))
     database.execute(
@@ -170,14 +170,14 @@ def prune(database: sqlite3.Connection, now: float) -> None:
     for job, kept in _too_many(database, "runs", RUNS_MAX):
         newest = "SELECT launched_at FROM runs WHERE job = ?1 ORDER BY launched_at DESC LIMIT 1 OFFSET ?2"
         database.execute(f"DELETE FROM runs WHERE job = ?1 AND launched_at <= ({newest})", (job, kept))  # noqa: S608
-    for job, kept in _too_many(database, "stretches", STRETCHES_MAX):
+    for job, kept in _too_many(database, "stretches", INTERVALS_MAX):
         newest = "SELECT stop FROM stretches WHERE job = ?1 ORDER BY stop DESC LIMIT 1 OFFSET ?2"
         surplus = f"FROM stretches WHERE job = ?1 AND stop < ?3 AND stop <= ({newest})"
         start, stop = database.execute(f"SELECT min(start), max(stop) {surplus}", (job, kept - 1, OPEN)).fetchone()
         if start is not None:
             database.execute(f"DELETE {surplus}", (job, kept - 1, OPEN))
             database.execute(
-                "REPLACE INTO stretches VALUES (?, ?, ?, ?, ?)", (job, start, Kind.UNKNOWN, WHOLE_JOB, stop)
+                "REPLACE INTO stretches VALUES (?, ?, ?, ?, ?)", (job, start, IntervalKind.UNKNOWN, WHOLE_JOB, stop)
             )
 
 

@@ -1,1 +1,1 @@
-"""What is known about a region's jobs, and their verdicts. No I/O."""
+"""A region's jobs: the table of what Nomad reports, the timeline of each task group, and the alerts about them. No I/O."""

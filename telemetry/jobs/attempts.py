@@ -38,7 +38,7 @@ class Result(NamedTuple):
     was_stopped: bool
 
 
-class Wait(NamedTuple):
+class RunDelay(NamedTuple):
     """A group or allocation of a run that is waiting to start. The longest wait sorts first."""
 
     since: float
@@ -55,7 +55,7 @@ class Stage(Enum):
     ENDED = auto()
 
 
-class Attempt(NamedTuple):
+class RunAttempt(NamedTuple):
     """The stored summary of an allocation."""
 
     modified: int
@@ -82,7 +82,7 @@ class Run:
     started_at: float
     """When the job was submitted."""
     is_child: bool = False
-    attempts: dict[str, Attempt] = field(default_factory=dict)
+    attempts: dict[str, RunAttempt] = field(default_factory=dict)
     was_placed: bool = False
     is_stopped: bool = False
     _is_dead: bool = False
@@ -141,9 +141,9 @@ class Run:
         last = max((attempt.reported_at for attempt in self.attempts.values()), default=self.started_at)
         return not self.is_active and now - last >= SETTLED_SECONDS
 
-    def rounds(self) -> list[list[Attempt]]:
+    def rounds(self) -> list[list[RunAttempt]]:
         """Return the allocations by run, oldest first. A plain job runs again under the same ID."""
-        found: list[list[Attempt]] = []
+        found: list[list[RunAttempt]] = []
         busy_until = float("-inf")
         successors = {attempt.successor for attempt in self.attempts.values()}
         for name, attempt in sorted(self.attempts.items(), key=lambda item: item[1].created_at):
@@ -162,7 +162,7 @@ class Run:
         last = self.rounds()[-1]
         return last[0].created_at if self.is_child or any(each.ended_at > self.started_at for each in last) else None
 
-    def result(self, attempts: list[Attempt]) -> Result:
+    def result(self, attempts: list[RunAttempt]) -> Result:
         """Return how one of the `rounds` ended."""
         failed = sorted(FailedRun(self.job, each.group, each.failure) for each in attempts if each.failure)
         # A lost client can report the end of a replaced allocation after later runs have ended.
@@ -190,28 +190,28 @@ class Run:
         failed = FailedRun(self.job, group, self._unplaced_reason(group))
         return Result(self.started_at, self.started_at, (failed,), was_stopped=False)
 
-    def unplaced(self) -> Iterator[Wait]:
+    def unplaced(self) -> Iterator[RunDelay]:
         """Yield each group that needs a client and has no live allocation."""
         if not self._may_be_placed:
             return
         if not self.was_placed and not self._queued:
-            yield Wait(self.started_at, self.job, "", "not scheduled yet")
+            yield RunDelay(self.started_at, self.job, "", "not scheduled yet")
         for group in self._queued:
             own = [attempt for attempt in self.attempts.values() if attempt.group == group]
             if all(attempt.stage is not Stage.LIVE for attempt in own):
                 since = max([self.started_at, *(attempt.ended_at for attempt in own)])
-                yield Wait(since, self.job, group, self._unplaced_reason(group))
+                yield RunDelay(since, self.job, group, self._unplaced_reason(group))
 
-    def pending(self, main_tasks: Mapping[str, frozenset[str]]) -> Iterator[Wait]:
+    def pending(self, main_tasks: Mapping[str, frozenset[str]]) -> Iterator[RunDelay]:
         """Yield each allocation with a main task that has not started. *main_tasks* has their names by group."""
         for attempt in self.attempts.values():
             if attempt.stage is not Stage.LIVE:
                 continue
             if attempt.unstarted is None:
-                yield Wait(attempt.created_at, self.job, attempt.group, "the client has not started the allocation")
+                yield RunDelay(attempt.created_at, self.job, attempt.group, "the client has not started the allocation")
             elif tasks := main_tasks.get(attempt.group, frozenset()).intersection(attempt.unstarted):
                 reason = f"task {min(tasks)} is pending: {attempt.unstarted[min(tasks)]}".removesuffix(": ")
-                yield Wait(attempt.created_at, self.job, attempt.group, reason[:REASON_LETTERS_MAX])
+                yield RunDelay(attempt.created_at, self.job, attempt.group, reason[:REASON_LETTERS_MAX])
 
     @property
     def _may_be_placed(self) -> bool:
@@ -225,7 +225,7 @@ class Run:
         return f"{_NO_CLIENT}: {self._reasons.get(group, '')}".removesuffix(": ")[:REASON_LETTERS_MAX]
 
 
-def _attempt(allocation: Allocation, now: float) -> Attempt:
+def _attempt(allocation: Allocation, now: float) -> RunAttempt:
     reported_at = min(allocation.ModifyTime / NANOSECONDS, now)
     created_at = allocation.CreateTime / NANOSECONDS
     if allocation.is_wanted:
@@ -244,7 +244,7 @@ def _attempt(allocation: Allocation, now: float) -> Attempt:
     )
     # A client keeps ten events for each task, but counts all restarts.
     restarts = max((states[each.task].Restarts for each in failed), default=0)
-    return Attempt(
+    return RunAttempt(
         modified=allocation.ModifyIndex,
         group=allocation.TaskGroup,
         stage=stage,

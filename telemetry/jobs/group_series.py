@@ -7,7 +7,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.owner import Owner
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.page import GroupState
-from telemetry.jobs.wording import LETTERS_MAX, NAMES_MAX, cause_of, templates_of
+from telemetry.jobs.wording import LETTERS_MAX, NAMES_MAX, outage_text, templates_of
 from telemetry.metrics.registry import Sampled
 
 
@@ -23,10 +23,10 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
 
 def _of_allocations(group: Group, now: float) -> Iterator[Sampled]:
     timeline = group.timeline
-    verdict = group.verdict
-    if timeline.counts.asked and verdict.state is not GroupState.SERVING and verdict.since:
-        seconds = max(0.0, now - verdict.since)
-        yield Sampled(series.STATE_SECONDS, seconds, (verdict.state.value, cause_of(timeline, verdict)))
+    status = group.status
+    if timeline.counts.asked and status.state is not GroupState.SERVING and status.since:
+        seconds = max(0.0, now - status.since)
+        yield Sampled(series.STATE_SECONDS, seconds, (status.state.value, outage_text(timeline, status)))
     if missing := shortfall.missing(timeline, group.failures, now):
         cause = "client" if shortfall.lost_clients(timeline) else ""
         yield Sampled(series.MISSING, missing, (timeline.kind, cause))

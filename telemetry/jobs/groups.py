@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.group import Observations
@@ -10,18 +11,17 @@ from telemetry.jobs.observations.versions import Lifetime, Versions, lifetime_of
 from telemetry.jobs.policies import page
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
-from telemetry.jobs.policies.page import GroupState, Situation, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import serves_steadily
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Timeline
-from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import Job, TaskGroup
 
 REMEMBERED_MAX = 200
 """Maximum garbage-collected allocations that an unhealthy group remembers."""
-NO_SIGNS = Signs()
-_NEVER_SERVED = Verdict(GroupState.STARTING)
+NO_CLUSTER_EVIDENCE = ClusterEvidence()
+_NEVER_SERVED = GroupStatus(GroupState.STARTING)
 
 GroupKey = tuple[str, str, str]
 """Namespace, job and group."""
@@ -33,10 +33,10 @@ class Group:
 
     observed: Observations
     down_after_seconds: float = DOWN_AFTER_SECONDS
-    verdict: Verdict = _NEVER_SERVED
+    status: GroupStatus = _NEVER_SERVED
     failures: Failures = NO_FAILURES
-    judged_index: int = 0
-    """The Raft index of the job's version at the last verdict. Only a stop after it resolves the page."""
+    evaluated_index: int = 0
+    """The Raft index of the job's version at the last evaluation. Only a stop after it resolves the page."""
     reported_at: float = 0.0
     """The last out-of-memory kill or failed deployment that an alert has reported."""
     followed_at: float = 0.0
@@ -76,37 +76,44 @@ class Group:
     @property
     def is_calm(self) -> bool:
         """Whether the group needs no further evaluation until something is reported."""
-        state = self.verdict.state
-        is_idle = not self.timeline.counts.asked and not state.is_paged
+        state = self.status.state
+        is_idle = not self.timeline.counts.asked and not state.is_overdue
         if state is not GroupState.SERVING and not is_idle:
             return False
         return self.failures == NO_FAILURES and lacks_nothing(self.timeline)
 
-    def evaluate(self, now: float, signs: Signs = NO_SIGNS) -> None:
+    def evaluate(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE) -> None:
         """Apply the policies to the timeline at *now*."""
-        self.observed.correlate(signs, now, needs_probe=self.verdict.state.is_paged)
-        if page.is_emptied_on_purpose(self.verdict, self.timeline):
+        self.observed.correlate(evidence, now, needs_probe=self.status.state.is_overdue)
+        if page.is_emptied_on_purpose(self.status, self.timeline):
             self._begin(max(allocation.created_index for allocation in self.timeline.allocations) + 1)
         elif self.spec.Count:
-            self.verdict = page.advance(self.verdict, self.situation(now))
-        self.judged_index = self.timeline.version.index
-        self.failures = failures_of(self.timeline, self.failures, reported_until=self.verdict.recovered_at, now=now)
+            self.status = page.advance(self.status, self.situation(now, evidence))
+        self.evaluated_index = self.timeline.version.index
+        self.failures = failures_of(self.timeline, self.failures, reported_until=self.status.recovered_at, now=now)
         self._forget_collected()
 
     def release_timeline(self) -> None:
         """Free the memory of the timeline. It is built again when it is needed."""
         self._timeline = None
 
-    def situation(self, now: float) -> Situation:
+    def situation(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE) -> Situation:
         """Return the input of the policies."""
-        return Situation(self.timeline, now, self.down_after_seconds, self._watched_from)
+        return Situation(
+            timeline=self.timeline,
+            now=now,
+            down_after_seconds=self.down_after_seconds,
+            watched_from=self._watched_from,
+            last_page_at=self.followed_at,
+            boot_times=None if evidence.awaits_boot_times(now) else evidence.booted,
+        )
 
     def follow(self, opened_at: float, services: Collection[str], now: float) -> None:
         """Take over a page that a peer or an earlier process has opened. The group must then recover to end it."""
         self.followed_at = opened_at
         self.observed.record_passed(service for service in services if service != CATALOG)
-        if not page.has_seen_page(self.verdict, opened_at):
-            self.verdict = Verdict(GroupState.DOWN, since=opened_at - self.down_after_seconds, due_at=opened_at)
+        if not page.has_seen_page(self.status, opened_at):
+            self.status = GroupStatus(GroupState.DOWN, since=opened_at - self.down_after_seconds, due_at=opened_at)
             self._watched_from = now
 
     def record_version(self, job: Job, spec: TaskGroup) -> None:
@@ -116,7 +123,7 @@ class Group:
         self.observed.record_version(job, version_in(job, spec))
 
     def needs_versions(self, now: float) -> bool:
-        """Return whether the earlier versions are needed, to judge an allocation or to tell if the group has served."""
+        """Return whether the earlier versions are needed, to evaluate an allocation or to tell if the group has served."""
         observed = self.observed
         if not self.spec.Count or observed.lifetime.was_stable is not None:
             return False
@@ -128,7 +135,7 @@ class Group:
     def record_versions(self, jobs: Sequence[Job]) -> bool:
         """Record the versions of the job, oldest first. Return whether the allocations must be read again."""
         lifetime = lifetime_of(self.spec.Name, jobs)
-        if lifetime.floor > self.judged_index:
+        if lifetime.floor > self.evaluated_index:
             self._begin(lifetime.floor)
         self.observed.record_lifetime(lifetime)
         return self.observed.record_earlier_versions(jobs)
@@ -150,18 +157,18 @@ class Group:
             self.registered = (*(each for each in self.registered if each[0] != provider), *sorted(found))
 
     def _serving_from(self) -> float:
-        return self.verdict.served_from if self.verdict.state is GroupState.SERVING else 0.0
+        return self.status.served_from if self.status.state is GroupState.SERVING else 0.0
 
     def _begin(self, index: int) -> None:
         """Reset the group, because it was absent, stopped or at count zero at Raft *index*. An open page resolves."""
         if index > self.floor:
             self.observed.begin(index)
-            self.verdict = _NEVER_SERVED
+            self.status = _NEVER_SERVED
 
     def _forget_collected(self) -> None:
         """Forget garbage-collected allocations, unless they show how a current problem began or goes on."""
         collected = [allocation for allocation in self.observed.allocations.values() if allocation.end.is_collected]
-        is_well = self.verdict.state is GroupState.SERVING or not self.spec.Count
+        is_well = self.status.state is GroupState.SERVING or not self.spec.Count
         if not is_well or self.failures.streaks or self.failures.oom_kills:
             collected.sort(key=lambda allocation: allocation.created_at)
             half = REMEMBERED_MAX // 2

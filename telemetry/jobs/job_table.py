@@ -7,19 +7,19 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 
 from msgspec.structs import replace
 
+from telemetry.alerting import alerts
+from telemetry.alerting.records import Ending
 from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.losses import HasTrace, Losses, SeenJob, losses_of
-from telemetry.jobs.offers import Stop, offers_of
+from telemetry.jobs.offers import JobStop, offers_of
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.vanished import VanishedGroup, VanishedGroups
-from telemetry.judging import alerts
-from telemetry.judging.records import Ending
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -70,7 +70,7 @@ class JobTable:
         """The stored batch jobs that have not been read yet, and the periodic jobs that Nomad has lost."""
         self._ends: dict[JobKey, Ending] = {}
         """The stops and purges that events have reported since the last evaluation."""
-        self._stops: dict[JobKey, Stop] = {}
+        self._stops: dict[JobKey, JobStop] = {}
         """The stops of the last day, which can explain why other jobs fail."""
         self._listed_at = self._lost_data_at = 0.0
         indexes = (each.index for each in self._stored_runs.values() if not each.vanished_at)
@@ -85,7 +85,7 @@ class JobTable:
         self._elastic_pools: Collection[str] = ()
         self._providers = {"nomad"}
         self._lock = threading.Lock()
-        self._jobs: dict[JobKey, Known] = {}
+        self._jobs: dict[JobKey, JobState] = {}
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
         self._registering: set[JobKey] = set()
@@ -151,7 +151,7 @@ class JobTable:
         losses = losses_of(self._seen_jobs(), listed, has_trace, has_older_index=has_older_index)
         if losses.lost or losses.older or has_older_index:
             self._note_losses(losses, listed, now)
-        expired_until = now - alerts.MEMORY_SECONDS
+        expired_until = now - alerts.RETENTION_SECONDS
         with self._lock:
             self.index = index
             self._stops = {key: stop for key, stop in self._stops.items() if stop.at > expired_until}
@@ -313,7 +313,7 @@ class JobTable:
         self._stored_runs = {key: runs for key, runs in self._stored_runs.items() if runs.vanished_at or is_unread(key)}
 
     def without_versions(self, now: float) -> list[JobKey]:
-        """Return the jobs whose earlier versions are needed to judge them."""
+        """Return the jobs whose earlier versions are needed to evaluate them."""
         with self._lock:
             groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
             return list({key for key, group in groups if group.needs_versions(now)})
@@ -443,7 +443,7 @@ class JobTable:
         if offers:
             # Older versions of Nomad do not date a stop.
             submitted = job.SubmitTime if job and (known is None or job.SubmitTime > known.submitted) else 0
-            self._stops[key] = Stop(min(now, submitted / NANOSECONDS or now), frozenset(offers))
+            self._stops[key] = JobStop(min(now, submitted / NANOSECONDS or now), frozenset(offers))
 
     def _past_limit(self, job: Job) -> str:
         known = self._jobs.get((job.Namespace, job.ID))
@@ -453,7 +453,7 @@ class JobTable:
     def _watch(self, job: Job, now: float, *, is_followed: bool) -> None:
         key = (job.Namespace, job.ID)
         runs = None if job.Type in _SERVICES else Runs()
-        known = self._jobs.get(key) or Known(job.JobModifyIndex, Owner(), job.Type, runs=runs)
+        known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
         known.register(job, now, is_followed=is_followed)
         known.choose(key, self._defaults, self._elastic_pools)
@@ -483,7 +483,7 @@ class JobTable:
                 self._checked[*key, name] = group
 
     def _skip(self, key: JobKey, skip: Skip) -> None:
-        """Stop watching a job. Its verdicts and open alerts stay as they are."""
+        """Stop watching a job. Its statuses and open alerts stay as they are."""
         for each in self._jobs[key].stored(key) if key in self._jobs else ():
             self._stored[each.key] = each
         if (known := self._jobs.get(key)) and known.runs:

@@ -6,6 +6,8 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
+from telemetry.alerting.causes import JobKey as JobKey  # noqa: PLC0414
+from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.jobs.deployments import ENDED, UNFINISHED, Progress, progressed_at, rollout_of, steps_of
@@ -18,8 +20,6 @@ from telemetry.jobs.policies.shortfall import lacks_secrets
 from telemetry.jobs.runs import Runs
 from telemetry.jobs.skipped import is_long, size_of
 from telemetry.jobs.stored_groups import StoredGroup, restore_group, stored_group
-from telemetry.judging.causes import JobKey as JobKey  # noqa: PLC0414
-from telemetry.judging.causes import Signs
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
@@ -30,7 +30,7 @@ COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
 
 
 @dataclass(slots=True)
-class Known:
+class JobState:
     """The state of one job. A batch job has runs, and any other job has groups."""
 
     modified: int
@@ -166,11 +166,11 @@ class Known:
         if stored.failed and stored.index >= self.created:
             self.progress = Progress(*stored.failed)
 
-    def evaluate(self, now: float, signs: Signs) -> None:
+    def evaluate(self, now: float, evidence: ClusterEvidence) -> None:
         """Evaluate the job's groups at *now*."""
         self.saved = None
         for group in self.groups.values():
-            group.evaluate(now, signs)
+            group.evaluate(now, evidence)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
             self.rolled_back = None
 
@@ -196,7 +196,7 @@ class Known:
         for group in self.groups.values():
             group.release_timeline()
 
-    def troubles(self, key: JobKey, now: float) -> Iterator[Sampled]:
+    def problem_samples(self, key: JobKey, now: float) -> Iterator[Sampled]:
         """Yield the series for ongoing changes and problems at *now*, except the series of pages."""
         for name, group in self.groups.items():
             yield from group_samples((*key, name), group, self.owner, now)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from telemetry.judging.causes import JobKey
+from telemetry.alerting.causes import JobKey
 from telemetry.nomad.job_bodies import TaskGroup
 
 WHOLE_JOB = "job"
@@ -17,7 +17,7 @@ class Offer(NamedTuple):
     name: str
 
 
-class Stop(NamedTuple):
+class JobStop(NamedTuple):
     """A person has stopped or purged a job, or scaled some of its groups to zero."""
 
     at: float

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.observations.allocation import ENDED
 from telemetry.jobs.offers import Offer, offers_of
 from telemetry.nomad.job_bodies import Registration
@@ -28,7 +28,7 @@ class Residents:
     """The jobs whose alerts are turned off."""
 
 
-def residents_of(jobs: Mapping[JobKey, Known]) -> Residents:
+def residents_of(jobs: Mapping[JobKey, JobState]) -> Residents:
     """Return the residents of *jobs*."""
     found = Residents()
     for key, known in jobs.items():
@@ -42,7 +42,7 @@ def residents_of(jobs: Mapping[JobKey, Known]) -> Residents:
     return found
 
 
-def stray_services(key: JobKey, known: Known, catalog: Iterable[Registration]) -> set[Offer]:
+def stray_services(key: JobKey, known: JobState, catalog: Iterable[Registration]) -> set[Offer]:
     """Return the services for which the *catalog* of one job has an entry without a live allocation."""
     live = residents_of({key: known}).live
     return {Offer("nomad", key[0], entry.ServiceName) for entry in catalog if entry.AllocID not in live}

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from telemetry.catalogue import workload as series
-from telemetry.jobs.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
+from telemetry.jobs.attempts import SETTLED_SECONDS, FailedRun, Result, Run, RunDelay
 from telemetry.jobs.owner import Owner
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
@@ -61,7 +61,7 @@ class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
 class Timing(NamedTuple):
     """How long the present runs have waited or taken, in seconds, and how overdue the next one is."""
 
-    wait: Wait | None = None
+    wait: RunDelay | None = None
     running: float = 0.0
     late: float = 0.0
     blocked: float = 0.0
@@ -226,7 +226,7 @@ class Runs:
         """Close the runs that are over, and measure the others."""
         has_changed = False
         for job, run in list(self.open.items()):
-            has_changed |= self._judge(run, now)
+            has_changed |= self._evaluate(run, now)
             if run.is_over(now):
                 del self.open[job]
         if has_changed:
@@ -262,9 +262,9 @@ class Runs:
         placed = (run.placed_at() for run in self.open.values())
         return max((now - at for at in placed if at is not None), default=0.0)
 
-    def longest_wait(self) -> Wait | None:
+    def longest_wait(self) -> RunDelay | None:
         """Return the run that has waited longest to start. For queued runs, count from when the queue last advanced."""
-        waits: list[Wait] = []
+        waits: list[RunDelay] = []
         for run in self.open.values():
             waits += run.pending(self._main_tasks)
             waits += (wait._replace(since=max(wait.since, self._dequeued_at)) for wait in run.unplaced())
@@ -332,7 +332,7 @@ class Runs:
             if seconds > 0:
                 yield Sampled(metric, seconds, (*key, *owner.labels))
 
-    def _judge(self, run: Run, now: float) -> bool:
+    def _evaluate(self, run: Run, now: float) -> bool:
         """Recompute the results of *run* from its allocations, and return whether they changed."""
         rounds, is_over = run.rounds(), run.is_over(now)
         if rounds and not run.is_child:

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from telemetry.jobs.sight import Sight
-from telemetry.judging.causes import JobKey
+from telemetry.alerting.causes import JobKey
+from telemetry.jobs.visibility import Visibility
 from telemetry.nomad.job_bodies import Job, JobStub
 
 GROUPS_MAX = 25_000
@@ -70,7 +70,7 @@ class Neglect(NamedTuple):
     jobs: int
 
 
-def neglected(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Neglect]:
+def neglected(skipped: Mapping[JobKey, Skip], visibility: Visibility) -> Iterator[Neglect]:
     """Yield what is not fully watched in each namespace."""
     found: dict[str, list[tuple[float, str, str]]] = {}
     for (namespace, job), each in skipped.items():
@@ -78,7 +78,7 @@ def neglected(skipped: Mapping[JobKey, Skip], sight: Sight) -> Iterator[Neglect]
     for namespace, jobs in found.items():
         text = " ".join(f"Job {job!r:.70} is skipped, because {why}." for _, job, why in sorted(jobs)[:NAMED_MAX])
         yield Neglect(namespace, "skipped", text, len(jobs))
-    for namespace, count in sight.behind.items():
+    for namespace, count in visibility.behind.items():
         yield Neglect(namespace, "behind", "Health checks are read too late.", count)
-    for namespace, count in sight.catalog_unread.items():
+    for namespace, count in visibility.catalog_unread.items():
         yield Neglect(namespace, "catalog", "Nomad's service catalog cannot be read.", count)

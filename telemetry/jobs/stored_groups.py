@@ -7,8 +7,8 @@ import msgspec
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
-from telemetry.jobs.observations.checks import Instance, Source
-from telemetry.jobs.policies.page import Verdict
+from telemetry.jobs.observations.checks import CheckSource, Instance
+from telemetry.jobs.policies.page import GroupStatus, without_boot_wait
 from telemetry.nomad.job_bodies import Deployment
 
 _CATALOG = "catalog"
@@ -35,8 +35,8 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
 
     key: GroupKey
     index: int
-    """The Raft index of the job's version at the time of the verdict."""
-    verdict: Verdict
+    """The Raft index of the job's version at the last evaluation."""
+    status: GroupStatus = msgspec.field(name="verdict")
     passed: tuple[str, ...] = ()
     failing: tuple[FailingService, ...] = ()
     unusable: tuple[Unusable, ...] = ()
@@ -58,8 +58,8 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
     unusable += (Unusable(allocation, _CATALOG, Barrier.CATALOG.value) for allocation in observed.catalog.absent)
     return StoredGroup(
         key=key,
-        index=group.judged_index,
-        verdict=group.verdict,
+        index=group.evaluated_index,
+        status=without_boot_wait(group.status),
         passed=tuple(sorted(checks.passed)),
         failing=tuple(sorted(failing)),
         unusable=tuple(unusable),
@@ -74,20 +74,20 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
     """Give a new *group* its saved state, unless the job has been recreated."""
     if stored.index < group.floor:
         return
-    group.verdict = stored.verdict
-    group.judged_index = stored.index
+    group.status = stored.status
+    group.evaluated_index = stored.index
     group.reported_at = stored.reported_at
 
     observed = group.observed
     for failure in stored.failing:
         observed.checks.saved_failures[Instance(failure.allocation, failure.service)] = failure.since
-    observed.checks.was_saved_in_outage = stored.verdict.state.is_outage
+    observed.checks.was_saved_in_outage = stored.status.state.is_outage
     absent = {}
     for unusable in stored.unusable:
         if unusable.source != _CATALOG:
-            observed.checks.unusable[Source(unusable.allocation, unusable.source)] = unusable.why
-        elif stored.verdict.state.is_paged:
-            absent[unusable.allocation] = Absence(stored.verdict.since, is_confirmed=True)
+            observed.checks.unusable[CheckSource(unusable.allocation, unusable.source)] = unusable.why
+        elif stored.status.state.is_paged:
+            absent[unusable.allocation] = Absence(stored.status.since, is_confirmed=True)
         else:
             absent[unusable.allocation] = Absence(since=None)
     observed.catalog = Catalog(absent)

@@ -4,17 +4,18 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 import msgspec
 
+from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import AlertEvidence
+from telemetry.alerting.results import Finding
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.losses import Losses
 from telemetry.jobs.owner import Owner
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
-from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup
-from telemetry.judging.alerts import MEMORY_SECONDS
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Basis, Finding
 from telemetry.nomad.job_bodies import JobStub
 
 _CAUSE = (
@@ -46,20 +47,20 @@ class VanishedGroups:
 
     def note(self, group: StoredGroup, owner: Owner, losses: Losses, stub: JobStub | None, now: float) -> None:
         """Add *group* if it has served and is among the *losses*. *stub* is its job as Nomad lists it now."""
-        if not owner.alerts or group.verdict.state is GroupState.STARTING:
+        if not owner.alerts or group.status.state is GroupState.STARTING:
             return
         job = group.key[:2]
         if stub is not None and job in losses.older:
             groups = self._groups if stub.Stop else self._rolled_back
             groups[group.key] = VanishedGroup(group.key, now, owner.labels, stub.JobModifyIndex)
-        elif job in losses.lost and (stub is None or group.verdict.state.is_paged):
+        elif job in losses.lost and (stub is None or group.status.state.is_overdue):
             self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels))
 
     def hand_over(self, key: GroupKey, group: Group) -> None:
         """Note that Nomad wants *group*. The page of a vanished group stays open until it serves."""
         self._rolled_back.pop(key, None)
         if vanished := self._groups.pop(key, None):
-            group.verdict = Verdict(GroupState.DOWN, vanished.since, vanished.since + DOWN_AFTER_SECONDS)
+            group.status = GroupStatus(GroupState.DOWN, vanished.since, vanished.since + DOWN_AFTER_SECONDS)
 
     def confirm_rolled_back(self) -> None:
         """Note that all jobs have been read. A group that its restored version does not run has vanished."""
@@ -74,7 +75,7 @@ class VanishedGroups:
                 is_changed = bool(group.restored_index)
             else:
                 is_changed = stub.JobModifyIndex != group.restored_index and (stub.Stop or is_read(stub))
-            if is_changed or group.since <= now - MEMORY_SECONDS:
+            if is_changed or group.since <= now - RETENTION_SECONDS:
                 del self._groups[group.key]
 
     def forget(self, job: JobKey) -> None:
@@ -98,9 +99,9 @@ def _finding(subject: tuple[str, ...], owner: tuple[str, str, str], since: float
         subject,
         _CAUSE,
         owner=owner,
-        origin=Cause(CauseKind.DATA, since=since),
+        cause=Cause(CauseKind.DATA, since=since),
         age_seconds=now - since,
-        wait_seconds=DOWN_AFTER_SECONDS,
-        basis=Basis(at=since, expires_at=since + MEMORY_SECONDS, may_vanish=True),
+        extra_for_seconds=DOWN_AFTER_SECONDS,
+        evidence=AlertEvidence(at=since, expires_at=since + RETENTION_SECONDS, may_vanish=True),
         has_logs=False,
     )

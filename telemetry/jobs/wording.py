@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.policies.durations import SKEW_SECONDS
-from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
-from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import CLIENT_LOST
 from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.shared.durations import duration_in_words
 
 LETTERS_MAX = 300
 NAMES_MAX = 3
@@ -25,14 +25,14 @@ class _Ending(NamedTuple):
     sentence: str
 
 
-def cause_of(timeline: Timeline, verdict: Verdict, origin: Cause | None = None) -> str:
+def outage_text(timeline: Timeline, status: GroupStatus, cause: Cause | None = None) -> str:
     """Return in a sentence or two what broke, and what keeps the group from serving now."""
-    last_ending = _last_ending(timeline, verdict.since)
-    sentences = [_obstacle(timeline, verdict)]
+    last_ending = _last_ending(timeline, status.since)
+    sentences = [_obstacle(timeline, status)]
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
         sentences += sorted({barrier.value for barrier in barriers if barrier})
-    names_lost_client = origin is not None and origin.kind is CauseKind.CLIENTS and not origin.through
+    names_lost_client = cause is not None and cause.kind is CauseKind.CLIENTS and not cause.through
     if names_lost_client and last_ending == CLIENT_LOST:
         return _joined(sentences)
     return _joined([last_ending, *sentences]) or "No allocation runs."
@@ -74,7 +74,7 @@ def missed_deadline(timeline: Timeline, since: float) -> str:
         missing = f"the check of service {' or '.join(sorted(services)[:NAMES_MAX]):.100} had not passed steadily"
     else:
         missing = "its tasks had not run for min_healthy_time"
-    length = f"{deadline:.0f} s" if deadline % 60 else duration(deadline)
+    length = f"{deadline:.0f} s" if deadline % 60 else duration_in_words(deadline)
     return f"An allocation missed its healthy_deadline of {length}: {missing}."
 
 
@@ -100,7 +100,11 @@ def _why_not_replaced(spec: TaskGroup) -> str:
     """Return the end of the sentence of `not_replaced`, or "" if the group allows a replacement."""
     if spec.PreventRescheduleOnLost:
         return ": the group sets prevent_reschedule_on_lost"  # It also holds after `max_client_disconnect`.
-    period = f" for at least {duration(spec.lost_after_seconds)} after the disconnect" if spec.may_disconnect else ""
+    period = (
+        f" for at least {duration_in_words(spec.lost_after_seconds)} after the disconnect"
+        if spec.may_disconnect
+        else ""
+    )
     if spec.Disconnect is not None and spec.Disconnect.Replace is False:
         return f"{period}: the group sets replace = false"
     policy = spec.ReschedulePolicy
@@ -126,7 +130,7 @@ def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
     return f"{sentence.removesuffix('.')} on client {allocation.client:.80}."
 
 
-def _obstacle(timeline: Timeline, verdict: Verdict) -> str:
+def _obstacle(timeline: Timeline, status: GroupStatus) -> str:
     broken = ", ".join(sorted(timeline.services.broken)[:NAMES_MAX])
     if timeline.is_stopped_by_revert:
         return "The job is stopped, because Nomad reverted it to a stopped version."
@@ -140,7 +144,7 @@ def _obstacle(timeline: Timeline, verdict: Verdict) -> str:
         return Barrier.DISCONNECTED.value
     if not timeline.counts.serving:
         return wait_of(timeline)
-    return "" if verdict.state is GroupState.STARTING else RUNNING_AGAIN
+    return "" if status.state is GroupState.STARTING else RUNNING_AGAIN
 
 
 def _last_ending(timeline: Timeline, since: float) -> str:

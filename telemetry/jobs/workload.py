@@ -1,6 +1,6 @@
 """Evaluates a region's jobs every second, and renders their series. Pure apart from its lock.
 
-A job is evaluated only while the view of its namespace is current. Otherwise it keeps its last verdict.
+A job is evaluated only while the view of its namespace is current. Otherwise it keeps its last status.
 """
 
 import logging
@@ -11,23 +11,28 @@ from dataclasses import replace
 from functools import cache, partial
 from operator import itemgetter
 
+from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause
+from telemetry.alerting.evidence import ClusterEvidence, Variable
+from telemetry.alerting.incidents import WAVE_SECONDS
+from telemetry.alerting.records import Subject
+from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
 from telemetry.jobs.alerts.cases import JobCase, Moment
+from telemetry.jobs.alerts.causes import last_break
 from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
-from telemetry.jobs.alerts.origins import last_break
-from telemetry.jobs.alerts.pages import follow_pages, judge_pages, page_samples
+from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_samples
 from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
-from telemetry.jobs.alerts.warnings import judge_warnings
-from telemetry.jobs.blindness import View
+from telemetry.jobs.alerts.warnings import evaluate_warnings
 from telemetry.jobs.deployments import Progress
+from telemetry.jobs.evaluated import EVERY_NAMESPACE, EvaluatedJobs, Recorder
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.job_table import JobTable
-from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
-from telemetry.jobs.judged import EVERY_NAMESPACE, Judged, Recorder
+from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, JobState, text_of
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.owner import Default
@@ -36,16 +41,12 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.shortfall import unreadable_providers
 from telemetry.jobs.residents import Residents, residents_of, stray_services
 from telemetry.jobs.runs import StoredRuns
-from telemetry.jobs.sight import Blindness, Sight
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.timeline.model import ObservedAllocation
+from telemetry.jobs.unwatched import JobCoverage
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
-from telemetry.judging import alerts, figures
-from telemetry.judging.causes import UNSEEN_BY_THE_JOB, Cause, Signs, Variable
-from telemetry.judging.incidents import WAVE_SECONDS
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Subject
+from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import (
@@ -54,7 +55,7 @@ from telemetry.nomad.job_bodies import (
 )
 from telemetry.nomad.templates import Template
 
-__all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
+__all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Progress", "Workload"]
 
 log = logging.getLogger(__name__)
 
@@ -62,6 +63,7 @@ UNWATCHED_MAX = 100
 NO_CONSUL = "no consul"
 UNREADABLE = "unreadable"
 """The reasons why a service is not watched."""
+_MAY_RECOVER = frozenset({GroupState.RECOVERING, GroupState.BOOTING})
 
 
 class Workload(JobTable):
@@ -71,7 +73,7 @@ class Workload(JobTable):
         self,
         defaults: tuple[Default, ...] = (),
         stored: Iterable[StoredGroup] = (),
-        ledger: Ledger | None = None,
+        alert_store: AlertStore | None = None,
         vanished: Iterable[VanishedGroup] = (),
         runs: Iterable[StoredRuns] = (),
         consul_clients: Iterable[str] = (),
@@ -79,23 +81,23 @@ class Workload(JobTable):
         super().__init__(defaults, stored, vanished, runs)
         self._consul_clients = set(consul_clients)
         self._unreachable: Mapping[str, float] = {}
-        self.ledger = ledger or Ledger()
+        self.alert_store = alert_store or AlertStore()
         self.recorder: Recorder | None = None
-        self._warm_up_seconds = 0.0 if any(each.verdict.since for each in self._stored.values()) else WARM_UP_SECONDS
-        self._first_judged_at = math.inf
-        self._troubles: dict[JobKey, list[Sampled]] = {}
+        self._warm_up_seconds = 0.0 if any(each.status.since for each in self._stored.values()) else WARM_UP_SECONDS
+        self._first_evaluated_at = math.inf
+        self._problems: dict[JobKey, list[Sampled]] = {}
         self._pages: list[Sampled] = []
-        """The series of the last judgement."""
+        """The series of the last evaluation."""
         self._last: Moment | None = None
         self._in_consul: Mapping[str, Mapping[str, bool]] = {}
         self._stray_services: set[Offer] = set()
 
     # Check results.
 
-    def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
+    def checked_groups(self, *, only_unhealthy: bool) -> list[GroupKey]:
         """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
         with self._lock:
-            groups = self._restless_checked() if in_trouble else self._checked
+            groups = self._restless_checked() if only_unhealthy else self._checked
             return [key for key, group in groups.items() if group.observed.checks.uses("nomad")]
 
     def _restless_checked(self) -> dict[GroupKey, Group]:
@@ -233,13 +235,13 @@ class Workload(JobTable):
         with self._lock:
             return {key: each for key in self._restless if (each := suspect_of(self._jobs[key], now))}
 
-    def culprit(self, key: JobKey) -> Cause | None:
+    def cause(self, key: JobKey) -> Cause | None:
         """Return the cause of a job's failure, if the job's own events cannot show it."""
         with self._lock:
             if self._last is None or key not in self._restless:
                 return None
-            origin = JobCase(key, self._jobs[key], self._last).culprit().origin
-        return origin if origin and (origin.through or origin.kind in UNSEEN_BY_THE_JOB) else None
+            cause = JobCase(key, self._jobs[key], self._last).cause().cause
+        return cause if cause and (cause.through or cause.definition.is_outside_the_job) else None
 
     def jobs_on(self, nodes: Collection[str], lost_at: float) -> set[JobKey]:
         """Return the service jobs that had an allocation on one of *nodes* until it was lost."""
@@ -265,21 +267,21 @@ class Workload(JobTable):
         """Return the clients of the allocations that are about to end a page."""
         with self._lock:
             groups = (group for key in self._restless for group in self._jobs[key].groups.values())
-            recovering = (group for group in groups if group.verdict.state is GroupState.RECOVERING)
+            recovering = (group for group in groups if group.status.state in _MAY_RECOVER)
             return {each.node for group in recovering for each in group.timeline.serving}
 
     def is_down(self, key: Subject) -> bool:
         """Return False only if the job is known, and none of its groups has an outage that pages."""
         with self._lock:
             known = self._jobs.get((key[0], key[1]))
-            return known is None or any(each.verdict.state.is_paged for each in known.groups.values())
+            return known is None or any(each.status.state.is_paged for each in known.groups.values())
 
     def is_interrupted(self, subject: Subject) -> bool:
         """Return whether a group that has served is not known to serve now. It does not wait for the lock."""
         namespace, job, name = subject
         known = self._jobs.get((namespace, job))
         group = known.groups.get(name) if known else None
-        return group is not None and group.verdict.state not in (GroupState.STARTING, GroupState.SERVING)
+        return group is not None and group.status.state not in (GroupState.STARTING, GroupState.SERVING)
 
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""
@@ -297,113 +299,123 @@ class Workload(JobTable):
                 if known.submitted >= since * NANOSECONDS
             }
 
-    def judge(self, now: float, sight: Sight | None = None, signs: Signs | None = None) -> float:
-        """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""
-        if sight is not None and sight.blindness(now) is not None:
+    def evaluate(
+        self, now: float, visibility: Visibility | None = None, evidence: ClusterEvidence | None = None
+    ) -> float:
+        """Evaluate the jobs that can be seen; return when the next page is due. Without *visibility*, the view counts as current."""
+        if visibility is not None and visibility.stale_reason(now) is not None:
             if self.recorder:
-                self.recorder(Judged(now=now))
+                self.recorder(EvaluatedJobs(now=now))
             return math.inf
         with self._lock:
-            self._first_judged_at = min(self._first_judged_at, now)
-            moment = self._moment(now, signs or Signs())
-            register = self._register_of(sight)
-            self._take_signs(moment.signs)
-            self._restless.update(follow_pages(register, moment, self.ledger))
+            self._first_evaluated_at = min(self._first_evaluated_at, now)
+            moment = self._moment(now, evidence or ClusterEvidence())
+            register = self._register_of(visibility)
+            self._take_evidence(moment.evidence)
+            self._restless.update(follow_pages(register, moment, self.alert_store))
 
-            seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
+            seen = {
+                key: self._jobs[key] for key in self._restless if visibility is None or key[0] in visibility.watched
+            }
             for key, known in seen.items():
                 self._evaluate(key, known, moment)
-            self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
+            self._problems = {key: samples for key, samples in self._problems.items() if key in self._restless}
 
-            troubled = {key: known for key, known in seen.items() if key in self._restless}
-            upstream = upstream_causes(self._jobs, troubled, self._stops, moment.signs, now)
-            self._last = replace(moment, upstream=shared_symptoms(troubled, moment.signs) | upstream)
-            self._judge_alerts(troubled, register, self._last, sight)
-            self._record(seen, sight, now)
-            for key in seen.keys() - troubled.keys():
+            unhealthy = {key: known for key, known in seen.items() if key in self._restless}
+            upstream = upstream_causes(self._jobs, unhealthy, self._stops, moment.evidence, now)
+            self._last = replace(moment, upstream=shared_symptoms(unhealthy, moment.evidence) | upstream)
+            self._evaluate_alerts(unhealthy, register, self._last, visibility)
+            self._record(seen, visibility, now)
+            for key in seen.keys() - unhealthy.keys():
                 if key in self._jobs:  # A job that could not be evaluated has been removed.
                     seen[key].rest(key)
-            return _next_page_at(troubled.values(), now)
+            return _next_page_at(unhealthy.values(), now)
 
-    def _judge_alerts(
-        self, troubled: Mapping[JobKey, Known], register: Register, moment: Moment, sight: Sight | None
+    def _evaluate_alerts(
+        self, unhealthy: Mapping[JobKey, JobState], register: Register, moment: Moment, visibility: Visibility | None
     ) -> None:
         now = moment.now
-        cases = [JobCase(key, job, moment) for key, job in troubled.items() if job.owner.alerts]
+        cases = [JobCase(key, job, moment) for key, job in unhealthy.items() if job.owner.alerts]
         # A page that waits for the boot times must not look like a recovery.
-        is_warm = now - self._first_judged_at >= self._warm_up_seconds and not moment.signs.awaits_boot_times(now)
+        is_warm = now - self._first_evaluated_at >= self._warm_up_seconds and not moment.evidence.awaits_boot_times(now)
         lost_groups = vanished_findings(self._vanished, now)
-        down = judge_pages(cases, register, moment, self.ledger, is_complete=is_warm, lost=lost_groups)
+        down = evaluate_pages(cases, register, moment, self.alert_store, is_complete=is_warm, lost=lost_groups)
         lost_schedules = vanished_schedules(self._stored_runs.values(), now)
-        is_complete = is_warm or not self.ledger.awaits_peer
-        judge_warnings(cases, register, moment, self.ledger, down=down, lost=lost_schedules, is_complete=is_complete)
+        is_complete = is_warm or not self.alert_store.awaits_peer
+        evaluate_warnings(
+            cases, register, moment, self.alert_store, down=down, lost=lost_schedules, is_complete=is_complete
+        )
         self._ends = {}
 
         fully_seen = frozenset[str]()
-        if sight is not None and is_warm:
-            fully_seen = sight.watched - {namespace for namespace, _ in self._left_out}
+        if visibility is not None and is_warm:
+            fully_seen = visibility.watched - {namespace for namespace, _ in self._left_out}
         restless = {key: self._jobs[key] for key in self._restless}
-        self._pages = list(page_samples(restless, fully_seen, self.ledger, now))
+        self._pages = list(page_samples(restless, fully_seen, self.alert_store, now))
 
-    def _record(self, seen: Iterable[JobKey], sight: Sight | None, now: float) -> None:
-        """Pass the jobs that were judged, and those that have changed otherwise, to the history."""
+    def _record(self, seen: Iterable[JobKey], visibility: Visibility | None, now: float) -> None:
+        """Pass the jobs that were evaluated, and those that have changed otherwise, to the history."""
         vanished = {each.key[:2]: each for each in self._vanished}
         keys, self._unrecorded = self._unrecorded.union(seen, vanished), set(vanished)
         if self.recorder is None:
             return
         namespaces = frozenset({EVERY_NAMESPACE})
-        if sight is not None and (sight.is_partial or sight.denied):
-            namespaces = sight.watched
+        if visibility is not None and (visibility.is_partial or visibility.denied):
+            namespaces = visibility.watched
             self._unrecorded.update(key for key in keys if key[0] not in namespaces)
             keys = {key for key in keys if key[0] in namespaces}
         self.recorder(
-            Judged(
+            EvaluatedJobs(
                 now=now,
-                confirmed_at=min(now, sight.confirmed_at) if sight else now,
+                confirmed_at=min(now, visibility.confirmed_at) if visibility else now,
                 namespaces=namespaces,
                 jobs={key: self._jobs.get(key) or self._left_out.get(key) or vanished.get(key) for key in keys},
-                missed_after_seconds=self.ledger.thresholds.number(alerts.RUN_MISSED, "patience"),
+                missed_after_seconds=self.alert_store.thresholds.number(alerts.RUN_MISSED, "patience"),
             )
         )
 
-    def _moment(self, now: float, signs: Signs) -> Moment:
-        notified = self.ledger.notified
+    def _moment(self, now: float, evidence: ClusterEvidence) -> Moment:
+        notified = self.alert_store.notified
         reports_clients = bool(notified(alerts.CLIENT_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN))
-        schedules = not notified(alerts.KEYRING_BROKEN, figures.BROKER_PAUSED)
-        return Moment(now, self.ledger.thresholds, signs, reports_clients, schedules)
+        schedules = not notified(alerts.KEYRING_BROKEN, alerts.BROKER_PAUSED)
+        return Moment(now, self.alert_store.thresholds, evidence, reports_clients, schedules)
 
-    def _register_of(self, sight: Sight | None) -> Register:
+    def _register_of(self, visibility: Visibility | None) -> Register:
         return Register(
             jobs=self._jobs,
-            is_seen=partial(self._is_seen, sight),
+            is_seen=partial(self._is_seen, visibility),
             ends=self._ends,
             stopped=cache(lambda: {each[:2] for each in self._stopped}),
             listed_at=self._listed_at,
             lost_data_at=self._lost_data_at,
         )
 
-    def _is_seen(self, sight: Sight | None, key: JobKey) -> bool:
+    def _is_seen(self, visibility: Visibility | None, key: JobKey) -> bool:
         """Return whether the lists would show the job. A token for all namespaces also shows that one is deleted."""
-        is_listed = sight is None or key[0] in sight.watched or not (sight.is_partial or key[0] in sight.denied)
+        is_listed = (
+            visibility is None
+            or key[0] in visibility.watched
+            or not (visibility.is_partial or key[0] in visibility.denied)
+        )
         return is_listed and key not in self._left_out
 
-    def _take_signs(self, signs: Signs) -> None:
+    def _take_evidence(self, evidence: ClusterEvidence) -> None:
         """Wake the jobs on the clients that have become unreachable, and forget the clients that Nomad has dropped."""
-        if new := signs.unreachable.keys() - self._unreachable.keys():
+        if new := evidence.unreachable.keys() - self._unreachable.keys():
             for key, known in self._jobs.items():
                 if any(allocation.node in new for allocation in _allocations_of(known)):
                     self._touch(key)
-        self._unreachable = signs.unreachable
-        if len(self._consul_clients) > len(signs.names) > 0:
-            self._consul_clients.intersection_update(signs.names)
+        self._unreachable = evidence.unreachable
+        if len(self._consul_clients) > len(evidence.names) > 0:
+            self._consul_clients.intersection_update(evidence.names)
 
-    def _evaluate(self, key: JobKey, known: Known, moment: Moment) -> None:
+    def _evaluate(self, key: JobKey, known: JobState, moment: Moment) -> None:
         try:
-            known.evaluate(moment.now, moment.signs)
+            known.evaluate(moment.now, moment.evidence)
             if known.is_calm:
                 self._restless.discard(key)
             else:
-                self._troubles[key] = list(known.troubles(key, moment.now))
+                self._problems[key] = list(known.problem_samples(key, moment.now))
         except Exception:
             # One bad job must not stop the evaluation of the others.
             log.exception("cannot judge a job namespace=%s job=%.100r", *key)
@@ -411,87 +423,87 @@ class Workload(JobTable):
 
     # The series.
 
-    def text(self, now: float, sight: Sight | None = None) -> str:
-        """Judge, and return every series in Prometheus' text format."""
-        self.judge(now, sight)
-        return self.scraped(now, sight)
+    def text(self, now: float, visibility: Visibility | None = None) -> str:
+        """Evaluate, and return every series in Prometheus' text format."""
+        self.evaluate(now, visibility)
+        return self.scraped(now, visibility)
 
-    def scraped(self, now: float, sight: Sight | None) -> str:
-        """Return every series of the last judgement in Prometheus' text format."""
+    def scraped(self, now: float, visibility: Visibility | None) -> str:
+        """Return every series of the last evaluation in Prometheus' text format."""
         with self._lock:
-            troubles = list(self._samples(now, sight))
+            problems = list(self._samples(now, visibility))
             counts = [known.lines or known.count_lines(key) for key, known in self._jobs.items()]
         lines: list[str] = []
         for column, metric in enumerate(COUNTS if counts else ()):
             lines.append(exposition.header(metric, metric.name))
             lines += map(itemgetter(column), counts)
-        lines.append(text_of(troubles))
+        lines.append(text_of(problems))
         return "".join(lines)
 
-    def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
+    def samples(self, now: float, visibility: Visibility | None = None) -> list[Sampled]:
         """Evaluate the jobs and return all series: group counts, ongoing changes and problems."""
-        self.judge(now, sight)
+        self.evaluate(now, visibility)
         with self._lock:
-            troubles = self._samples(now, sight)
-            return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *troubles]
+            problems = self._samples(now, visibility)
+            return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *problems]
 
-    def blindness(self, now: float, sight: Sight) -> list[Blindness]:
+    def stale_reason(self, now: float, visibility: Visibility) -> list[StaleReason]:
         """Return each reason why something is not watched."""
         with self._lock:
-            return self._blindness(now, sight, list(self._unwatched(now)))
+            return self._stale_reasons(now, visibility, list(self._unwatched(now)))
 
-    def view(self, now: float, sight: Sight) -> View:
+    def view(self, now: float, visibility: Visibility) -> JobCoverage:
         """Return what is watched and what is not."""
-        is_warned = self.ledger.open(alerts.JOBS_UNWATCHED) or self.ledger.open(alerts.JOBS_SKIPPED)
+        is_warned = self.alert_store.open(alerts.JOBS_UNWATCHED) or self.alert_store.open(alerts.JOBS_SKIPPED)
         with self._lock:
             unread = {
                 key[0]
                 for key, group in (self._checked.items() if is_warned else ())
                 if self._jobs[key[:2]].owner.alerts and _lacks_results(group)
             }
-            templates = self._templates() if sight.is_consul_lost else ()
-            return View(
+            templates = self._templates() if visibility.is_consul_lost else ()
+            return JobCoverage(
                 reading_consul={"/".join(key) for key, template in templates if template.watches_consul},
-                reasons=self._blindness(now, sight, list(self._unwatched(now, restless_only=True))),
-                neglected=list(skipped.neglected(self._left_out, sight)),
+                reasons=self._stale_reasons(now, visibility, list(self._unwatched(now, restless_only=True))),
+                neglected=list(skipped.neglected(self._left_out, visibility)),
                 unread=unread,
-                is_current=sight.blindness(now) is None,
+                is_current=visibility.stale_reason(now) is None,
             )
 
-    def _samples(self, now: float, sight: Sight | None) -> Iterator[Sampled]:
-        for samples in self._troubles.values():
+    def _samples(self, now: float, visibility: Visibility | None) -> Iterator[Sampled]:
+        for samples in self._problems.values():
             yield from samples
-        is_blind = sight is not None and sight.blindness(now) is not None
+        is_blind = visibility is not None and visibility.stale_reason(now) is not None
         yield from (each for each in self._pages if not (is_blind and each.metric is series.NAMESPACE_SEEN))
         yield from (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
-        if sight is None or self._first_judged_at != math.inf:
+        if visibility is None or self._first_evaluated_at != math.inf:
             yield Sampled(series.LEFT_OUT, float(len(self._left_out)))
-        for each in skipped.neglected(self._left_out, sight or Sight()):
+        for each in skipped.neglected(self._left_out, visibility or Visibility()):
             yield Sampled(series.SKIPPED, float(each.jobs), each[:3])
-        if sight is not None:
-            yield from self._sight_samples(now, sight)
+        if visibility is not None:
+            yield from self._visibility_samples(now, visibility)
 
-    def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
+    def _visibility_samples(self, now: float, visibility: Visibility) -> Iterator[Sampled]:
         unwatched = list(self._unwatched(now))
-        for reason in self._blindness(now, sight, unwatched):
+        for reason in self._stale_reasons(now, visibility, unwatched):
             yield Sampled(series.BLIND, 1.0, (reason.value,))
-        if sight.is_partial:
-            yield Sampled(series.PARTIAL, float(len(sight.watched)))
+        if visibility.is_partial:
+            yield Sampled(series.PARTIAL, float(len(visibility.watched)))
         for why, count in Counter(labels[-1] for labels in unwatched).items():
             yield Sampled(series.SERVICES_UNWATCHED, float(count), (why,))
         for labels in list(dict.fromkeys(unwatched))[:UNWATCHED_MAX]:
             yield Sampled(series.SERVICE_UNWATCHED, 1.0, labels)
-        if sight.checks_round_seconds is not None:
-            yield Sampled(series.CHECKS_ROUND_SECONDS, sight.checks_round_seconds)
+        if visibility.checks_round_seconds is not None:
+            yield Sampled(series.CHECKS_ROUND_SECONDS, visibility.checks_round_seconds)
 
-    def _blindness(self, now: float, sight: Sight, unwatched: list[tuple[str, ...]]) -> list[Blindness]:
-        if (reason := sight.blindness(now)) is not None:
+    def _stale_reasons(self, now: float, visibility: Visibility, unwatched: list[tuple[str, ...]]) -> list[StaleReason]:
+        if (reason := visibility.stale_reason(now)) is not None:
             return [reason]
         reasons = {
-            Blindness.DENIED: bool(sight.denied),
-            Blindness.CLOCK: sight.repeats_the_past,
-            Blindness.CHECKS: any(labels[-1] == UNREADABLE for labels in unwatched),
-            Blindness.CONSUL: sight.is_consul_lost,
+            StaleReason.DENIED: bool(visibility.denied),
+            StaleReason.CLOCK: visibility.repeats_the_past,
+            StaleReason.CHECKS: any(labels[-1] == UNREADABLE for labels in unwatched),
+            StaleReason.CONSUL: visibility.is_consul_lost,
         }
         return [reason for reason, holds in reasons.items() if holds]
 
@@ -510,13 +522,13 @@ class Workload(JobTable):
                     yield *key, service.Name, UNREADABLE
 
 
-def _next_page_at(jobs: Iterable[Known], now: float) -> float:
-    verdicts = (group.verdict for job in jobs for group in job.groups.values())
-    due = (verdict.due_at for verdict in verdicts if verdict.state is GroupState.INTERRUPTED)
+def _next_page_at(jobs: Iterable[JobState], now: float) -> float:
+    statuses = (group.status for job in jobs for group in job.groups.values())
+    due = (status.due_at for status in statuses if status.state is GroupState.INTERRUPTED)
     return min((at for at in due if at > now), default=math.inf)
 
 
-def _allocations_of(job: Known) -> Iterator[ObservedAllocation]:
+def _allocations_of(job: JobState) -> Iterator[ObservedAllocation]:
     for group in job.groups.values():
         yield from group.observed.allocations.values()
 

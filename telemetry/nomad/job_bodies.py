@@ -311,7 +311,7 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
         return self.Update is not None and self.Update.MaxParallel > 0
 
     @property
-    def is_judged_by_checks(self) -> bool:
+    def is_decided_by_checks(self) -> bool:
         """Whether Nomad looks at the checks before it calls an allocation healthy."""
         return ((self.Update if self.is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
 

@@ -11,9 +11,10 @@ from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, blindness
 from alert_rules.choices.settings import Choice
-from alert_rules.promised import PROMISES
+from alert_rules.model.promise import NO_PROMISE
 from alert_rules.queries.series import RECORDED
 from compose.lab.drill.matrix import FAULTS
+from compose.lab.drill.promises import PROMISES
 from dashboards.render import DASHBOARDS
 from tests.alert_rules import runbook_rules
 from tests.alert_rules.asking import RulesFailed
@@ -39,8 +40,10 @@ PROVEN = {
 def missing(spec):
     """Yield each part that an alert is missing, with where it belongs."""
     yield from runbook_rules.problems(spec.alert)
-    if spec.alert not in PROMISES:
-        yield f"{spec.alert} needs a promised time: add it to alert_rules/promised.py"
+    if spec.promise is NO_PROMISE:
+        yield f"{spec.alert} needs a promised time: set `promise` in its spec"
+    if spec.fault and spec.promise != PROMISES.get(spec.alert):
+        yield f"{spec.alert} has a fault, so the drill needs the same promise: add it to compose/lab/drill/promises.py"
     for part in (_cases, _panels, _fault):
         yield from (f"{spec.alert} needs {what}" for what in part(spec))
     for cause in {*spec.silenced_by, spec.special.same_onset_as} - BY_NAME.keys() - {""}:

@@ -14,7 +14,7 @@ from alert_rules.choices.settings import SHIPPED, Severity
 from alert_rules.model import budget
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
 from compose.settings.file import parse_settings
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
 from telemetry.scrape.duration import parse_duration
 
 VICTORIA, GRAFANA = "backend: victoriametrics", "backend: grafana"
@@ -154,7 +154,7 @@ def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
     """`serve` has waited. The value is a time, so no text shows it."""
     spec, alert, document = BY_NAME[name], alerts.BY_NAME[name], rules("").alert(name).document(SHIPPED.links)
 
-    assert (alert, alert.hold_seconds, alert.has_fallback) == (spec.judged, spec.hold_seconds, bool(spec.fallback))
+    assert (alert, alert.for_seconds, alert.has_fallback) == (spec.judged, spec.hold_seconds, bool(spec.fallback))
     assert alert.numbers.items() <= {(number.name, number.default) for number in spec.numbers}
     assert "for" not in document
     assert "$value" not in str(document["annotations"])

@@ -4,8 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.alerts import BY_NAME, SPECS
+from alert_rules.alerts import BY_NAME, SPECS, require_specs
+from alert_rules.choices.settings import SHIPPED
+from alert_rules.model.rule_types import RuleError
+from alert_rules.output import promises
 from alert_rules.runbooks import runbook_pages
+from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from tests.alert_rules import complete
 
 
@@ -28,6 +32,23 @@ def test_all_that_a_new_alert_is_missing_is_named_at_once(monkeypatch, capsys):
     expected = ("runbooks/NomadNew.md", "it fires", "stays silent", "NUMBERS", "'Nowhere'", "'none'", "NomadGone")
     assert [] == [words for words in expected if words not in printed]
     assert 1 == printed.count("checking")
+
+
+def test_the_drill_judges_by_the_times_that_the_manual_promises():
+    assert {alert: BY_NAME[alert].promise for alert in PROMISES} == PROMISES
+    assert promises.AFTER_MARKED_SECONDS == AFTER_MARKED_SECONDS
+
+
+def test_a_definition_without_a_spec_names_the_missing_half():
+    with pytest.raises(RuleError, match=r"NomadNew is defined in .* add a spec .* in alert_rules/alerts/"):
+        require_specs(["NomadJobDown", "NomadNew"])
+
+
+def test_a_spec_without_a_definition_names_the_missing_half():
+    spec = replace(BY_NAME["NomadJobDown"], alert="NomadNew")
+
+    with pytest.raises(RuleError, match=r"NomadNew has no `expr`; .* define it in telemetry/alerting/alerts\.py"):
+        spec.plain_rule(SHIPPED, 0.0)
 
 
 @pytest.mark.parametrize("arguments", [[], ["NomadNoLeder"], ["NomadNoLeader", "NomadTwoLeaders"]])

@@ -8,12 +8,13 @@ import pytest
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from telemetry.jobs.blindness import Access, View, judge_blindness
-from telemetry.jobs.sight import Blindness, Sight
-from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Record
-from telemetry.judging.stored import unpacked
+from telemetry.alerting.alerts import BY_NAME, JOBS_UNWATCHED
+from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.store import AlertStore
+from telemetry.alerting.stored import unpacked
+from telemetry.jobs.unwatched import Access, JobCoverage, evaluate_unwatched
+from telemetry.jobs.visibility import StaleReason, Visibility
+from telemetry.relay.series import labels_of
 from telemetry.shared.commands import Place
 from tests.alert_rules.case import Case
 from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
@@ -31,9 +32,11 @@ DENIED = {'outrider_jobs_blind{instance="e",reason="denied"}': ALWAYS}
 def recorded(alert, cause, argument="", subject=GROUP):
     """Return *alert*, and the series of its record from a process that has died."""
     named = dict(re.findall(r'(?:exported_)?(\w+)="(.*?)"', subject))
-    record = Record(alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument)
+    record = AlertRecord(
+        alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument
+    )
     [record] = unpacked([record])
-    labels = f'alert="{alert}",text={json.dumps(record.labels(PLACE)[-1])},{subject}'
+    labels = f'alert="{alert}",text={json.dumps(labels_of(record, PLACE)[-1])},{subject}'
     return alert, {f"outrider_alert{{{labels}}}": "1x10 stale", "outrider:servers_expected": "3x80"}
 
 
@@ -123,9 +126,9 @@ def test_a_rule_directs_its_commands_at_the_region_of_the_alert(tmp_path):
     assert "`outrider why -address http://127.0.0.1:3 -region global -cluster demo`" in text
 
 
-@pytest.mark.parametrize("reason", Blindness)
+@pytest.mark.parametrize("reason", StaleReason)
 def test_every_reason_for_blindness_has_a_remedy(reason):
     """A reason that the exporter gains needs a sentence in the warning."""
-    [finding] = judge_blindness(View(reasons=[reason]), Sight(), Access(), Ledger())[JOBS_UNWATCHED]
+    [finding] = evaluate_unwatched(JobCoverage(reasons=[reason]), Visibility(), Access(), AlertStore())[JOBS_UNWATCHED]
 
     assert finding.cause.endswith(f". Reason: {reason.value}.")

@@ -14,7 +14,7 @@ from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_
 from compose.inspection.check.needed import rule_names
 from compose.settings.file import parse_settings
 from compose.settings.thresholds import thresholds_of
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
 from tests.alert_rules.asking import rules_in
 from tests.alert_rules.case_table import GAP, given, of, row, since, table, until
 from tests.alert_rules.collection import case_problems, case_trials, crossed
@@ -217,4 +217,4 @@ def test_a_warning_of_serve_waits_for_its_inhibitor_from_prometheus(text):
     for name, alert in alerts.BY_NAME.items():
         for cause in map(rule_set(chosen).alert, BY_NAME[name].silenced_by):
             arrives = budget.firing_seconds(cause.onset, cause.hold_seconds, times) + times.delay_seconds
-            assert cause.is_judged or arrives <= thresholds.hold(alert) + times.group_wait_seconds, name
+            assert cause.is_judged or arrives <= thresholds.for_seconds(alert) + times.group_wait_seconds, name

@@ -11,7 +11,7 @@ from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
 from compose.lab.drill.randomized.pages import Reader
 from compose.lab.drill.randomized.record import Message
-from telemetry.judging.records import EXPIRED, FLAPPING
+from telemetry.alerting.records import EXPIRED, FLAPPING
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
     TELEGRAM_CHARACTERS_MAX,

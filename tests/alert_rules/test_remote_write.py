@@ -7,7 +7,7 @@ import pytest
 
 from alert_rules.choices.settings import ExpectedRegion
 from alert_rules.rule_set import rule_files
-from telemetry.judging.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import REGION, World
 from tests.alert_rules.test_back_ends import VICTORIA, settings

@@ -7,11 +7,11 @@ import pytest
 
 from alert_rules.alertmanager.routes import EQUAL_LABELS
 from alert_rules.alerts import SPECS, causes_first
+from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.budget import PROMISE_SECONDS_MAX
 from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
-from alert_rules.promised import PROMISES
 from alert_rules.queries import series as recorded
 from alert_rules.rule_set import computed_seconds, rule_files, rule_set
 from telemetry.catalogue.metric import Unit
@@ -147,7 +147,8 @@ def test_each_region_has_its_own_expected_size():
 @pytest.mark.parametrize("servers", [3, 5])
 @pytest.mark.parametrize(("has_serve", "is_direct"), [(False, False), (True, False), (True, True)])
 def test_the_default_settings_keep_the_promised_times(has_serve, is_direct, servers):
-    alerts = BY_NAME.keys() | PROMISES.keys()
+    promises = {spec.alert: spec.promise for spec in (*SPECS, DEAD_MANS_SWITCH)}
+    alerts = set(promises)
     settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),), has_serve=has_serve)
     if is_direct:
         settings = replace(settings, delivery=Delivery.DIRECT)
@@ -158,5 +159,5 @@ def test_the_default_settings_keep_the_promised_times(has_serve, is_direct, serv
     assert {} == {
         name: seconds
         for name, seconds in computed.items()
-        if seconds > PROMISES[name].of(servers=servers, has_serve=has_serve, is_direct=is_direct)
+        if seconds > promises[name].of(servers=servers, has_serve=has_serve, is_direct=is_direct)
     }

@@ -7,7 +7,7 @@ import pytest
 from alert_rules.alerts import SPECS
 from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT
 from alert_rules.rule_set import rule_set
-from telemetry.judging.advice import outline
+from telemetry.alerting.advice import outline
 
 RULES = rule_set(SHIPPED)
 SUBJECTS = {

@@ -19,8 +19,9 @@ from urllib.parse import urlencode
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.records import Record
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.records import AlertRecord
+from telemetry.relay.series import labels_of
 from tests.bench.figures import figure, progress, sized
 from tests.harness.monitoring import run_prometheus
 from tests.places import PLACE
@@ -29,8 +30,8 @@ from tests.tools import find
 JOBS, PROMISED_SECONDS, EVALUATIONS = sized(2_500, 5), 0.5, sized(4, 1)
 INTERVAL_MS = sized(5_000, 200)
 _ALERT = 'cluster="demo",region="global",alert="NomadJobDown"'
-_TEXT = Record("NomadJobDown", ("default", "job", "g"), 1, 1, cause="Task t failed: exit code 1.", argument="t").labels(
-    PLACE
+_TEXT = labels_of(
+    AlertRecord("NomadJobDown", ("default", "job", "g"), 1, 1, cause="Task t failed: exit code 1.", argument="t"), PLACE
 )[-1]
 _RECORD = f'namespace="default",task_group="g",together="yes",text="{_TEXT}"'
 _STEP = "outrider:open_jobs"

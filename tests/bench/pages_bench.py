@@ -20,10 +20,10 @@ import requests
 
 from compose.lab.local.settings import default_agent_command
 from compose.serve.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
-from compose.serve.state import RegionState
-from telemetry.history.availability import Kind
-from telemetry.history.store import Store
-from telemetry.jobs.spans import OPEN
+from compose.serve.state import RegionFiles
+from telemetry.history.availability import IntervalKind
+from telemetry.history.store import HistoryStore
+from telemetry.jobs.intervals import OPEN
 from tests.bench.figures import figure, progress, sized, spread
 from tests.bench.large_cluster import serve
 from tests.harness.ports import free_ports
@@ -35,7 +35,7 @@ JOBS, OUTAGES_EACH, RUNS, VISITORS, AIM_SECONDS = sized(20_000, 8), 3, sized(3, 
 def write_history(file: Path) -> None:
     now, dice = time.time(), random.Random(1)
     since = now - DAYS * DAY_SECONDS
-    with Store(file).past() as database:
+    with HistoryStore(file).past() as database:
         database.executemany(
             "INSERT INTO jobs (id, namespace, job, team, type, state, last_success, next_launch, running_since,"
             " first_seen, last_seen) VALUES (?, 'default', ?, '', 'service', 'up', 0, 0, 0, ?, ?)",
@@ -44,7 +44,7 @@ def write_history(file: Path) -> None:
         starts = ((number, dice.uniform(since, now - 3_600)) for number in range(JOBS) for _ in range(OUTAGES_EACH))
         database.executemany(
             "INSERT INTO stretches (job, start, kind, task_group, stop) VALUES (?, ?, ?, 'app', ?)",
-            ((number, at, Kind.DOWN, at + dice.uniform(5, 900)) for number, at in starts),
+            ((number, at, IntervalKind.DOWN, at + dice.uniform(5, 900)) for number, at in starts),
         )
         days = (since + day * DAY_SECONDS for day in range(DAYS))
         database.executemany("INSERT INTO seen VALUES ('*', ?, ?)", ((at, at + DAY_SECONDS - 30) for at in days))
@@ -102,7 +102,7 @@ def main() -> None:
     with ExitStack() as stack:
         folder, port = Path(stack.enter_context(tempfile.TemporaryDirectory())), free_ports(1)[0]
         progress("writing the history")
-        write_history(RegionState(folder, "c", "global").history_file)
+        write_history(RegionFiles(folder, "c", "global").history_file)
         context = multiprocessing.get_context("spawn")
         addresses, counts = context.Queue(), context.Array("q", 4)
         nomad = context.Process(target=serve, args=("nomad", JOBS, addresses, counts), daemon=True)

@@ -17,14 +17,14 @@ from random import Random
 import msgspec
 
 from compose.lab.local.settings import default_agent_command
-from compose.serve.chronicle import KEPT_MAX, Chronicle
-from compose.serve.state import RegionState
+from compose.serve.evidence.incidents import KEPT_MAX, IncidentHistory
+from compose.serve.state import RegionFiles
+from telemetry.alerting.records import AlertRecord
 from telemetry.history import tables
-from telemetry.history.availability import KEPT_SECONDS, Kind, Outcome, Run, State
-from telemetry.history.keeper import Keeper
-from telemetry.history.logbook import Changes, Row
-from telemetry.history.store import Store
-from telemetry.judging.records import Record
+from telemetry.history.availability import KEPT_SECONDS, AvailabilityState, IntervalKind, Outcome, StoredRun
+from telemetry.history.buffer import HistoryWrite, JobRow
+from telemetry.history.job_history import JobHistory
+from telemetry.history.store import HistoryStore
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.bench.figures import figure, progress, sized
 from tests.compose.why.test_history import Serving
@@ -37,17 +37,23 @@ def month(random):
     """Return the changes of a month, and its alerts."""
     began = NOW - KEPT_SECONDS
     keys = [(f"namespace-{number % 20}", f"job-{number}") for number in range(JOBS)]
-    changes, records = Changes(is_whole=True), []
+    changes, records = HistoryWrite(is_whole=True), []
     changes.seen = {("*", began + day * DAY + 60): began + (day + 1) * DAY for day in range(30)}
     for number, key in enumerate(keys):
-        changes.jobs[key] = Row(f"team-{number % 50}", "service" if number % 10 else "periodic", State.UP), began, began
+        changes.jobs[key] = (
+            JobRow(f"team-{number % 50}", "service" if number % 10 else "periodic", AvailabilityState.UP),
+            began,
+            began,
+        )
         for at in (NOW - DAY * day - 100 for day in range(0 if number % 10 else tables.RUNS_EACH)):
-            changes.runs[key, at] = Run(at, at + 50, Outcome.FAILED if random.random() < 0.1 else Outcome.SUCCEEDED)
+            changes.runs[key, at] = StoredRun(
+                at, at + 50, Outcome.FAILED if random.random() < 0.1 else Outcome.SUCCEEDED
+            )
     for number in range(OUTAGES):
         key, start = random.choice(keys), began + random.random() * (KEPT_SECONDS - 1_000)
-        changes.stretches[key, "g", Kind.DOWN, start] = end = start + random.uniform(2, 900)
+        changes.intervals[key, "g", IntervalKind.DOWN, start] = end = start + random.uniform(2, 900)
         if number < KEPT_MAX:
-            records.append(Record("NomadJobDown", (*key, "g"), start, 1, cause="Exit code 1.", ended_at=end))
+            records.append(AlertRecord("NomadJobDown", (*key, "g"), start, 1, cause="Exit code 1.", ended_at=end))
     return changes, records
 
 
@@ -63,16 +69,16 @@ def timed(name, work, aim=None):
 def main():
     """Print the figures."""
     with tempfile.TemporaryDirectory(prefix="report-") as folder, ExitStack() as stack:
-        state, (changes, records) = RegionState(Path(folder), "c", "global"), month(Random(1))
-        store = Store(state.history_file)
+        state, (changes, records) = RegionFiles(Path(folder), "c", "global"), month(Random(1))
+        store = HistoryStore(state.history_file)
         with store.past() as database:
             timed("write", partial(tables.write, database, changes, "", "mark"))
             timed("prune", lambda: tables.prune(database, NOW))
         changes = None
-        Chronicle(state.incidents_file).take(records, {}, NOW)
+        IncidentHistory(state.incidents_file).take(records, {}, NOW)
         print(figure("report.file", store.path.stat().st_size / 1e6, "MB"))
-        keeper = Keeper(store, ManualClock(NOW))
-        assert JOBS == len(timed("strips", lambda: keeper.availability(NOW - KEPT_SECONDS, NOW, slices=30), 1.0))
+        job_history = JobHistory(store, ManualClock(NOW))
+        assert JOBS == len(timed("strips", lambda: job_history.availability(NOW - KEPT_SECONDS, NOW, slices=30), 1.0))
 
         serving = Serving(Path(folder), stack)
         serving.nomad.answers["/v1/job/-/allocations"] = 200, b"[]"

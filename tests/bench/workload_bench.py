@@ -26,7 +26,7 @@ from compose.lab.drill.ports import BLOCK
 from compose.lab.drill.randomized.stage import Stage, StageSettings
 from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
-from telemetry.history.store import Store
+from telemetry.history.store import HistoryStore
 from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, REQUESTS, serve
@@ -139,7 +139,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         process, port = stack.enter_context(_serving(commit, folder, "-f", file))
         found = measure(jobs, process, port, counts)
-        history = Store(folder / "history@bench@global.sqlite")
+        history = HistoryStore(folder / "history@bench@global.sqlite")
         wait_until(lambda: history.read("default", "purged-1", time.time()).allocations, 120, "a failure is saved")
         return found | ({("check_to_alert", "s"): _seconds_to_alert(port, counts)} if provider == "nomad" else {})
 

@@ -13,8 +13,8 @@ from click.testing import CliRunner
 
 from agent.cli.agent_info import agent_info
 from compose.commands.exporter import exporter_command
+from compose.install.builder.serve_files import policy_text
 from compose.lab.local.settings import default_agent_command
-from compose.serve.files import policy_text
 from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad.source import Source

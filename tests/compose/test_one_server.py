@@ -2,13 +2,13 @@
 
 import pytest
 
-from alert_rules.messages import Messages
 from compose.inspection.why.cluster import outage_commands
 from compose.install.builder.generate import artefacts
+from compose.serve.outbox.messages import Messages
 from compose.settings.file import parse_settings
-from telemetry.judging.alerts import NO_LEADER, QUORUM_LOST
+from telemetry.alerting.alerts import NO_LEADER, QUORUM_LOST
 from telemetry.shared.commands import Place
-from tests.telemetry.judging.test_quorum import healthy
+from tests.telemetry.cluster.test_quorum import healthy
 
 
 def settings(size, more=""):
@@ -17,7 +17,7 @@ def settings(size, more=""):
 
 
 def page(region):
-    [record] = [*region.ledger.open(QUORUM_LOST).values(), *region.ledger.open(NO_LEADER).values()]
+    [record] = [*region.alert_store.open(QUORUM_LOST).values(), *region.alert_store.open(NO_LEADER).values()]
     return Messages(settings(region.expected).rules, "c", "global", {}).message(record, Place(), "").annotations
 
 

@@ -7,13 +7,13 @@ import pytest
 
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_unlisted
-from compose.serve.files import UNIT_FILE, serve_files
+from compose.install.builder.serve_files import UNIT_FILE, serve_files
 from compose.serve.plan import Options, read_plan
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.advice import advice
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging.advice import advice
-from telemetry.judging.alerts import BY_NAME
 from telemetry.scrape.configuration import scrape_configs
 from tests.places import FOR_NOMAD, PLACE
 

@@ -4,12 +4,12 @@ import pytest
 
 from compose.serve.prometheus_watch import prometheus_watch
 from compose.settings.file import parse_settings
+from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
+from telemetry.alerting.store import AlertStore
 from telemetry.apis.job_login import FILE_VARIABLE
+from telemetry.cluster.storage import Storage, evaluate_storage
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.storage import Storage, judge_storage
 from telemetry.shared.clock import SystemClock
 from tests.alert_rules.asking import Question, ask
 from tests.tools import find
@@ -40,16 +40,16 @@ def watch(text, region="global"):
 
 @pytest.mark.parametrize(("is_open", "phases"), COURSES.values(), ids=COURSES)
 def test_the_record_follows_the_evidence(is_open, phases):
-    ledger, now = Ledger(), 1_000.0
+    alert_store, now = AlertStore(), 1_000.0
 
     for seconds, answers, is_scraped in phases:
         for _ in range(seconds):
             now += 1
-            record = ledger.open(PROMETHEUS_UNAVAILABLE).get(())
-            said = judge_storage(dict(zip("ab", answers, strict=False)), record, is_scraped=is_scraped)
-            ledger.judge({PROMETHEUS_UNAVAILABLE: said}, now)
+            record = alert_store.open(PROMETHEUS_UNAVAILABLE).get(())
+            said = evaluate_storage(dict(zip("ab", answers, strict=False)), record, is_scraped=is_scraped)
+            alert_store.evaluate({PROMETHEUS_UNAVAILABLE: said}, now)
 
-    assert is_open == bool(ledger.open(PROMETHEUS_UNAVAILABLE))
+    assert is_open == bool(alert_store.open(PROMETHEUS_UNAVAILABLE))
 
 
 def test_only_the_first_region_watches_and_only_with_direct_delivery():
@@ -70,9 +70,9 @@ def test_one_request_for_the_metrics_is_not_scraping():
     exporter = RegionExporter(ExporterSettings(servers=servers), SystemClock())
 
     exporter.metrics("")
-    assert not exporter.board.is_scraped_since(0.0)
+    assert not exporter.region_state.is_scraped_since(0.0)
     exporter.metrics("")
-    assert exporter.board.is_scraped_since(0.0)
+    assert exporter.region_state.is_scraped_since(0.0)
 
 
 @pytest.mark.skipif(not find("promtool"), reason="`make tools` brings promtool")

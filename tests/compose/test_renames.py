@@ -7,16 +7,16 @@ import pytest
 
 from compose.serve import renames
 from compose.serve.changes import with_successors
-from compose.serve.delivery.entries import Entry, fingerprint_of
 from compose.serve.notify import region as notifications
 from compose.serve.notify.region import Standalone
+from compose.serve.outbox.entries import OutboxEntry, fingerprint_of
 from compose.serve.plan import Options, plan_of
 from compose.serve.renames import KnownRegions
-from compose.serve.service import Service, Watched
+from compose.serve.service import WatchedRegion, WatchedRegions
 from compose.settings.file import parse_settings
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.judging.records import Record
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
 
@@ -106,31 +106,31 @@ def test_a_region_whose_name_begins_alike_keeps_its_files(tmp_path):
 @pytest.mark.parametrize("standalone", [None, Standalone()])
 def test_a_reload_ends_only_the_alerts_of_a_removed_nomad(tmp_path, monkeypatch, standalone):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
-    monkeypatch.setattr(Watched, "deliver", lambda *_: None)
+    monkeypatch.setattr(WatchedRegion, "deliver", lambda *_: None)
     monkeypatch.setattr(notifications, "STOP_SECONDS", 0.0)
-    service = Service(replace(plan(a=1, b=2), standalone=standalone), tmp_path, SystemClock())
+    service = WatchedRegions(replace(plan(a=1, b=2), standalone=standalone), tmp_path, SystemClock())
     for (cluster, _), watched in service.regions.items():
-        record = Record(alert="NomadJobDown", subject=("default", "shop", "main"), number=1, opened_at=1.0)
-        entry = Entry(labels={"cluster": cluster}, record=record, starts_at=1.0, announced_at=1.0)
-        watched.delivery._source.outbox.entries[fingerprint_of(entry.labels)] = entry
-    removed = service.regions["b", "global"].delivery._source.outbox
+        record = AlertRecord(alert="NomadJobDown", subject=("default", "shop", "main"), number=1, opened_at=1.0)
+        entry = OutboxEntry(labels={"cluster": cluster}, record=record, starts_at=1.0, announced_at=1.0)
+        watched.delivery._feed.outbox.entries[fingerprint_of(entry.labels)] = entry
+    removed = service.regions["b", "global"].delivery._feed.outbox
 
     service.follow(replace(plan(b=1, c=3), standalone=standalone))
     service.stop()
 
-    [entry] = service.regions["b", "global"].delivery._source.outbox.entries.values()
+    [entry] = service.regions["b", "global"].delivery._feed.outbox.entries.values()
     assert ({"cluster": "a"}, True) == (entry.labels, entry.is_firing)
     assert not any(entry.is_firing for entry in removed.entries.values())
     assert {"a": "b"} == service.known.present_names
     if not standalone:
-        assert service.regions["c", "global"].delivery._source.outbox.is_of_other_region(fingerprint_of(entry.labels))
+        assert service.regions["c", "global"].delivery._feed.outbox.is_of_other_region(fingerprint_of(entry.labels))
 
 
 def test_the_servers_of_one_nomad_do_not_succeed_those_of_another(tmp_path, monkeypatch):
-    monkeypatch.setattr(Watched, "watch", lambda *_: None)
-    monkeypatch.setattr(Watched, "deliver", lambda *_: None)
-    monkeypatch.setattr(Watched, "discovery", object())
-    service = Service(plan(a=1, b=2), tmp_path, SystemClock())
+    monkeypatch.setattr(WatchedRegion, "watch", lambda *_: None)
+    monkeypatch.setattr(WatchedRegion, "deliver", lambda *_: None)
+    monkeypatch.setattr(WatchedRegion, "discovery", object())
+    service = WatchedRegions(plan(a=1, b=2), tmp_path, SystemClock())
     service.stop()
 
     assert plan(a=2, b=1).regions == with_successors(plan(a=2, b=1), service).regions

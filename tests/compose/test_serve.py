@@ -19,21 +19,21 @@ from click.testing import CliRunner
 
 from alert_rules.rule_set import rule_set
 from compose.commands.serve import serve_command
+from compose.install.builder.serve_files import POLICY_FILE, UNIT_FILE, build_warnings, serve_files
 from compose.lab.local.settings import default_agent_command
-from compose.serve.files import POLICY_FILE, UNIT_FILE, build_warnings, serve_files
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.serve.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.peers import FAILURES_MAX, PeerReader, with_peers
 from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
-from telemetry.judging.records import CauseFacts, Record
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
 from tests.harness.waiting import wait_until
@@ -106,7 +106,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "results"),
     [
         ("serve: {address: 'http://a:4650'}", "serve.address is 'http://a:4650'; write host:port, \"a:4650\""),
         ("serve: {address: '0.0.0.0:4650'}", "write an address at which Prometheus can reach `outrider serve`"),
@@ -120,9 +120,9 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
         ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another `serve.name`"),
     ],
 )
-def test_a_wrong_setting_is_one_error(text, said):
+def test_a_wrong_setting_is_one_error(text, results):
     """It names the line, the value and the remedy."""
-    with pytest.raises(SettingsError, match=rf"outrider\.yaml:3: .*{re.escape(said)}"):
+    with pytest.raises(SettingsError, match=rf"outrider\.yaml:3: .*{re.escape(results)}"):
         parse_settings(ONE + text)
 
 
@@ -147,9 +147,9 @@ def test_build_warns_of_a_token_file_that_is_closed_to_prometheus(tmp_path, mode
     token.write_text("secret")
     token.chmod(mode)
 
-    said = "".join(build_warnings(parse_settings(f"{ONE}scrape: {{token_file: {token}}}")))
+    results = "".join(build_warnings(parse_settings(f"{ONE}scrape: {{token_file: {token}}}")))
 
-    assert is_warned == (f"Prometheus probably cannot read {token}: it has mode 0600" in said)
+    assert is_warned == (f"Prometheus probably cannot read {token}: it has mode 0600" in results)
 
 
 class Running:
@@ -161,8 +161,8 @@ class Running:
         self.token.write_text("first-token")
         self.east, self.west = east, west
         self.plan = read_plan(Options(file=self.file, api=ApiSettings(), token_file=self.token))
-        self.server = Server(("127.0.0.1", 0))
-        self.server.service = Service(self.plan, self.state, SystemClock())
+        self.server = ServePort(("127.0.0.1", 0))
+        self.server.service = WatchedRegions(self.plan, self.state, SystemClock())
         threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
 
     def get(self, path):
@@ -175,7 +175,7 @@ class Running:
 
     def restart(self):
         self.server.service.stop()
-        self.server.service = Service(self.plan, self.state, SystemClock())
+        self.server.service = WatchedRegions(self.plan, self.state, SystemClock())
 
     def close(self):
         self.server.shutdown()
@@ -230,23 +230,25 @@ def test_a_restart_with_a_revoked_token_drops_no_target(running):
 
 def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(running, caplog):
     """An address that is no `serve` is logged once, and stops nothing."""
-    ledger = running.server.service.regions["c", "east"].exporter.board.ledger
-    first, second = (Record("NomadZoneDown", (zone,), 1.0, 3, ended_at=4e9, facts=CauseFacts()) for zone in "ab")
+    alert_store = running.server.service.regions["c", "east"].exporter.region_state.alert_store
+    first, second = (
+        AlertRecord("NomadZoneDown", (zone,), 1.0, 3, ended_at=4e9, details=CauseDetails()) for zone in "ab"
+    )
     wrong, url = running.get("/livez").url, running.get("/state?cluster=c&region=east").url
     settings = replace(running.server.service.plan.regions["c", "east"].exporter, peers=(wrong, url))
 
-    ledger.learn([first], 0.0)
-    board = Board(replace(settings, memory=with_peers(settings)), 0.0)
-    assert [first] == board.ledger.records()
+    alert_store.learn([first], 0.0)
+    region_state = RegionState(replace(settings, saved_state=with_peers(settings)), 0.0)
+    assert [first] == region_state.alert_store.records()
 
-    ledger.learn([second], 0.0)
+    alert_store.learn([second], 0.0)
     for reader in [
-        PeerReader(each, Reading(board, Journal(), SystemClock())) for each in settings.peers
+        PeerReader(each, Reading(region_state, Journal(), SystemClock())) for each in settings.peers
     ] * FAILURES_MAX:
         reader.step()
-    assert [first, second] == board.ledger.records()
+    assert [first, second] == region_state.alert_store.records()
     assert 1 == caplog.text.count("cannot compare alerts")
-    assert [1, 0] == [value for metric, value, _ in board.sample(0.0) if metric is PEER_UNREACHABLE]
+    assert [1, 0] == [value for metric, value, _ in region_state.sample(0.0) if metric is PEER_UNREACHABLE]
 
 
 def test_the_settings_of_its_alerts_reach_serve(tmp_path):
@@ -258,7 +260,7 @@ def test_the_settings_of_its_alerts_reach_serve(tmp_path):
     [plan] = read_plan(Options(file=file, api=ApiSettings())).regions.values()
 
     assert {("NomadManyClientsDown", "clients"): 5, ("NomadJobDown", "for"): 10} == plan.exporter.thresholds.chosen
-    assert plan.exporter.thresholds == Board(plan.exporter, 0.0).ledger.thresholds
+    assert plan.exporter.thresholds == RegionState(plan.exporter, 0.0).alert_store.thresholds
     assert ("spot",) == plan.exporter.elastic_pools
     assert tuple(f"http://{host}:1/state?cluster=c&region=global" for host in "ab") == plan.exporter.peers
 
@@ -291,7 +293,7 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "results"),
     [
         (ONE + "serve: {token_file: absent}", "absent: the token cannot be read"),
         ("cluster: c\ndiscovery: consul\nexpected_servers: 3\n", "region global: no server to watch"),
@@ -301,13 +303,13 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
         ),
     ],
 )
-def test_what_keeps_it_from_starting_is_one_error(tmp_path, text, said):
+def test_what_keeps_it_from_starting_is_one_error(tmp_path, text, results):
     """Nothing listens, and there is no traceback."""
     (tmp_path / "outrider.yaml").write_text(text)
 
     done = CliRunner().invoke(serve_command, ["-f", str(tmp_path / "outrider.yaml")], env={"NOMAD_TOKEN": ""})
 
-    assert (1, True) == (done.exit_code, said in done.output), done.output
+    assert (1, True) == (done.exit_code, results in done.output), done.output
 
 
 def test_systemd_accepts_the_unit(tmp_path):
@@ -345,10 +347,13 @@ def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
             try:
                 url = wait_until(lambda: re.findall(r"at (http://\S+)/", log.read_text()), 90, "it listens")[1][0]
                 wait_until(lambda: "the-token" in json.dumps([each[1] for each in nomad.requests]), 60, "it asks")
-                for text, said in (("[", "not reloaded"), (yaml.safe_dump(settings | {"regions": regions}), "c/west")):
+                for text, results in (
+                    ("[", "not reloaded"),
+                    (yaml.safe_dump(settings | {"regions": regions}), "c/west"),
+                ):
                     file.write_text(text)
                     process.send_signal(signal.SIGHUP)
-                    wait_until(lambda said=said: said in log.read_text(), 60, said)
+                    wait_until(lambda results=results: results in log.read_text(), 60, results)
                 assert requests.get(f"{url}/metrics?region=west", timeout=60).ok
                 process.terminate()
                 assert 0 == process.wait(60)

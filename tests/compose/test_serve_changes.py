@@ -3,9 +3,9 @@
 import re
 from types import SimpleNamespace
 
+from compose.install.builder.serve_files import UNIT_FILE, serve_files
 from compose.serve.changes import Changes, successors
-from compose.serve.files import UNIT_FILE, serve_files
-from compose.serve.plan import Plan
+from compose.serve.plan import ServePlan
 from compose.settings.file import load_settings
 from compose.settings.topology import load_consuls
 from telemetry.scrape.description import Region, Target
@@ -13,7 +13,7 @@ from telemetry.scrape.description import Region, Target
 
 def test_a_changed_file_is_due_once_it_has_settled(tmp_path):
     """It is due only once, even if it is wrong."""
-    changes, service = Changes(tmp_path / "a"), SimpleNamespace(plan=Plan(None, {}))
+    changes, service = Changes(tmp_path / "a"), SimpleNamespace(plan=ServePlan(None, {}))
     (tmp_path / "a").write_text("new")
 
     assert [False, True, False] == [changes.are_due(service) for _ in range(3)]

@@ -16,13 +16,13 @@ from click.testing import CliRunner
 
 from compose.commands.report import report_command
 from compose.inspection.why.history import HistorySource
+from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
-from compose.serve.snapshots import Snapshot
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.cluster import quorum
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.judging import quorum
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
 from tests.compose.locating.fleet import REGIONS, Address, Fleet
@@ -45,16 +45,16 @@ class Company:
             self.set_answer(key, Answer.LEADER)
 
     def serve(self, name, *clusters):
-        server = self._stack.enter_context(Server(("127.0.0.1", 0)))
+        server = self._stack.enter_context(ServePort(("127.0.0.1", 0)))
         address = f"127.0.0.1:{server.server_address[1]}"
         file = self.fleet.write(name, *clusters)
         file.write_text(f"{file.read_text()}serve: {{address: '{address}'}}")
         state = self._folder / file.stem
         state.mkdir()
-        server.service = Service(read_plan(Options(file=file, api=ApiSettings())), state, SystemClock())
+        server.service = WatchedRegions(read_plan(Options(file=file, api=ApiSettings())), state, SystemClock())
         self._stack.callback(server.service.stop)
         for watched in server.service.regions.values():
-            watched._witness.stop()
+            watched._snapshot_collector.stop()
             watched.history.availability = lambda *_, **__: [entry("web")]
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self._stack.callback(server.shutdown)
@@ -63,8 +63,8 @@ class Company:
     def set_answer(self, key, answer):
         exporter = self.service.regions[key].exporter
         tolerated = 0 if answer is Answer.LEADER else None
-        verdict = quorum.Quorum({"nomad-1": quorum.Server("nomad-1", answer)}, tolerated=tolerated)
-        status = exporter.status()._replace(quorum=verdict)
+        servers = quorum.Quorum({"nomad-1": quorum.Server("nomad-1", answer)}, tolerated=tolerated)
+        status = exporter.status()._replace(quorum=servers)
         exporter.status = lambda: status
 
     def sign_in(self, *clusters):
@@ -111,7 +111,7 @@ def places(done):
 
 
 def test_the_first_page_has_what_is_open_anywhere_and_a_row_for_each_region(company):
-    company.service.regions[STAGING].exporter.board.ledger.learn([down("web")], NOW)
+    company.service.regions[STAGING].exporter.region_state.alert_store.learn([down("web")], NOW)
     assert "web" not in company.get()
     company.sign_in("production", "staging")
 
@@ -237,8 +237,8 @@ def test_commands_that_were_stored_without_a_place_get_one(company):
     with_place = "nomad job status -address http://a:1 -region us bad"
     record = down(lasted=10)
     stored = f"nomad job revert {arguments}", "outrider why", with_place
-    snapshot = Snapshot(record.job, (record.opened_at,), NOW, next=stored)
-    company.service.regions[US].chronicle.take([record], {}, NOW, [snapshot])
+    snapshot = JobSnapshot(record.job, (record.opened_at,), NOW, next=stored)
+    company.service.regions[US].incident_history.take([record], {}, NOW, [snapshot])
     company.sign_in("production")
 
     evidence = section(company.get(f"{LINK}&at={record.opened_at:.0f}"), "evidence")

@@ -8,24 +8,24 @@ import pytest
 from msgspec.structs import replace
 
 from compose.inspection.why.answer import Answer
-from compose.serve import snapshots
-from compose.serve.chronicle import KEPT_SECONDS, Chronicle
-from compose.serve.snapshots import EACH_JOB_MAX, Snapshot, kept, snapshot_of
-from compose.serve.witness import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
-from telemetry.explaining.evidence import Evidence
-from telemetry.judging.records import CauseFacts, Record, Shared
-from telemetry.judging.stored import unpacked
+from compose.serve.evidence import snapshots
+from compose.serve.evidence.collector import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
+from compose.serve.evidence.incidents import KEPT_SECONDS, IncidentHistory
+from compose.serve.evidence.snapshots import EACH_JOB_MAX, JobSnapshot, kept, snapshot_of
+from telemetry.alerting.records import AlertRecord, CauseDetails, SharedIncident
+from telemetry.alerting.stored import unpacked
+from telemetry.explaining.evidence import JobEvidence
 from tests.compose.why.bodies import allocation
 
 RELEASED = Path(__file__).parents[1] / "releases/d34599e1/serve/incidents@production@global.json"
 
 
 def down(job, at=100.0, alert="NomadJobDown", group="g", **more):
-    return unpacked([Record(alert, ("ns", job, group), at, 1, **more)])[0]
+    return unpacked([AlertRecord(alert, ("ns", job, group), at, 1, **more)])[0]
 
 
 def about(record, **more):
-    return Snapshot(record.job, (record.opened_at,), record.opened_at + 1, **more)
+    return JobSnapshot(record.job, (record.opened_at,), record.opened_at + 1, **more)
 
 
 def taken(records, seconds=600):
@@ -33,15 +33,15 @@ def taken(records, seconds=600):
     turns, jobs = Turns(), []
     for now in range(seconds):
         if turn := turns.next(records, now):
-            turns.done(Snapshot(*turn, now))
+            turns.done(JobSnapshot(*turn, now))
             jobs.append(turn[0][1])
     return jobs
 
 
 def test_of_a_large_incident_a_few_jobs_are_read_and_the_culprit_first():
-    shared = Shared("1f", "title", "JOB ns/job-700", 90.0, 100.0, is_page=True)
+    shared = SharedIncident("1f", "title", "JOB ns/job-700", 90.0, 100.0, is_page=True)
 
-    jobs = taken([down(f"job-{each}", incident="1f", shared=shared) for each in range(1_000)], 15)
+    jobs = taken([down(f"job-{each}", incident="1f", shared_incident=shared) for each in range(1_000)], 15)
 
     assert ("job-700", EACH_INCIDENT_MAX) == (jobs[0], len(jobs))
 
@@ -68,7 +68,7 @@ def test_a_snapshot_is_small_and_has_no_age_or_truncated_command():
     answer = Answer(
         state="Down since 12:00:00 UTC (4m 2s ago).", is_well=False, events=("x" * 9_999,) * 99, next=("a", "b" * 999)
     )
-    evidence = Evidence(namespace="ns", name="web", now=5.0, allocations=tuple(map(allocation, range(1, 500))))
+    evidence = JobEvidence(namespace="ns", name="web", now=5.0, allocations=tuple(map(allocation, range(1, 500))))
 
     found = snapshot_of(answer, evidence, (1.0,), ())
 
@@ -96,16 +96,16 @@ def test_evidence_outlives_a_restart_and_goes_with_its_incident_and_logs_go_with
     file, record = tmp_path / "f", down("web")
     failed, snapshot = (
         about(record, problem="no answer"),
-        about(record, cause="exit 1", stderr=("secret",), facts=CauseFacts()),
+        about(record, cause="exit 1", stderr=("secret",), details=CauseDetails()),
     )
-    Chronicle(file).take([record], {}, 200.0, [failed, snapshot], keeps_logs=True)
+    IncidentHistory(file).take([record], {}, 200.0, [failed, snapshot], keeps_logs=True)
 
-    chronicle = Chronicle(file)
+    incident_history = IncidentHistory(file)
 
-    assert ([snapshot], []) == (chronicle.evidence([record]), chronicle.evidence([down("web", 900.0)]))
-    chronicle.take([replace(record, ended_at=300.0)], {}, 300.0)
+    assert ([snapshot], []) == (incident_history.evidence([record]), incident_history.evidence([down("web", 900.0)]))
+    incident_history.take([replace(record, ended_at=300.0)], {}, 300.0)
     assert (True, False) == ("exit 1" in file.read_text(), "secret" in file.read_text())
-    chronicle.take([], {}, 301.0 + KEPT_SECONDS)
+    incident_history.take([], {}, 301.0 + KEPT_SECONDS)
     assert "exit 1" not in file.read_text()
 
 
@@ -117,7 +117,7 @@ def test_a_released_file_opens_whole_and_keeps_its_format(tmp_path, caplog):
     ]
     file.write_text(json.dumps(old))
 
-    Chronicle(file).take([down("web", at)], {}, at, [about(down("web", at))])
+    IncidentHistory(file).take([down("web", at)], {}, at, [about(down("web", at))])
 
     new = json.loads(file.read_text())
     old["ended"] = [each | {"facts": {}} for each in old["ended"]]  # Earlier releases ignore this field.

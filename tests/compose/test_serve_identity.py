@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from compose.commands import report
-from compose.commands.alert_trial import NotDelivered, send_through_serve
+from compose.commands.alert_test import NotDelivered, send_through_serve
 from compose.inspection.why.history import HistorySource
 from compose.install.builder.forecast import firing
 from compose.install.deploy import rollout
-from compose.serve.delivery.trial import Trial
+from compose.serve.alertmanager.alert_test import AlertTestRequest
 from compose.settings.deploy import DeploySettings
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
@@ -36,7 +36,7 @@ def ask_report_with_password(settings, nomad):
 
 def ask_alert_test(settings, _):
     with suppress(NotDelivered):
-        send_through_serve(settings, Trial(cluster="c", severity="critical"))
+        send_through_serve(settings, AlertTestRequest(cluster="c", severity="critical"))
 
 
 def ask_build(settings, _):

@@ -20,7 +20,7 @@ LINKS = ("", "jobs", "job?namespace=default&job=bad", LINK)
 def with_jobs(pages):
     pages.has(entry("bad"), entry("payroll", namespace="hr"))
     pages.store(down())
-    pages.watched.exporter.board.sight.confirm(frozenset({"default", "hr"}), NOW)
+    pages.watched.exporter.region_state.visibility.confirm(frozenset({"default", "hr"}), NOW)
     return pages
 
 
@@ -42,7 +42,7 @@ def reported(pages, token=""):
 
 def without_acls(pages, nomad, answer=(400, {}, b"ACL support disabled")):
     nomad.answer = lambda *_: answer
-    pages.watched.exporter.board.candidates = lambda: ["s1"]
+    pages.watched.exporter.region_state.candidates = lambda: ["s1"]
     pages.service.tend()
     wait_until(pages.watched.state.acls_file.exists, 30, "the ACL mode is saved")
     return pages

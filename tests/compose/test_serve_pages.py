@@ -12,30 +12,38 @@ import pytest
 from msgspec.structs import replace
 
 from compose.serve import month
-from compose.serve.chronicle import Chronicle
+from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.snapshots import JobSnapshot
+from compose.serve.evidence.unreachable import Reachability
 from compose.serve.plan import Options, read_plan
-from compose.serve.service import Service
-from compose.serve.snapshots import Snapshot
-from compose.serve.unreachable import Reachability
+from compose.serve.service import WatchedRegions
 from compose.serve.web import jobs
 from compose.serve.web.lazy import lazy
 from compose.serve.web.site import Site, Visit
-from compose.serve.web.visitors import SESSIONS_MAX, Sessions
+from compose.serve.web.visitors import SESSIONS_MAX, VisitorSessions
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.alerting.stored import unpacked
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.cluster.quorum import Server, quorum_of
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.history.availability import JobAvailability, JobRuns, Outage, Outcome, Run, State, Times
+from telemetry.history.availability import (
+    AvailabilityState,
+    JobAvailability,
+    JobRuns,
+    Outage,
+    Outcome,
+    StoredRun,
+    Times,
+)
 from telemetry.jobs.workload import Workload
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.quorum import Server, quorum_of
-from telemetry.judging.records import Record, Shared
-from telemetry.judging.stored import unpacked
 from telemetry.nomad.answers import Answer
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
 from tests.compose.why.bodies import recorded, show
 from tests.harness.waiting import wait_until
+from tests.telemetry.alerting.test_stored_facts import opened, through_older_peer
 from tests.telemetry.exporting.fake_nomad import FakeNomad
-from tests.telemetry.judging.test_stored_facts import opened, through_older_peer
 
 NOW, DAY = float(int(time.time())), 86_400.0
 ODD = "a\"b'/<script>{{7*7}}&c"
@@ -68,14 +76,16 @@ class Pages:
         file.write_text(
             f'cluster: c\nservers: [{{name: s1, address: "{nomad.target.address}"}}]\nserve: {{history: {history}}}'
         )
-        self.service = Service(read_plan(Options(file=file, api=ApiSettings(token="serve"))), folder, SystemClock())
+        self.service = WatchedRegions(
+            read_plan(Options(file=file, api=ApiSettings(token="serve"))), folder, SystemClock()
+        )
         self.watched, self.site = self.service.regions["c", "global"], Site()
 
     def store(self, *records, snapshots=(), submitted=None):
         """Store ended records. The ledger gets the open ones, and no snapshot is taken of them."""
-        self.watched._witness.stop()
-        self.watched.exporter.board.ledger.learn([each for each in records if not each.ended_at], NOW)
-        self.watched.chronicle.take(records, submitted or {}, NOW, snapshots, keeps_logs=True)
+        self.watched._snapshot_collector.stop()
+        self.watched.exporter.region_state.alert_store.learn([each for each in records if not each.ended_at], NOW)
+        self.watched.incident_history.take(records, submitted or {}, NOW, snapshots, keeps_logs=True)
 
     def answer(self, link, visitor="root"):
         form = {"cluster": "c", "token": visitor}
@@ -88,9 +98,9 @@ class Pages:
         return self.answer(link, visitor).body.decode()
 
     def has(self, *found, outages=(), runs=None):
-        keeper = self.watched.history
-        keeper.availability = lambda *_, **__: list(found)
-        keeper.outages, keeper.runs = lambda *_: list(outages), lambda *_: runs or JobRuns()
+        job_history = self.watched.history
+        job_history.availability = lambda *_, **__: list(found)
+        job_history.outages, job_history.runs = lambda *_: list(outages), lambda *_: runs or JobRuns()
 
 
 @pytest.fixture
@@ -104,9 +114,9 @@ def nomad():
 @pytest.fixture
 def serve(tmp_path, nomad, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
-    monkeypatch.setattr("compose.serve.witness.PAUSE_SECONDS", 0.02)
+    monkeypatch.setattr("compose.serve.evidence.collector.PAUSE_SECONDS", 0.02)
     monkeypatch.setattr(month, "REUSE", 0)
-    monkeypatch.setattr(month, "PATIENCE_SECONDS", 60.0)
+    monkeypatch.setattr(month, "TIMEOUT_SECONDS", 60.0)
     started = []
 
     def start(history="{}"):
@@ -118,15 +128,18 @@ def serve(tmp_path, nomad, monkeypatch):
         each.service.stop()
 
 
-def down(job="bad", ago=100.0, lasted=0.0, namespace="default", shared=None, **more):
-    more = {"about": shared.title if shared else f"Job {namespace}/{job} is down.", "shared": shared} | more
-    ended_at, incident = lasted and NOW - ago + lasted, shared.incident if shared else ""
-    return unpacked([Record("NomadJobDown", (namespace, job, "g"), NOW - ago, 1, incident, ended_at=ended_at, **more)])[
-        0
-    ]
+def down(job="bad", ago=100.0, lasted=0.0, namespace="default", shared_incident=None, **more):
+    more = {
+        "about": shared_incident.title if shared_incident else f"Job {namespace}/{job} is down.",
+        "shared_incident": shared_incident,
+    } | more
+    ended_at, incident = lasted and NOW - ago + lasted, shared_incident.incident if shared_incident else ""
+    return unpacked(
+        [AlertRecord("NomadJobDown", (namespace, job, "g"), NOW - ago, 1, incident, ended_at=ended_at, **more)]
+    )[0]
 
 
-def entry(job, state=State.UP, share=1.0, namespace="default", days=(), **more):
+def entry(job, state=AvailabilityState.UP, share=1.0, namespace="default", days=(), **more):
     slices = (*days, *(Times(DAY),) * (30 - len(days)))
     fields = {"team": "", "type": "service", "up_seconds": DAY, "down_seconds": 0.0, "unknown_seconds": 0.0} | more
     return JobAvailability(
@@ -143,8 +156,8 @@ def names(page):
 
 
 def witnessed(pages, record):
-    pages.watched.exporter.board.ledger.learn([record], NOW)
-    wait_until(lambda: pages.service.tend() or pages.watched.chronicle.snapshots, 30, "the evidence is stored")
+    pages.watched.exporter.region_state.alert_store.learn([record], NOW)
+    wait_until(lambda: pages.service.tend() or pages.watched.incident_history.snapshots, 30, "the evidence is stored")
 
 
 @pytest.mark.parametrize("keeps_logs", [True, False])
@@ -207,13 +220,18 @@ def test_an_old_link_opens_its_own_outage(serve):
 
 
 def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serve):
-    pages, shared = (
+    pages, shared_incident = (
         serve(),
-        Shared("1f", "Job db is down, and 1 job", "JOB data/db", NOW - 130, NOW - 100, is_page=True),
+        SharedIncident("1f", "Job db is down, and 1 job", "JOB data/db", NOW - 130, NOW - 100, is_page=True),
     )
-    records = down(shared=shared, cause="It needs data/db."), down("db", 99, 0, "data", shared, cause="Disk error.")
+    records = (
+        down(shared_incident=shared_incident, cause="It needs data/db."),
+        down("db", 99, 0, "data", shared_incident, cause="Disk error."),
+    )
     submitted = dict.fromkeys((("data", "db"), ("default", "bad"), ("default", "unrelated")), NOW - 200)
-    snapshots = [Snapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}", each.cause) for each in records]
+    snapshots = [
+        JobSnapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}", each.cause) for each in records
+    ]
     pages.store(*records, snapshots=snapshots, submitted=submitted)
 
     page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))
@@ -225,8 +243,11 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
 
 @pytest.mark.parametrize(("visitor", "more"), [("root", ""), ("default", ',namespace=~"default"')])
 def test_the_silence_of_a_shared_incident_covers_only_what_the_visitor_sees(serve, visitor, more):
-    pages, shared = serve(), Shared("1f", "2 jobs failed", "NomadJobDown", NOW - 130, NOW - 100, is_page=True)
-    pages.store(down(shared=shared), down("payroll", 99, 0, "hr", shared))
+    pages, shared_incident = (
+        serve(),
+        SharedIncident("1f", "2 jobs failed", "NomadJobDown", NOW - 130, NOW - 100, is_page=True),
+    )
+    pages.store(down(shared_incident=shared_incident), down("payroll", 99, 0, "hr", shared_incident))
 
     [link] = re.findall(r'silences/new\?filter=([^"]*)', pages.get(f"{LINK}&incident=1f", visitor))
 
@@ -247,7 +268,7 @@ def test_a_token_that_cannot_be_verified_is_not_called_wrong(serve, nomad):
 
 
 def test_a_script_that_keeps_signing_in_signs_nobody_else_out():
-    sessions = Sessions()
+    sessions = VisitorSessions()
     mine = sessions.replace("", {"c": "operator"}, NOW)
     first, *_ = (sessions.replace("", {"c": "script"}, NOW) for _ in range(SESSIONS_MAX + 5))
 
@@ -284,11 +305,11 @@ def test_jobs_are_listed_worst_first_and_paged_and_searched(serve, monkeypatch):
     pages.store(replace(down("warned"), alert="NomadJobCrashLooping"))
     pages.has(
         entry("calm", team="Shop"),
-        entry("gone", State.GONE),
+        entry("gone", AvailabilityState.GONE),
         entry("shaky", share=0.99999),
-        entry("unseen", State.UNKNOWN, None),
+        entry("unseen", AvailabilityState.UNKNOWN, None),
         entry("warned"),
-        entry("web", State.DOWN, namespace="prod", team="shop"),
+        entry("web", AvailabilityState.DOWN, namespace="prod", team="shop"),
     )
 
     assert ["prod/web", "default/warned", "default/unseen", "default/shaky"] == names(pages.get("jobs?page=x"))
@@ -317,7 +338,7 @@ def test_visitors_share_one_read_and_a_new_page_shows_at_once(serve, monkeypatch
 
 
 def test_a_slow_read_delays_no_visitor_and_is_renewed_without_one(serve, monkeypatch):
-    monkeypatch.setattr(month, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(month, "TIMEOUT_SECONDS", 0.0)
     pages, began, may_end = serve(), threading.Event(), threading.Event()
     pages.has(entry("old"))
     pages.get("jobs")
@@ -335,7 +356,7 @@ def test_a_slow_read_delays_no_visitor_and_is_renewed_without_one(serve, monkeyp
 def test_a_flapping_job_that_serves_is_not_listed_as_down(serve, is_down, words):
     pages = serve()
     pages.has(entry("bad"))
-    pages.watched.exporter.board.workload = workload = Workload()
+    pages.watched.exporter.region_state.workload = workload = Workload()
     workload.is_down = lambda _: is_down
     pages.store(down(is_flapping=True))
 
@@ -345,13 +366,13 @@ def test_a_flapping_job_that_serves_is_not_listed_as_down(serve, is_down, words)
 def test_the_job_that_holds_back_a_resolved_is_shown_in_its_new_incident(serve):
     pages = serve()
     old, new = (
-        Shared(name, "2 jobs failed", "NomadJobDown", at, at, is_page=True)
+        SharedIncident(name, "2 jobs failed", "NomadJobDown", at, at, is_page=True)
         for name, at in (("1f", NOW - 250), ("2f", NOW - 100))
     )
-    held = replace(down("held", 99, shared=replace(new, sent_as=("1f", old.title))), incident="1f")
-    pages.store(down(ago=250, lasted=60, shared=old), down(shared=new), held)
+    held = replace(down("held", 99, shared_incident=replace(new, sent_as=("1f", old.title))), incident="1f")
+    pages.store(down(ago=250, lasted=60, shared_incident=old), down(shared_incident=new), held)
 
-    found = pages.watched.chronicle.incidents(pages.watched.exporter.board.ledger.records())
+    found = pages.watched.incident_history.incidents(pages.watched.exporter.region_state.alert_store.records())
 
     assert [(2, 0), (1, NOW - 190)] == [(len(each.records), each.ended_at) for each in found]
 
@@ -370,7 +391,7 @@ def test_the_page_of_a_job_links_each_outage_to_its_incident(serve, nomad):
     pages = serve()
     pages.store(down(ago=900, lasted=90, cause="first"), down(cause="second"))
     outages = Outage(NOW - 130, None, 130), Outage(NOW - 500, NOW - 495, 5), Outage(NOW - 930, NOW - 840, 90)
-    pages.has(entry("bad", State.DOWN), outages=outages)
+    pages.has(entry("bad", AvailabilityState.DOWN), outages=outages)
 
     page = pages.get("job?namespace=default&job=bad", "default")
 
@@ -390,8 +411,8 @@ def test_the_page_of_a_job_links_each_outage_to_its_incident(serve, nomad):
 
 def test_the_page_of_a_periodic_job_has_its_runs(serve):
     pages = serve()
-    runs = Run(NOW - 60, NOW - 55, Outcome.FAILED, "exit code 7"), Run(NOW - 120, None, Outcome.MISSED)
-    pages.has(entry("backup", State.FAILED, None, type="periodic"), runs=JobRuns(runs, NOW - 170, NOW + 30))
+    runs = StoredRun(NOW - 60, NOW - 55, Outcome.FAILED, "exit code 7"), StoredRun(NOW - 120, None, Outcome.MISSED)
+    pages.has(entry("backup", AvailabilityState.FAILED, None, type="periodic"), runs=JobRuns(runs, NOW - 170, NOW + 30))
 
     page = pages.get("job?namespace=default&job=backup")
 
@@ -423,7 +444,7 @@ def test_rights_that_cannot_be_verified_hide_the_jobs_and_say_so(serve, nomad):
 
 def test_odd_names_stay_text_and_their_links_work(serve):
     pages, record = serve(), down(ODD, cause=ODD)
-    pages.store(record, snapshots=[Snapshot(record.job, (record.opened_at,), NOW, ODD, ODD, events=(ODD,))])
+    pages.store(record, snapshots=[JobSnapshot(record.job, (record.opened_at,), NOW, ODD, ODD, events=(ODD,))])
     pages.has(entry(ODD, team=ODD), outages=[Outage(NOW - 130, None, 130)])
 
     for start in ("", "jobs?q=<script>"):
@@ -462,12 +483,12 @@ def test_an_unreachable_region_has_a_record_with_its_last_jobs(serve, tmp_path):
     silent, back = (quorum_of([Server("s1", answer)]) for answer in (Answer.SILENT, Answer.LEADER))
     region = Reachability("global", lambda: [("default", ODD)], None)
     assert [] == region.follow(silent, NOW - 100, has_paged=False) == region.follow(silent, NOW - 90, has_paged=False)
-    pages.watched.chronicle.take(region.follow(silent, NOW - 80, has_paged=False), {}, NOW)
+    pages.watched.incident_history.take(region.follow(silent, NOW - 80, has_paged=False), {}, NOW)
 
-    restarted = Reachability("global", list, Chronicle(tmp_path / "incidents@c@global.json").unreachable)
-    pages.watched.chronicle.take(restarted.follow(back, NOW, has_paged=False), {}, NOW)
+    restarted = Reachability("global", list, IncidentHistory(tmp_path / "incidents@c@global.json").unreachable)
+    pages.watched.incident_history.take(restarted.follow(back, NOW, has_paged=False), {}, NOW)
     link = f"incident?alert=NomadQuorumLost&fired={NOW - 70:.0f}"
 
     assert re.search(r"Resolved.*Region global is unreachable.*Last known jobs.*&lt;script", pages.get(link), re.DOTALL)
     assert "Last known jobs" not in pages.get(link, "other")
-    assert [] == pages.watched.exporter.board.ledger.records()
+    assert [] == pages.watched.exporter.region_state.alert_store.records()

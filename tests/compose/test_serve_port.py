@@ -19,8 +19,8 @@ from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import files_of, make_certificates
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import FILE_VARIABLE
@@ -69,8 +69,10 @@ def serving(server):
 
 @pytest.fixture
 def url(file):
-    server = Server(("127.0.0.1", 0))
-    server.service = Service(read_plan(Options(file=file, api=ApiSettings(token="serve"))), file.parent, SystemClock())
+    server = ServePort(("127.0.0.1", 0))
+    server.service = WatchedRegions(
+        read_plan(Options(file=file, api=ApiSettings(token="serve"))), file.parent, SystemClock()
+    )
     with serving(server) as url:
         yield url
     server.service.stop()

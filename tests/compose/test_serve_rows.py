@@ -2,23 +2,31 @@
 
 import pytest
 
-from compose.serve.chronicle import Chronicle
+from compose.serve.evidence.incidents import IncidentHistory
 from compose.serve.web.rows import rows_of
-from telemetry.judging.records import Record, Shared
+from telemetry.alerting.records import AlertRecord, SharedIncident
 
 DOWN, LOOP = "NomadJobDown", "NomadJobCrashLooping"
 
 
-def job(alert, start, end=0, name="web", group="a", shared=None):
-    return Record(alert, ("ns", name, group), start, 1, shared.incident if shared else "", ended_at=end, shared=shared)
+def job(alert, start, end=0, name="web", group="a", shared_incident=None):
+    return AlertRecord(
+        alert,
+        ("ns", name, group),
+        start,
+        1,
+        shared_incident.incident if shared_incident else "",
+        ended_at=end,
+        shared_incident=shared_incident,
+    )
 
 
 def agent(alert, start, end=0, *subject, **more):
-    return Record(alert, subject, start, 1, ended_at=end, **more)
+    return AlertRecord(alert, subject, start, 1, ended_at=end, **more)
 
 
 def incident(number, key, since=90.0):
-    return Shared(number, "title", key, since, 100.0, is_page=True)
+    return SharedIncident(number, "title", key, since, 100.0, is_page=True)
 
 
 LOST, WARNED, LATER = incident("1", "CLIENTS "), incident("2", "CLIENTS "), incident("3", "CLIENTS ", 900.0)
@@ -31,11 +39,19 @@ CASES = {
     "two outages": ([job(DOWN, 100, 200), job(LOOP, 110, 800), job(DOWN, 500, 600)], [(DOWN, 1), (DOWN, 2)]),
     "another job": ([job(DOWN, 100), job(LOOP, 110, name="db")], [(LOOP, 1), (DOWN, 1)]),
     "a warning of a job in a shared incident": (
-        [job(DOWN, 100, shared=LOST), job(DOWN, 100, name="db", shared=LOST), job(LOOP, 90, name="db")],
+        [
+            job(DOWN, 100, shared_incident=LOST),
+            job(DOWN, 100, name="db", shared_incident=LOST),
+            job(LOOP, 90, name="db"),
+        ],
         [(DOWN, 3)],
     ),
     "a page and warnings with one cause": (
-        [job(LOOP, 95, name="db", shared=WARNED), job(DOWN, 100, shared=LOST), job(DOWN, 900, name="x", shared=LATER)],
+        [
+            job(LOOP, 95, name="db", shared_incident=WARNED),
+            job(DOWN, 100, shared_incident=LOST),
+            job(DOWN, 900, name="x", shared_incident=LATER),
+        ],
         [(DOWN, 1), (DOWN, 2)],
     ),
     "a lost quorum": (
@@ -60,6 +76,6 @@ CASES = {
 
 @pytest.mark.parametrize(("records", "expected"), CASES.values(), ids=CASES)
 def test_each_outage_has_one_row_with_all_its_alerts(tmp_path, records, expected):
-    rows = rows_of(Chronicle(tmp_path / "f").incidents(records))
+    rows = rows_of(IncidentHistory(tmp_path / "f").incidents(records))
 
     assert expected == [(row.main.first.alert, len(row.whole.records)) for row in rows]

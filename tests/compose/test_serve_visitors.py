@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import files_of, make_certificates
-from compose.serve.chronicle import KEPT_SECONDS, Chronicle
+from compose.serve.evidence.incidents import KEPT_SECONDS, IncidentHistory
 from compose.serve.plan import Options, read_plan
 from compose.settings.file import parse_settings
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging.records import Record
 from tests.compose.test_serve import ONE, running  # noqa: F401
 
 # ruff: noqa: F811
@@ -69,13 +69,13 @@ def test_the_certificate_of_the_monitoring_job_is_also_that_of_the_pages():
 
 def test_ended_incidents_and_their_changes_outlive_a_restart_for_30_days(tmp_path):
     """Two groups of one job are one incident, and the job's next outage is another."""
-    first = Record("NomadJobDown", ("ns", "web", "a"), 5_000.0, 1, ended_at=5_100.0)
+    first = AlertRecord("NomadJobDown", ("ns", "web", "a"), 5_000.0, 1, ended_at=5_100.0)
     records = [first, replace(first, subject=("ns", "web", "b")), replace(first, opened_at=6_000.0, ended_at=6_100.0)]
-    Chronicle(tmp_path / "f").take(records, {("ns", "web"): 4_900.0, ("ns", "old"): 10.0}, 7_000.0)
+    IncidentHistory(tmp_path / "f").take(records, {("ns", "web"): 4_900.0, ("ns", "old"): 10.0}, 7_000.0)
 
-    chronicle = Chronicle(tmp_path / "f")
+    incident_history = IncidentHistory(tmp_path / "f")
 
-    assert [1, 2] == [len(each.records) for each in chronicle.incidents([])]
-    assert [(4_900.0, ("ns", "web"))] == chronicle.before(5_000.0)
-    chronicle.take([], {}, 6_000.0 + KEPT_SECONDS)
-    assert (1, []) == (len(chronicle.incidents([])), chronicle.before(5_000.0))
+    assert [1, 2] == [len(each.records) for each in incident_history.incidents([])]
+    assert [(4_900.0, ("ns", "web"))] == incident_history.before(5_000.0)
+    incident_history.take([], {}, 6_000.0 + KEPT_SECONDS)
+    assert (1, []) == (len(incident_history.incidents([])), incident_history.before(5_000.0))

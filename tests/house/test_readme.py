@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from alert_rules.promised import PROMISES
+from alert_rules.alerts import BY_NAME
 from compose.settings.file import load_settings, parse_settings
 
 ROOT = Path(__file__).parents[2]
@@ -38,7 +38,7 @@ def test_every_example_of_settings_is_accepted():
 def test_the_times_are_the_promised_ones():
     printed = dict(re.findall(r"\| (Nomad\w+), .*\| (\d+) \|$", README, re.MULTILINE))
 
-    assert {alert: str(PROMISES[alert].direct or PROMISES[alert].seconds) for alert in printed} == printed
+    assert {alert: str(BY_NAME[alert].promise.direct or BY_NAME[alert].promise.seconds) for alert in printed} == printed
     assert f"within {printed['NomadQuorumLost']} seconds" in README
 
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
+from compose.install.builder.serve_files import policy_text
 from compose.lab.drill.observe import RecordTail
 from compose.lab.local.settings import LocalRole, default_agent_command
 from compose.lab.local.tls import api_of, credential_flags
-from compose.serve.files import policy_text
 from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.apis.nomad_api import NomadApi
 from tests.harness.cluster import local_settings, watched

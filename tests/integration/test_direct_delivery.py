@@ -10,15 +10,16 @@ from click.testing import CliRunner
 
 from compose.cli import outrider
 from compose.install.builder import generate
-from compose.serve.delivery import region, sender, timing
+from compose.serve.alertmanager import region, sender
+from compose.serve.outbox import timing
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.judging.alerts import JOB_DOWN
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Clear, Finding
 from telemetry.shared.clock import SystemClock
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports
@@ -56,7 +57,7 @@ class Chain:
             SETTINGS.format(alertmanager=self.port, serve=serve, folder=folder, fakes=self.found.url(""))
         )
         generate.build(self.plan().settings, folder / "out")
-        self.server = stack.enter_context(Server(("127.0.0.1", serve)))
+        self.server = stack.enter_context(ServePort(("127.0.0.1", serve)))
         self.start("state")
         threading.Thread(target=self.server.serve_forever, args=(0.1,), daemon=True).start()
         stack.callback(self.server.shutdown)
@@ -66,8 +67,8 @@ class Chain:
         return read_plan(Options(file=self.file, api=ApiSettings()))
 
     def start(self, state):
-        self.server.service = Service(self.plan(), self.folder / state, SystemClock())
-        self.ledger = self.server.service.regions["demo", "global"].exporter.board.ledger
+        self.server.service = WatchedRegions(self.plan(), self.folder / state, SystemClock())
+        self.alert_store = self.server.service.regions["demo", "global"].exporter.region_state.alert_store
 
     def stop(self):
         self.server.service.stop()
@@ -80,10 +81,10 @@ class Chain:
     def down(self, jobs):
         """Job b belongs to a team."""
         found = [
-            Finding(("ns", job, "g"), "Lost.", owner=("shop" if job == "b" else "", "", ""), origin=self.cause)
+            Finding(("ns", job, "g"), "Lost.", owner=("shop" if job == "b" else "", "", ""), cause=self.cause)
             for job in jobs
         ]
-        self.ledger.judge({JOB_DOWN: [*map(Clear, self.ledger.open(JOB_DOWN)), *found]}, time.time())
+        self.alert_store.evaluate({JOB_DOWN: [*map(Clear, self.alert_store.open(JOB_DOWN)), *found]}, time.time())
 
     def message(self, number):
         wait_until(lambda: len(self.found.to("/slack")) >= number, 60, f"message {number} arrives")
@@ -121,8 +122,8 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
         time.sleep(3)  # The repeated end leaves its group.
         chain.stop()
         chain.start("new state")
-        wait_until(lambda: len(chain.ledger.open(JOB_DOWN)) == 2, 60, "the records are taken over")
-        wait_until(lambda: chain.down("") or not chain.ledger.open(JOB_DOWN), 60, "the records end")
+        wait_until(lambda: len(chain.alert_store.open(JOB_DOWN)) == 2, 60, "the records are taken over")
+        wait_until(lambda: chain.down("") or not chain.alert_store.open(JOB_DOWN), 60, "the records end")
 
         assert chain.message(3).startswith("RESOLVED: Client c1 is lost")
         wait_until(lambda: len(chain.found.to("/shop")) > 1, 60, "the team is notified")

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 import requests
 
+from compose.install.builder.serve_files import policy_text
 from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
-from compose.serve.files import policy_text
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging.alerts import JOB_DOWN
 from telemetry.shared.clock import SystemClock
 from tests.dashboards import chromium
 from tests.harness.agents import ROOT, dev_agent
@@ -44,17 +44,17 @@ class Scene:
         (folder / "o.yaml").write_text(
             f'cluster: prod\nservers: [{{name: nomad-1, address: "{address}"}}]\nserve: {{}}\n{links}'
         )
-        server = stack.enter_context(Server(("127.0.0.1", 0)))
+        server = stack.enter_context(ServePort(("127.0.0.1", 0)))
         plan = read_plan(Options(file=folder / "o.yaml", api=ApiSettings(token=self.token("serve", policy_text()))))
-        server.service = Service(plan, folder / "state", SystemClock())
+        server.service = WatchedRegions(plan, folder / "state", SystemClock())
         stack.callback(server.service.stop)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         stack.callback(server.shutdown)
         self.url = f"http://127.0.0.1:{server.server_address[1]}/"
-        self._break(server.service.regions["prod", "global"].exporter.board)
+        self._break(server.service.regions["prod", "global"].exporter.region_state)
         server.service.tend()
 
-    def _break(self, board):
+    def _break(self, region_state):
         self.agent.put("/v1/var/nomad/jobs", {"Items": {"db": "good"}})
         once = {
             "RestartPolicy": {"Attempts": 0, "Mode": "fail"},
@@ -66,11 +66,13 @@ class Scene:
             )
             assert self.agent.put("/v1/jobs", with_job(body, Datacenters=["*"], Update=NOT_DEPLOYED)).ok
         wait_until(
-            lambda: ["serving"] * 3 == [each.verdict.state.value for each in board.memory().groups], 150, "they serve"
+            lambda: ["serving"] * 3 == [each.status.state.value for each in region_state.saved_state().groups],
+            150,
+            "they serve",
         )
         self.agent.put("/v1/var/nomad/jobs", {"Items": {"db": "hunter2"}})
-        wait_until(lambda: len(board.ledger.open(JOB_DOWN)) == 3, 150, "they are down")
-        [incident] = {each.incident for each in board.ledger.open(JOB_DOWN).values()}
+        wait_until(lambda: len(region_state.alert_store.open(JOB_DOWN)) == 3, 150, "they are down")
+        [incident] = {each.incident for each in region_state.alert_store.open(JOB_DOWN).values()}
         self.link = f"{self.url}incident?alert=NomadJobDown&namespace=default&exported_job=checkout&incident={incident}"
 
     def token(self, name, rules):

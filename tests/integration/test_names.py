@@ -34,11 +34,12 @@ from dashboards.job import JOB
 from dashboards.preview.model import read_board
 from dashboards.preview.server import Preview, answered
 from dashboards.render import DASHBOARDS, render
+from telemetry.alerting.alerts import BY_NAME as OF_SERVE
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload
 from telemetry.jobs.owner import owner_of
-from telemetry.judging.alerts import BY_NAME as OF_SERVE
-from telemetry.judging.records import Record
+from telemetry.relay.series import labels_of
 from telemetry.shared.clock import ManualClock, SystemClock
 from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body
@@ -95,7 +96,7 @@ def series(number, name):
     for alert in OF_SERVE.values():
         subject = tuple(labels.get(each, name) for each in alert.subject)
         argument = "-t;" if alert.name == "NomadJobDown" else name
-        text = Record(alert.name, subject, 1, 1, cause="It failed.", argument=argument).labels(PLACE)[-1]
+        text = labels_of(AlertRecord(alert.name, subject, 1, 1, cause="It failed.", argument=argument), PLACE)[-1]
         rules.append({"record": alert.name, "expr": "vector(1)", "labels": labels | {"text": text}})
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}

@@ -8,11 +8,11 @@ import requests
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
+from compose.install.builder.serve_files import policy_text
 from compose.lab.drill.jobs import job, with_group, with_job
-from compose.serve.files import policy_text
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock
@@ -38,9 +38,9 @@ def test_a_purged_job_is_explained_to_those_who_may_read_it(tmp_path):
         stranger = token("stranger", 'namespace "other" {\n policy = "write"\n}')
         servers = f'servers: [{{name: s1, address: "{agent.url("").removeprefix("http://")}"}}]'
         (tmp_path / "o.yaml").write_text(f"cluster: c\n{servers}\nserve: {{history: {{logs: true}}}}")
-        server = stack.enter_context(Server(("127.0.0.1", 0)))
+        server = stack.enter_context(ServePort(("127.0.0.1", 0)))
         plan = read_plan(Options(file=tmp_path / "o.yaml", api=ApiSettings(token=own)))
-        server.service = Service(plan, tmp_path / "state", SystemClock())
+        server.service = WatchedRegions(plan, tmp_path / "state", SystemClock())
         stack.callback(server.service.stop)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         stack.callback(server.shutdown)

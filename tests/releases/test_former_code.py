@@ -105,9 +105,9 @@ def test_handshakes_are_begun_and_taken_by_number():
     def refuse(*_args, **_kwargs):
         raise OSError("no certificate")
 
-    keeper = SimpleNamespace(current=SimpleNamespace(raft_server=SimpleNamespace(wrap_socket=refuse)))
+    job_history = SimpleNamespace(current=SimpleNamespace(raft_server=SimpleNamespace(wrap_socket=refuse)))
     ended = threading.Semaphore(0)
-    handshakes = Handshakes(keeper, SystemClock(), logging.getLogger("test"), on_outcome=ended.release)
+    handshakes = Handshakes(job_history, SystemClock(), logging.getLogger("test"), on_outcome=ended.release)
 
     numbers = [handshakes.begin(plain, is_server=True, deadline=float("inf")) for plain in socket.socketpair()]
     handshakes.abandon(numbers[0])

@@ -13,7 +13,7 @@ import yaml
 from compose.alertmanager.conditions import conditions_in
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
-from telemetry.judging import alerts as judging
+from telemetry.alerting import alerts as judging
 from tests.unpacking import LAST_RELEASE, check_out
 
 ONE = "cluster: prod\nregion: eu\nservers: [{name: s, address: '127.0.1.1:4646'}]\n"

@@ -6,7 +6,7 @@ job `web` went down. The service `phone` had refused the page.
 
 from pathlib import Path
 
-from compose.serve.delivery import entries
+from compose.serve.outbox import entries
 from tests.compose.delivery.world import World
 from tests.compose.notify import world as notify
 

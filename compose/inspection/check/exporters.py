@@ -11,15 +11,15 @@ from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.targets import answering, from_build, of_clusters, takes, with_settings
 from compose.settings.thresholds import thresholds_of
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
+from telemetry.cluster.figures import FIGURES
 from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
 from telemetry.exporting.polling.state_file import StateWriter
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.figures import FIGURES
 from telemetry.nomad.source import Source
 from telemetry.shared.finding import Weight
 

@@ -22,7 +22,7 @@ from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
-from telemetry.judging.quorum import Quorum
+from telemetry.cluster.quorum import Quorum
 from telemetry.nomad.bodies import Member, Node, typed
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port

@@ -13,7 +13,7 @@ from alert_rules.rule_set import rule_set
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
 from compose.inspection.check.targets import of_clusters, takes
-from telemetry.judging.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.finding import Weight
 

@@ -8,7 +8,7 @@ from compose.inspection.check.check import Check, Seen, counted
 from compose.inspection.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
-from telemetry.judging.quorum_texts import outage
+from telemetry.cluster.quorum_texts import outage
 from telemetry.nomad.bodies import Health, typed, votes
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Scrape

@@ -9,8 +9,8 @@ import msgspec
 
 from compose.inspection.servers.leader import LIST_SECONDS
 from compose.inspection.servers.survey import Survey
+from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
-from telemetry.judging.records import listed
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.reader import read
 from telemetry.shared.agent_names import AgentNames, can_mean, matching

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from compose.inspection.servers.verdict import Code, Verdict
 from compose.inspection.servers.workloads import Outcome
+from telemetry.alerting.causes import JobKey
 from telemetry.jobs.policies.stopping import Effect
-from telemetry.judging.causes import JobKey
 from telemetry.nomad.job_bodies import parent_of
 
 _HARMLESS = frozenset({Effect.NONE, Effect.ALREADY_DOWN})

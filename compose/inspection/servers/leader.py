@@ -4,8 +4,8 @@ from dataclasses import replace
 from typing import TypeVar
 from urllib.parse import quote
 
+from telemetry.alerting.causes import JobKey
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
-from telemetry.judging.causes import JobKey
 from telemetry.nomad.reader import read
 from telemetry.nomad.refusals import is_refusal
 

@@ -10,8 +10,8 @@ from urllib.parse import quote
 import msgspec
 
 from compose.inspection.servers.leader import Leader
+from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiError, ApiFailure
-from telemetry.judging.records import listed
 from telemetry.nomad.job_bodies import Allocation, Namespace
 from telemetry.nomad.refusals import is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE

@@ -13,8 +13,8 @@ from compose.inspection.servers.replies import Reply
 from compose.inspection.servers.stopping import unread
 from compose.inspection.servers.survey import RAFT_TAG, Found, Survey
 from compose.inspection.servers.verdict import Code
-from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, majority
-from telemetry.judging.records import listed
+from telemetry.alerting.records import listed
+from telemetry.cluster.quorum import GONE, RUNNING, Quorum, Server, majority
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.address import join_host_port

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from telemetry.judging.records import listed
+from telemetry.alerting.records import listed
 from telemetry.shared.commands import Place, command, shell_word
 from telemetry.shared.nomad_version import is_older
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from compose.inspection.servers.replies import Reply
-from telemetry.judging.quorum import RUNNING
+from telemetry.cluster.quorum import RUNNING
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Member
 from telemetry.nomad.guessing import http_addresses

@@ -13,11 +13,11 @@ from compose.inspection.servers.permissions import Unseen, require_every_namespa
 from compose.inspection.servers.survey import RAFT_TAG, Survey, survey
 from compose.inspection.servers.verdict import Code, Verdict
 from compose.inspection.servers.workloads import Workloads, stop_of
+from telemetry.alerting.causes import counted
+from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
+from telemetry.cluster.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
 from telemetry.exporting.state.settings import ConsulSettings
-from telemetry.judging.causes import counted
-from telemetry.judging.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
-from telemetry.judging.records import listed
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
@@ -206,7 +206,7 @@ def _troubles(found: Survey, quorum: Quorum, stopped: Collection[str], contact_s
     for name, server in quorum.servers.items():
         if name in stopped or (server.is_removed and server.answer not in RUNNING):
             continue
-        troubles[name] = quorum.trouble(server, contact_seconds)
+        troubles[name] = quorum.problem(server, contact_seconds)
         if not troubles[name] and _is_lost_in_gossip(found, name):
             troubles[name] = "is not alive in gossip"  # Autopilot is about to remove it.
     return troubles

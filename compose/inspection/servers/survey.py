@@ -14,7 +14,7 @@ from msgspec import to_builtins
 from compose.inspection.servers.replies import Reply, ask, ask_guessed
 from compose.inspection.servers.roster import Roster, roster_of
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging.quorum import GONE, RUNNING, Quorum, Server, quorum_of
+from telemetry.cluster.quorum import GONE, RUNNING, Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Health, Member, autopilot
 from telemetry.shared.agent_names import AgentNames, can_mean, matching

@@ -10,12 +10,12 @@ from urllib.parse import quote
 
 from compose.inspection.consul import ConsulHealth, ConsulRead
 from compose.inspection.servers.leader import Leader
+from telemetry.alerting.causes import JobKey
+from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiError, ApiFailure
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.timelines import group_of
 from telemetry.jobs.policies.stopping import Effect, Stop, effect_of
-from telemetry.judging.causes import JobKey
-from telemetry.judging.records import listed
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
@@ -117,9 +117,9 @@ class Workloads:
         own = (allocation for allocation in allocations if allocation.TaskGroup == spec.Name)
         return any(allocation.is_wanted and allocation.NodeID in self._fragile for allocation in own)
 
-    def _evidence(self, key: JobKey, versions: Sequence[Job], *, needs_catalog: bool) -> Evidence:
+    def _evidence(self, key: JobKey, versions: Sequence[Job], *, needs_catalog: bool) -> JobEvidence:
         deployments = self._leader.of_job(key, "deployments", list[Deployment])
-        return Evidence(
+        return JobEvidence(
             namespace=key[0],
             name=key[1],
             now=self._now,
@@ -129,7 +129,7 @@ class Workloads:
             catalog=tuple(self._leader.of_job(key, "services", list[Registration])) if needs_catalog else None,
         )
 
-    def _of_group(self, evidence: Evidence, spec: TaskGroup) -> Outcome:
+    def _of_group(self, evidence: JobEvidence, spec: TaskGroup) -> Outcome:
         """Read more and more allocations until one is enough, because a system job can have thousands."""
         key = evidence.namespace, evidence.name
         own = [allocation for allocation in evidence.allocations if allocation.TaskGroup == spec.Name]
@@ -156,7 +156,7 @@ class Workloads:
             )
             group = group_of(read, spec)
             reachable = health.reachable.difference(consul.in_maintenance)
-            effect = effect_of(stop, group.timeline, group.verdict, reachable=reachable, now=self._now)
+            effect = effect_of(stop, group.timeline, group.status, reachable=reachable, now=self._now)
             is_settled = stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
             if is_settled or not unread:
                 break

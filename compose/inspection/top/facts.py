@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from telemetry.judging.quorum import GONE, Quorum
+from telemetry.cluster.quorum import GONE, Quorum
 from telemetry.nomad.bodies import Gossip, Health, Node, RaftConfiguration, go_seconds, typed
 
 ALIVE = "alive"

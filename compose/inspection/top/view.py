@@ -13,6 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from compose.inspection.top.facts import ALIVE, Alert, Facts, Server
+from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
 _GOOD, _CAUTION, _BAD, _DIM = "green", "yellow", "bold red", "dim"
@@ -231,11 +232,7 @@ def spoken(seconds: float) -> str:
         return f"{seconds * 1_000:.0f} ms"
     if seconds < 60:
         return f"{seconds:.1f} s"
-    minutes = int(seconds // 60)
-    if minutes < 60:
-        return f"{minutes}m {int(seconds) % 60}s"
-    hours = minutes // 60
-    return f"{hours}h {minutes % 60}m" if hours < 24 else f"{hours // 24}d {hours % 24}h"
+    return short_duration(int(seconds))
 
 
 def _clock(seconds: float) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from telemetry.shared.commands import Place
+from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
 LETTERS_MAX = 200
@@ -56,16 +57,6 @@ def screen(answer: Answer, place: Place) -> Iterator[str]:
             yield f"{'' if number else title:<9}{text}".rstrip()
 
 
-def span(seconds: float) -> str:
-    """Return a duration in its two largest units, such as "3h 20m"."""
-    minutes, rest = divmod(round(max(seconds, 0.0)), 60)
-    hours, minutes = divmod(minutes, 60)
-    days, hours = divmod(hours, 24)
-    if days or hours:
-        return f"{days}d {hours}h" if days else f"{hours}h {minutes}m"
-    return f"{minutes}m {rest}s" if minutes else f"{rest}s"
-
-
 def clock_time(at: float, now: float) -> str:
     """Return Unix seconds as the time of day in UTC, with the date unless that is today."""
     then = datetime.fromtimestamp(at, UTC)
@@ -74,4 +65,4 @@ def clock_time(at: float, now: float) -> str:
 
 def moment(at: float, now: float) -> str:
     """Return a time with its age: "12:03:11 UTC (4m 2s ago)"."""
-    return f"{clock_time(at, now)} UTC ({span(now - at)} ago)"
+    return f"{clock_time(at, now)} UTC ({short_duration(now - at)} ago)"

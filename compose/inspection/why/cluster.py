@@ -13,10 +13,10 @@ from compose.inspection.servers.survey import survey
 from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
+from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.judging.incidents import CAUSE_SECONDS
-from telemetry.judging.quorum import GONE, Quorum
-from telemetry.judging.quorum_texts import Seen, outage, state
+from telemetry.cluster.quorum import GONE, Quorum
+from telemetry.cluster.quorum_texts import LastSeen, outage, state
 from telemetry.nomad.bodies import Gossip, Node, node_counts
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
@@ -179,7 +179,7 @@ def _of_servers(leader: str | None, quorum: Quorum, place: Place, flags: Sequenc
         text += f" Servers with a new address: {_some(_moved(quorum))}." * bool(_moved(quorum))
         yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, place, _file_option(flags)))
     elif down:
-        text = " ".join(f"Server {each.name} {state(each, Seen())}." for each in down[:NAMES_MAX])
+        text = " ".join(f"Server {each.name} {state(each, LastSeen())}." for each in down[:NAMES_MAX])
         yield Problem(kind="lost server", text=text, next=(command(place, "nomad server members"),))
 
 
@@ -223,52 +223,77 @@ def _ranked(
     alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: Place, flags: Sequence[str]
 ) -> list[Problem]:
     """Return all problems, the most likely cause of the others first."""
-
-    def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
-        why = why_about(place, flags, key)
-        text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
-        return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
-
-    troubled = {
-        key: answer
-        for key, answer in jobs.items()
-        if answer and not answer.is_well and not answer.is_over and answer.kind != Kind.STOPPED.value
-    }
-    firing: dict[object, Problem] = {}
-    for alert in alerts:
-        if alert.incident and alert.incident not in firing:
-            own = [each for each in alerts if each.incident == alert.incident]
-            keys = list(dict.fromkeys(each.job for each in own if each.job))
-            details = next((troubled[key] for key in keys if key in troubled), None)
-            text = f"{alert.incident[1]}." + (f" Jobs: {_some(['/'.join(key) for key in keys])}." if keys else "")
-            steps = (
-                details.next
-                if details and details.next and alert.job
-                else (command(place, "outrider runbook", *_file_option(flags), alert.name),)
-            )
-            since = min(each.since for each in own)
-            firing[alert.incident] = Problem(kind="incident", text=text, next=steps, since=since, answer=details)
-        elif alert.incident:
-            continue
-        elif alert.job in troubled:
-            firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
-        elif alert.name not in firing:
-            more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
-            text = alert.summary + (f" Number of other {alert.name} alerts firing: {more}." if more else "")
-            runbook = (command(place, "outrider runbook", *_file_option(flags), alert.name),)
-            firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
-    silent = (key for key in troubled if all(key != each.job for each in alerts))
-    others = likeliest_first([of_job(key, troubled[key], troubled[key].since) for key in silent])
-    leaderless = [each for each in seen if each.kind == "no leader"]
-    if leaderless:
+    problems = _Problems(
+        {key: answer for key, answer in jobs.items() if answer and _is_unhealthy(answer)}, place, flags
+    )
+    firing = problems.of_alerts(alerts)
+    others = likeliest_first(problems.without_alert(alerts))
+    if leaderless := next((problem for problem in seen if problem.kind == "no leader"), None):
         # The servers' own answers are newer than the alert's text.
         since = min((firing.pop(name).since for name in OUTAGE if name in firing), default=0.0)
-        return [replace(leaderless[0], since=since), *firing.values(), *seen[1:], *others]
+        return [replace(leaderless, since=since), *firing.values(), *seen[1:], *others]
     if not firing and others and others[0].kind not in _OF_CLIENTS:
         # Rank this job above the lost clients. They did not cause its failure, and Nomad does not list when a client
         # was lost.
         return [others[0], *seen, *others[1:]]
     return [*firing.values(), *seen, *others]
+
+
+def _is_unhealthy(answer: Answer) -> bool:
+    return not answer.is_well and not answer.is_over and answer.kind != Kind.STOPPED.value
+
+
+@dataclass(frozen=True, slots=True)
+class _Problems:
+    """Describes alerts and *unhealthy* jobs as problems, with commands that go to *place*."""
+
+    unhealthy: dict[_Key, Answer]
+    place: Place
+    flags: Sequence[str]
+
+    def of_alerts(self, alerts: Sequence[Firing]) -> dict[object, Problem]:
+        """Return one problem for each shared incident, for each unhealthy job, and for each other alert name."""
+        found: dict[object, Problem] = {}
+        for alert in alerts:
+            if alert.incident:
+                if alert.incident not in found:
+                    found[alert.incident] = self._of_incident(alert.incident[1], alert, alerts)
+            elif alert.job in self.unhealthy:
+                found.setdefault(alert.job, self._of_job(alert.job, alert.since))
+            elif alert.name not in found:
+                found[alert.name] = self._of_alert(alert, alerts)
+        return found
+
+    def without_alert(self, alerts: Sequence[Firing]) -> list[Problem]:
+        """Return a problem for each unhealthy job that none of *alerts* is about."""
+        alerted = {alert.job for alert in alerts}
+        return [self._of_job(key, answer.since) for key, answer in self.unhealthy.items() if key not in alerted]
+
+    def _of_incident(self, title: str, first: Firing, alerts: Sequence[Firing]) -> Problem:
+        members = [alert for alert in alerts if alert.incident == first.incident]
+        jobs = list(dict.fromkeys(alert.job for alert in members if alert.job))
+        answer = next((self.unhealthy[job] for job in jobs if job in self.unhealthy), None)
+        text = f"{title}."
+        if jobs:
+            text += f" Jobs: {_some(['/'.join(job) for job in jobs])}."
+        steps = answer.next if answer and answer.next and first.job else self._runbook(first)
+        since = min(alert.since for alert in members)
+        return Problem(kind="incident", text=text, next=steps, since=since, answer=answer)
+
+    def _of_job(self, key: _Key, since: float) -> Problem:
+        answer = self.unhealthy[key]
+        text = f"{key[0]}/{key[1]:.100}: {answer.cause}"
+        steps = (*answer.next, why_about(self.place, self.flags, key))
+        return Problem(kind=answer.kind, text=text, next=steps, since=since, answer=answer)
+
+    def _of_alert(self, first: Firing, alerts: Sequence[Firing]) -> Problem:
+        text = first.summary
+        if more := sum(alert.name == first.name and alert.job not in self.unhealthy for alert in alerts) - 1:
+            text += f" Number of other {first.name} alerts firing: {more}."
+        return Problem(kind=first.name, text=text, next=self._runbook(first), since=first.since)
+
+    def _runbook(self, alert: Firing) -> tuple[str, ...]:
+        return (command(self.place, "outrider runbook", *_file_option(self.flags), alert.name),)
 
 
 def likeliest_first(jobs: Sequence[Problem]) -> list[Problem]:

@@ -15,7 +15,7 @@ from compose.inspection.consul import ConsulHealth, no_consul
 from compose.inspection.why.answer import moment
 from compose.inspection.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.room import room_text
 from telemetry.history.records import History, merged
 from telemetry.nomad.bodies import BodyError, Node, typed
@@ -81,7 +81,7 @@ class Gatherer:
         """Whether `outrider serve` is asked, too."""
         return self._history is not None
 
-    def evidence(self, namespace: str, name: str) -> Evidence:
+    def evidence(self, namespace: str, name: str) -> JobEvidence:
         """Return everything about a job. Raises CannotExplain."""
         try:
             with ThreadPoolExecutor(THREADS, thread_name_prefix="why") as threads:
@@ -105,13 +105,13 @@ class Gatherer:
     def _of_job(self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
         return self.nomad.find(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
 
-    def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
+    def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> JobEvidence:
         # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
         history = threads.submit(self._kept, namespace, name)
         staleness = threads.submit(self._staleness)
         versions = tuple(found.Versions or ())
-        evidence = Evidence(
+        evidence = JobEvidence(
             namespace=namespace, name=name, now=self.now(), versions=versions, diffs=tuple(found.Diffs or ())
         )
         job = evidence.job
@@ -140,7 +140,7 @@ class Gatherer:
         evidence = replace(evidence, nodes=nodes.result(), catalog=self._catalog(evidence, notes))
         return replace(evidence, notes=tuple(dict.fromkeys((*staleness.result(), *notes, *history.result().notes))))
 
-    def _with_present_state(self, evidence: Evidence, threads: ThreadPoolExecutor) -> tuple[Evidence, Summaries]:
+    def _with_present_state(self, evidence: JobEvidence, threads: ThreadPoolExecutor) -> tuple[JobEvidence, Summaries]:
         """Add what Nomad has about the job, or about its chosen run."""
         namespace = evidence.namespace
         subject = evidence.run or evidence.name
@@ -159,7 +159,7 @@ class Gatherer:
         )
         return evidence, summary
 
-    def _with_history(self, evidence: Evidence, history: History) -> Evidence:
+    def _with_history(self, evidence: JobEvidence, history: History) -> JobEvidence:
         subject = evidence.run or evidence.name
         kept = [allocation for allocation in history.allocations if allocation.JobID == subject]
         if evidence.job is None and not kept and not history.evaluations:
@@ -188,7 +188,7 @@ class Gatherer:
             )
         return notes
 
-    def _catalog(self, evidence: Evidence, notes: list[str]) -> tuple[Registration, ...] | None:
+    def _catalog(self, evidence: JobEvidence, notes: list[str]) -> tuple[Registration, ...] | None:
         job = evidence.job
         if job is None or job.Type.endswith("batch") or not any(each.registrations for each in job.TaskGroups or ()):
             return None
@@ -208,7 +208,7 @@ class Gatherer:
                 return {}, "To see why placement fails now, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad why placement fails now: {error}"
 
-    def _room(self, evidence: Evidence, notes: list[str]) -> dict[str, str]:
+    def _room(self, evidence: JobEvidence, notes: list[str]) -> dict[str, str]:
         recorded = (failure for each in evidence.evaluations for failure in (each.FailedTGAllocs or {}).values())
         lacks_room = any(failure and failure.DimensionExhausted for failure in evidence.planned.values() or recorded)
         if not lacks_room or evidence.job is None or evidence.job.Type in {"system", "sysbatch"}:
@@ -241,7 +241,7 @@ class Gatherer:
             each.Status == "dead" and not each.Stop and each.SubmitTime > began[run] for each in runs.values()
         )
 
-    def _nodes(self, evidence: Evidence, notes: list[str]) -> dict[str, Node] | None:
+    def _nodes(self, evidence: JobEvidence, notes: list[str]) -> dict[str, Node] | None:
         """Return the clients if their state may explain the job's problem."""
         faults = (fault for each in evidence.allocations for fault in faults_of(each))
         is_system = evidence.job is not None and evidence.job.Type in {"system", "sysbatch"}
@@ -251,7 +251,7 @@ class Gatherer:
         nodes = optional("the clients", "node:read", notes, lambda: self.nomad.find("/v1/nodes", list[Node]))
         return None if nodes is None else {each.ID: each for each in nodes}
 
-    def _with_checks(self, evidence: Evidence, threads: ThreadPoolExecutor, notes: list[str]) -> Evidence:
+    def _with_checks(self, evidence: JobEvidence, threads: ThreadPoolExecutor, notes: list[str]) -> JobEvidence:
         """Add the results of Nomad's own checks, beginning with the newest running allocations of each group."""
         answers: dict[str, tuple[CheckResult, ...] | None] = {}
 
@@ -278,7 +278,7 @@ class Gatherer:
             return None
         return tuple((found or {}).values())
 
-    def _with_consul(self, evidence: Evidence, notes: list[str]) -> Evidence:
+    def _with_consul(self, evidence: JobEvidence, notes: list[str]) -> JobEvidence:
         allocations = [allocation for group in _checked_allocations(evidence, "consul") for allocation in group]
         if not allocations:
             return evidence
@@ -328,7 +328,7 @@ def cannot_read(what: str, right: str, error: ApiFailure) -> str:
     return f"Cannot read {what}: {reason}"
 
 
-def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem: str) -> list[str]:
+def _about_old_reason(evidence: JobEvidence, planned: Mapping[str, object], problem: str) -> list[str]:
     """Return a note if a placement failure may be outdated, because it comes from an evaluation and not a fresh plan.
 
     Nomad does not update an evaluation's reason while the group waits.
@@ -341,7 +341,7 @@ def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem
     return [f"The reason for the placement failure dates from {when} and may be outdated. {problem}".strip()]
 
 
-def _checked_allocations(evidence: Evidence, provider: str) -> list[list[Allocation]]:
+def _checked_allocations(evidence: JobEvidence, provider: str) -> list[list[Allocation]]:
     """Return the running allocations of each group whose checks *provider* runs, the newest first."""
     wanted = (each for each in evidence.allocations if each.is_wanted and each.ID not in evidence.collected)
     running = sorted((each for each in wanted if each.ClientStatus == "running"), key=lambda each: -each.CreateIndex)
@@ -363,7 +363,7 @@ def _has_failed(run: JobStub) -> bool:
     return not run.Stop and any(each.Queued or ((each.Failed or each.Lost) and not each.Complete) for each in groups)
 
 
-def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
+def _has_lost_evidence(summary: Summaries, evidence: JobEvidence) -> bool:
     """Return whether Nomad has removed the job's earliest failed allocations, or all of them."""
     had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
     left = [each for each in evidence.allocations if each.ClientStatus in {"failed", "lost"}]

@@ -3,20 +3,20 @@
 from collections.abc import Sequence
 
 from compose.inspection.why.answer import Answer, moment
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import GroupReport
 from telemetry.jobs.deployments import ENDED, versions_as_intended
 from telemetry.jobs.owner import owner_of
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.timeline.model import Reason
-from telemetry.judging.records import duration
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job
+from telemetry.shared.durations import duration_in_words
 
 _REVERTED = "A deployment failed, and `auto_revert` restored a version in which the job was stopped. Run the job again."
 
 
-def headline(evidence: Evidence, reports: Sequence[GroupReport]) -> Answer:
+def headline(evidence: JobEvidence, reports: Sequence[GroupReport]) -> Answer:
     """Return an answer with the first line. It has a cause only if no task is to blame."""
     job = evidence.job
     name = f'Job "{evidence.name}" in namespace "{evidence.namespace}"'
@@ -47,7 +47,7 @@ def headline(evidence: Evidence, reports: Sequence[GroupReport]) -> Answer:
     return Answer(state=f"{name} {_well(job, evidence, reports)}. {details}", is_well=True)
 
 
-def starting_allocations(evidence: Evidence) -> list[Allocation]:
+def starting_allocations(evidence: JobEvidence) -> list[Allocation]:
     """Return the allocations that are placed and do not run yet, the oldest first."""
     main = main_tasks(evidence)
     found = []
@@ -60,12 +60,12 @@ def starting_allocations(evidence: Evidence) -> list[Allocation]:
     return sorted(found, key=lambda allocation: allocation.CreateIndex)
 
 
-def main_tasks(evidence: Evidence) -> set[str]:
+def main_tasks(evidence: JobEvidence) -> set[str]:
     """Return the names of the job's tasks without `lifecycle`."""
     return {task for group in (evidence.job and evidence.job.TaskGroups) or () for task in group.main_tasks}
 
 
-def _stopped(name: str, job: Job, evidence: Evidence) -> Answer:
+def _stopped(name: str, job: Job, evidence: JobEvidence) -> Answer:
     if versions_as_intended(evidence.versions)[-1].is_stopped_by_revert:
         return Answer(state=f"{name} is stopped.", is_well=False, kind=Kind.STOPPED.value, cause=_REVERTED)
     cause = "Somebody stopped the job." if job.Stop else "All groups of the job are scaled to 0."
@@ -73,21 +73,19 @@ def _stopped(name: str, job: Job, evidence: Evidence) -> Answer:
     return Answer(state=state, is_well=False, kind=Kind.STOPPED.value, cause=cause)
 
 
-def _overdue(name: str, job: Job, evidence: Evidence) -> Answer | None:
+def _overdue(name: str, job: Job, evidence: JobEvidence) -> Answer | None:
     """Return the answer about a batch run that takes longer than its job allows."""
     allowed = owner_of(job.Namespace, job.ID, job.Meta or {}).max_runtime_seconds
     placed = (allocation.CreateTime / NANOSECONDS for allocation in evidence.allocations if allocation.is_wanted)
     placed_at = min(placed, default=evidence.now)
     if not job.Type.endswith("batch") or not 0 < allowed < evidence.now - placed_at:
         return None
-    cause = (
-        f"The run has exceeded the job's `outrider_max_runtime` of {duration(allowed)}. None of its tasks has failed."
-    )
+    cause = f"The run has exceeded the job's `outrider_max_runtime` of {duration_in_words(allowed)}. None of its tasks has failed."
     state = f"{name} has been running since {moment(placed_at, evidence.now)}."
     return Answer(state=state, is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
 
 
-def _well(job: Job, evidence: Evidence, reports: Sequence[GroupReport]) -> str:
+def _well(job: Job, evidence: JobEvidence, reports: Sequence[GroupReport]) -> str:
     if not any(report.wanted for report in reports):
         return "is paused"
     if any(report.reason is Reason.CHECKS_UNREADABLE for report in reports):
@@ -98,7 +96,7 @@ def _well(job: Job, evidence: Evidence, reports: Sequence[GroupReport]) -> str:
     return f"has been {word} since {moment(max(report.working_since for report in reports), evidence.now)}"
 
 
-def _in_trouble(evidence: Evidence, reports: Sequence[GroupReport]) -> str:
+def _in_trouble(evidence: JobEvidence, reports: Sequence[GroupReport]) -> str:
     worst = reports[0]
     if not worst.is_failing and (starting := starting_allocations(evidence)):
         return f"has been starting since {moment(starting[0].CreateTime / NANOSECONDS, evidence.now)}"
@@ -124,7 +122,7 @@ def _word(reports: Sequence[GroupReport]) -> str:
     return "degraded" if working < sum(report.wanted for report in reports) else "unstable"
 
 
-def _deployment(evidence: Evidence) -> str:
+def _deployment(evidence: JobEvidence) -> str:
     deployment = evidence.deployment
     if deployment is None or deployment.Status in ENDED:
         return ""

@@ -3,17 +3,18 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from compose.inspection.why.answer import Answer, clock_time, moment, span
+from compose.inspection.why.answer import Answer, clock_time, moment
 from compose.inspection.why.headline import headline, main_tasks, starting_allocations
 from compose.inspection.why.outlook import retry_of, risks_of, skipped_runs
 from telemetry.explaining.changes import changes_of
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import GroupReport, reports_of
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
 from telemetry.shared.commands import Place, command
+from telemetry.shared.durations import short_duration
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4
@@ -33,7 +34,7 @@ ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 
 
 def explain(
-    evidence: Evidence, place: Place, read_stderr: ReadStderr | None = None, flags: Sequence[str] = ()
+    evidence: JobEvidence, place: Place, read_stderr: ReadStderr | None = None, flags: Sequence[str] = ()
 ) -> Answer:
     """Return the answer about the job in *place*. *flags* are added to an `outrider why` that it suggests."""
     job = evidence.job
@@ -89,7 +90,7 @@ def why_about(place: Place, flags: Sequence[str], job: tuple[str, str] | None = 
     return command(place, "outrider why", "-namespace", namespace, *flags, "--", name)
 
 
-def _of_absent_job(evidence: Evidence) -> GroupReport:
+def _of_absent_job(evidence: JobEvidence) -> GroupReport:
     faults = [fault for each in evidence.allocations for fault in faults_of(each) if fault.kind is not Kind.DRAIN]
     faults += (
         replace(unplaced(group, failure), at=each.CreateTime / NANOSECONDS)
@@ -99,7 +100,7 @@ def _of_absent_job(evidence: Evidence) -> GroupReport:
     return GroupReport(group="", wanted=0, working=0, fault=max(faults, key=lambda each: each.at, default=None))
 
 
-def _with_cause(answer: Answer, evidence: Evidence, report: GroupReport) -> Answer:
+def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> Answer:
     fault, blamed = report.fault, report.blamed
     if fault is not None and (report.is_current or answer.is_well or not _is_short(evidence, report)):
         kind, cause = fault.kind, fault.text
@@ -131,12 +132,12 @@ def _with_cause(answer: Answer, evidence: Evidence, report: GroupReport) -> Answ
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
 
-def _is_short(evidence: Evidence, report: GroupReport) -> bool:
+def _is_short(evidence: JobEvidence, report: GroupReport) -> bool:
     """Return whether the job still exists and the group has fewer working allocations than it wants."""
     return evidence.job is not None and report.working < report.wanted
 
 
-def _subject(evidence: Evidence, report: GroupReport) -> tuple[Allocation, str] | None:
+def _subject(evidence: JobEvidence, report: GroupReport) -> tuple[Allocation, str] | None:
     """Return the allocation and the task whose events are shown."""
     fault = report.fault if report.is_current or not _is_short(evidence, report) else None
     allocation = fault.allocation if fault else next(iter(starting_allocations(evidence)), None)
@@ -147,7 +148,7 @@ def _subject(evidence: Evidence, report: GroupReport) -> tuple[Allocation, str] 
     return allocation, (fault and fault.task) or max(sorted(states), key=lambda task: task in main)
 
 
-def _changed(evidence: Evidence, report: GroupReport) -> Iterator[str]:
+def _changed(evidence: JobEvidence, report: GroupReport) -> Iterator[str]:
     """Yield lines that describe the last job version submitted before the failures, and its changes."""
     began = report.since or evidence.now
     earlier = (job for job in evidence.versions if job.SubmitTime / NANOSECONDS <= began)
@@ -156,7 +157,7 @@ def _changed(evidence: Evidence, report: GroupReport) -> Iterator[str]:
         return
     submitted, place = version.SubmitTime / NANOSECONDS, evidence.versions.index(version)
     text = f"Version {version.Version} was submitted at {moment(submitted, evidence.now)}"
-    gap = span(began - submitted) if began - submitted >= 1 else "immediately"
+    gap = short_duration(began - submitted) if began - submitted >= 1 else "immediately"
     failure = "failure" if report.is_since_exact else "oldest known failure"
     text += f", {gap} before the {failure}." if submitted <= report.since else "."
     text += f" The current version is {evidence.versions[0].Version}." if place else ""
@@ -171,7 +172,7 @@ def _changed(evidence: Evidence, report: GroupReport) -> Iterator[str]:
         yield f"  and {len(changes) - CHANGES_MAX} more; the job's history in Nomad lists them all"
 
 
-def _events(evidence: Evidence, allocation: Allocation, task: str) -> Iterator[str]:
+def _events(evidence: JobEvidence, allocation: Allocation, task: str) -> Iterator[str]:
     source = ", from the history" if allocation.ID in evidence.collected else ""
     yield f'Task "{task}" of allocation {allocation.ID[:8]} on client "{allocation.NodeName}"{source}:'
     for event in ((allocation.TaskStates or {})[task].Events or [])[-EVENTS_MAX:]:
@@ -179,7 +180,7 @@ def _events(evidence: Evidence, allocation: Allocation, task: str) -> Iterator[s
 
 
 def _stderr(
-    evidence: Evidence, report: GroupReport, subject: tuple[Allocation, str], read: ReadStderr | None
+    evidence: JobEvidence, report: GroupReport, subject: tuple[Allocation, str], read: ReadStderr | None
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the last lines of the task's stderr, and notes."""
     allocation, task = subject
@@ -206,7 +207,7 @@ def _stderr(
 
 
 def _next(
-    evidence: Evidence,
+    evidence: JobEvidence,
     report: GroupReport,
     answer: Answer,
     subject: tuple[Allocation, str] | None,

@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from compose.inspection.why.answer import clock_time, span
-from telemetry.explaining.evidence import Evidence
+from compose.inspection.why.answer import clock_time
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, seconds_of
 from telemetry.shared.commands import Place, command
+from telemetry.shared.durations import short_duration
 
 SOON_SECONDS = 30.0
 """Nobody needs a command to shorten a wait of this length."""
@@ -19,7 +20,7 @@ class Retry(NamedTuple):
     command: str
 
 
-def retry_of(evidence: Evidence, group: str, place: Place) -> Retry | None:
+def retry_of(evidence: JobEvidence, group: str, place: Place) -> Retry | None:
     """Return the wait of a failed allocation of *group*, unless Nomad is about to try again."""
     own = [each for each in evidence.allocations if each.TaskGroup == group and each.ID not in evidence.collected]
     namespace = ("-namespace", evidence.namespace)
@@ -37,11 +38,11 @@ def retry_of(evidence: Evidence, group: str, place: Place) -> Retry | None:
     at, retry = min(waits, default=(0.0, ""))
     if at - evidence.now <= SOON_SECONDS:
         return None
-    when = f"{clock_time(at, evidence.now)} UTC, in {span(at - evidence.now)}"
+    when = f"{clock_time(at, evidence.now)} UTC, in {short_duration(at - evidence.now)}"
     return Retry(f"Nomad tries again at {when}. If you have fixed the cause, the last command tries now.", retry)
 
 
-def risks_of(evidence: Evidence) -> Iterator[str]:
+def risks_of(evidence: JobEvidence) -> Iterator[str]:
     """Yield a note for each way in which one fault would take a service down for long."""
     job = evidence.job
     if job is None or job.Stop or job.Type != "service":
@@ -57,13 +58,13 @@ def risks_of(evidence: Evidence) -> Iterator[str]:
             yield f'Nomad does not replace a failed allocation of group "{spec.Name}", because `reschedule` is turned off.'
 
 
-def skipped_runs(evidence: Evidence) -> Iterator[str]:
+def skipped_runs(evidence: JobEvidence) -> Iterator[str]:
     """Yield a note if an unfinished run keeps the next ones from starting."""
     periodic = evidence.job.Periodic if evidence.job else None
     present = [each for each in evidence.allocations if each.is_wanted and each.ID not in evidence.collected]
     if periodic and periodic.ProhibitOverlap and present:
         seconds = evidence.now - min(allocation.CreateTime for allocation in present) / NANOSECONDS
-        yield f"The run has not finished after {span(seconds)}. Until it ends, `prohibit_overlap` skips new runs."
+        yield f"The run has not finished after {short_duration(seconds)}. Until it ends, `prohibit_overlap` skips new runs."
 
 
 def _restart_times(allocation: Allocation) -> Iterator[float]:

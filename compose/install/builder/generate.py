@@ -49,9 +49,9 @@ from compose.install.builder.own_checks import faults_in
 from compose.install.builder.provisioning import provisioning_files
 from compose.install.builder.records import former_prefixes, records_of, records_of_same_servers
 from compose.install.builder.scrape_labels import relabelled, renamed, unmet
+from compose.install.builder.serve_files import serve_files
 from compose.install.builder.their_texts import GENERATED, merged_templates, own_templates, unread_templates
 from compose.runbooks import subject_of
-from compose.serve.files import serve_files
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, node_at, text_at

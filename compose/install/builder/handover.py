@@ -19,8 +19,8 @@ from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
-from telemetry.judging.alerts import BY_NAME
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock

@@ -7,8 +7,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from compose.install.builder.serve_files import POLICY_NAME, policy_text
 from compose.install.configure.found import ConfigureError
-from compose.serve.files import POLICY_NAME, policy_text
 from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, read_token

@@ -14,13 +14,13 @@ from compose.install.builder import carried
 from compose.install.builder.document import Document
 from compose.install.builder.generate import artefacts
 from compose.install.builder.job import PREPARE
+from compose.install.builder.serve_files import policy_text
 from compose.install.deploy import choices, rollout
 from compose.install.deploy.cluster import Body, Cluster, Deployed
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
 from compose.install.deploy.risks import losses, risks
 from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, misfit, task_of, uploads
-from compose.serve.files import policy_text
 from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node

@@ -14,8 +14,8 @@ from compose.alertmanager.api import Alertmanagers
 from compose.install.builder.job import JOB
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
+from telemetry.alerting.alerts import ALLOCATIONS_MISSING
 from telemetry.apis.prometheus_api import Prometheus
-from telemetry.judging.alerts import ALLOCATIONS_MISSING
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_PROMETHEUS
 from telemetry.shared.address import split_address, watcher
 

@@ -11,12 +11,12 @@ from secrets import token_hex
 from compose.install.builder.carried import GOSSIP_ITEM, TOKEN_ITEM, UPDATE_ITEM, Carried, Update, update_in
 from compose.install.builder.job import GOSSIP_TLS_FLAG, GROUP, JOB, PREPARE, monitoring_job, variable_paths
 from compose.install.builder.nomad_templates import literal
+from compose.install.builder.serve_files import policy_text
 from compose.install.deploy.cluster import Body, Cluster, Deployed
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.gossip import new_certificate
 from compose.install.deploy.remains import clients_with_secrets
 from compose.install.deploy.rollout import Waiting, reloaded
-from compose.serve.files import policy_text
 from compose.settings.deploy import ALERTMANAGER, SERVE, DeploySettings, Driver
 from telemetry.shared.saved_text import NoText, read_saved
 

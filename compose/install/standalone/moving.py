@@ -7,15 +7,15 @@ from msgspec.structs import replace
 
 from compose.install.standalone.roster import Roster, read_roster, save_roster
 from compose.serve.damaged_state import read_state
-from compose.serve.notify.notifications import Stored, decoded
-from compose.serve.plan import Plan
-from compose.serve.renames import KnownRegion, KnownRegions, KnownServer, is_same_nomad, regions_of
-from compose.serve.state import RegionState
+from compose.serve.notify.notifications import StoredNotifications, decoded
+from compose.serve.plan import ServePlan
+from compose.serve.renames import KnownRegion, KnownRegions, ServerIdentity, is_same_nomad, regions_of
+from compose.serve.state import RegionFiles
 
 log = logging.getLogger("outrider.serve")
 
 
-def carry_state(folder: Path, plan: Plan) -> None:
+def carry_state(folder: Path, plan: ServePlan) -> None:
     """Give the files of each cluster the name that it has in *plan*. Call it before they are opened."""
     known = KnownRegions(folder)
     roster = read_roster(folder)
@@ -30,11 +30,11 @@ def carry_state(folder: Path, plan: Plan) -> None:
         save_roster(folder, replace(roster, cluster=states[cluster, roster.region].stored_as))
 
 
-def report_open_notifications(folder: Path, plan: Plan) -> None:
+def report_open_notifications(folder: Path, plan: ServePlan) -> None:
     """Name the alerts whose end `--notify` would have sent. Alertmanager cannot close them."""
     for key in plan.regions:
-        file = RegionState(folder, *key).notifications_file
-        stored = read_state(file, decoded, "the notifications") or Stored()
+        file = RegionFiles(folder, *key).notifications_file
+        stored = read_state(file, decoded, "the notifications") or StoredNotifications()
         left = [*stored.open_groups.values(), *(unsent.notification for unsent in stored.unsent)]
         if left and stored.services:
             titles = "; ".join(dict.fromkeys(notification.title for notification in left))
@@ -42,6 +42,6 @@ def report_open_notifications(folder: Path, plan: Plan) -> None:
 
 
 def _region_of(roster: Roster) -> KnownRegion:
-    servers = [KnownServer(address=server.address, raft_id=server.raft_id) for server in roster.servers]
-    servers += (KnownServer(raft_id=raft_id) for raft_id in roster.server_ids)
+    servers = [ServerIdentity(address=server.address, raft_id=server.raft_id) for server in roster.servers]
+    servers += (ServerIdentity(raft_id=raft_id) for raft_id in roster.server_ids)
     return KnownRegion(cluster=roster.cluster, region=roster.region, servers=tuple(servers))

@@ -17,7 +17,7 @@ from compose.install.standalone.finding import host_port
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.roster import Roster, save_roster
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, Plan, plan_of, token_from
+from compose.serve.plan import Options, ServePlan, plan_of, token_from
 from compose.settings.file import Settings, settings_of
 from compose.settings.serve import DEFAULT_ADDRESS, read_serve
 from compose.settings.topology import handed_over, read_text
@@ -56,7 +56,7 @@ class StandalonePlans:
         """Whether the servers have changed after the last `read`."""
         return self._finder is not None and self._finder.roster != self._roster
 
-    def read(self, options: Options, standalone: Standalone) -> Plan:
+    def read(self, options: Options, standalone: Standalone) -> ServePlan:
         """Return the plan. Raises SettingsError."""
         if self._finder is not None:
             self._roster = self._finder.roster  # A broken file must not cause one reload after another.
@@ -92,7 +92,7 @@ class StandalonePlans:
         self._roster = self._finder.roster
         return self._roster
 
-    def follow_token(self, plan: Plan) -> None:
+    def follow_token(self, plan: ServePlan) -> None:
         """Ask for the servers with the token of *plan*, whose file may have changed."""
         if self._finder is not None:
             token = next(iter(plan.regions.values())).exporter.api.token

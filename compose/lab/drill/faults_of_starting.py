@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
+from compose.install.builder.serve_files import POLICY_NAME, policy_text
 from compose.lab.drill.fault import FOLLOWER, Action, Fault, Setup, Stage, on, one, temporary
 from compose.lab.drill.faults_of_servers import LOST
 from compose.lab.drill.jobs import NOT_DEPLOYED, TIMEOUT_SECONDS, Body, anywhere, job, with_job, with_task
 from compose.lab.drill.local_stage import NO_MEMORY_LIMIT, local
 from compose.lab.local.tls import api_of
-from compose.serve.files import POLICY_NAME, policy_text
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.whole_files import File, write_files

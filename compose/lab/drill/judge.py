@@ -8,6 +8,7 @@ import msgspec
 
 from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
 from alert_rules.rule_set import RuleSet, deadline_seconds
+from compose.lab.drill.promises import PROMISES
 
 MACHINE_SECONDS = 3.0
 """Allowance for network and machine load, which the promises exclude."""
@@ -134,7 +135,7 @@ def promised(
     settings = replace(settings, times=times)
     known = {rule.alert: rule for rule in rules.alerts}
     present = tuple(alert for alert in arrival.alerts if alert in known)
-    promise = max((deadline_seconds(known[alert], settings) for alert in present), default=0.0)
+    promise = max((deadline_seconds(known[alert], settings, PROMISES[alert]) for alert in present), default=0.0)
     return Expected(
         alerts=present,
         absent=tuple(alert for alert in arrival.alerts if alert not in known),

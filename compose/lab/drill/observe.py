@@ -20,8 +20,8 @@ from alert_rules.queries.dialect import DECIDED_BY
 from alert_rules.queries.series import BY_METRICS
 from compose.lab.drill.judge import Trace
 from compose.lab.local.receiver import Alert, Record
+from telemetry.alerting.alerts import BY_NAME as JUDGED
 from telemetry.catalogue.verdicts import ALERT_FIRING
-from telemetry.judging.alerts import BY_NAME as JUDGED
 from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.3

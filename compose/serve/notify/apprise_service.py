@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from compose.serve.notify.attempt import attempt
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
-from compose.serve.notify.notifications import Notification, State
+from compose.serve.notify.notifications import Notification, NotificationState
 from compose.serve.notify.opsgenie import close_by_alias
 from compose.serve.notify.service import keep_urls_out_of_the_log
 
@@ -32,7 +32,7 @@ ANSWER_SECONDS = 60
 """A service that answers later gets the message again."""
 
 
-class _Volume(NamedTuple):
+class _Loudness(NamedTuple):
     """The URL parameter that makes a service loud or quiet."""
 
     parameter: str
@@ -41,13 +41,13 @@ class _Volume(NamedTuple):
 
 
 _VOLUMES = {
-    "ntfy": _Volume("priority", "max", "low"),
-    "Gotify": _Volume("priority", "high", "moderate"),
-    "Pushover": _Volume("priority", "high", "moderate"),
-    "Telegram": _Volume("silent", "no", "yes"),
-    "Discord": _Volume("flags", "0", "4096"),
-    "Bark": _Volume("level", "timeSensitive", "passive"),
-    "Opsgenie": _Volume("priority", "P1", "P3"),
+    "ntfy": _Loudness("priority", "max", "low"),
+    "Gotify": _Loudness("priority", "high", "moderate"),
+    "Pushover": _Loudness("priority", "high", "moderate"),
+    "Telegram": _Loudness("silent", "no", "yes"),
+    "Discord": _Loudness("flags", "0", "4096"),
+    "Bark": _Loudness("level", "timeSensitive", "passive"),
+    "Opsgenie": _Loudness("priority", "P1", "P3"),
 }
 _MARKUPS = {
     "Discord": Markup.MARKDOWN,
@@ -160,5 +160,5 @@ class AppriseService:
 def _type_of(notification: Notification) -> apprise.NotifyType:
     if not notification.state.is_firing:
         return apprise.NotifyType.SUCCESS
-    is_page = notification.state is State.CRITICAL and not notification.is_outdated
+    is_page = notification.state is NotificationState.CRITICAL and not notification.is_outdated
     return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING

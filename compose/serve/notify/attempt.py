@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import requests
 
 from compose.serve.notify.failures import failure_of_error, failure_of_status, unexplained
-from compose.serve.notify.service import Failure, NotSent
+from compose.serve.notify.service import NotSent, SendFailure
 from telemetry.apis.answer_time import use_in
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 
@@ -44,7 +44,7 @@ def attempt(send: Callable[[], bool]) -> None:
         is_taken = send()
     except Exception as error:  # noqa: BLE001
         is_taken = False
-        current.failure = current.failure or NotSent(f"Apprise failed with {type(error).__name__}", Failure.REFUSED)
+        current.failure = current.failure or NotSent(f"Apprise failed with {type(error).__name__}", SendFailure.REFUSED)
     finally:
         _CURRENT.reset(token)
     if current.redirect or not is_taken:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from compose.serve.notify.notifications import Notification, State, Unsent
+from compose.serve.notify.notifications import Notification, NotificationState, Unsent
 
 log = logging.getLogger("outrider.serve")
 
@@ -32,7 +32,7 @@ class Backlog:
             unsent.services = [service for service in services if service in unsent.services or service in added]
         for last in still_open:
             waiting = {service for unsent in self.unsent if unsent.notification == last for service in unsent.services}
-            notification = replace(last, is_loud=last.state is State.CRITICAL)
+            notification = replace(last, is_loud=last.state is NotificationState.CRITICAL)
             self.unsent.append(Unsent(notification=notification, services=sorted(set(added) - waiting)))
         self.unsent = [unsent for unsent in self.unsent if unsent.services]
 

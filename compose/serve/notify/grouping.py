@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from alert_rules.alerts import silenced_by
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
-from compose.serve.delivery.entries import Entry
-from compose.serve.delivery.outbox import Outbox
 from compose.serve.notify import texts
-from compose.serve.notify.notifications import Notification, State
-from telemetry.judging.alerts import BY_NAME, JOBS_UNWATCHED
+from compose.serve.notify.notifications import Notification, NotificationState
+from compose.serve.outbox.entries import OutboxEntry
+from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.shared.commands import Place
 
 NOTIFIED = "notify"
@@ -74,7 +74,7 @@ class Groups:
         down = {outbox.subject_of(entry.labels) for entry in outbox.entries.values() if not entry.record.ended_at}
         return any(outbox.subject_of(alert.labels) in down for alert in end.alerts)
 
-    def _next(self, group: str, members: Sequence[Entry], moment: _Moment) -> Notification | None:
+    def _next(self, group: str, members: Sequence[OutboxEntry], moment: _Moment) -> Notification | None:
         last = self.open.get(group)
         change = self._change(members, moment)
         if last is None and not change.new:
@@ -84,7 +84,9 @@ class Groups:
         is_loud = any(map(_is_unannounced_page, change.new)) or self._pages_again(last, change, moment.now)
         if not self._is_due(last, change, members, moment.now, is_loud=is_loud):
             return None
-        notification = texts.Writer(self._outbox, moment.place, moment.now).notification(change, is_first=last is None)
+        notification = texts.NotificationWriter(self._outbox, moment.place, moment.now).notification(
+            change, is_first=last is None
+        )
         notification = replace(notification, keys=self._keys(group, last, notification), is_loud=is_loud)
         _forget(change.ended)
         for entry in change.firing:
@@ -95,7 +97,7 @@ class Groups:
             del self.open[group]
         return notification
 
-    def _change(self, members: Sequence[Entry], moment: _Moment) -> texts.Change:
+    def _change(self, members: Sequence[OutboxEntry], moment: _Moment) -> texts.GroupChange:
         firing = []
         new = []
         ended = []
@@ -109,30 +111,36 @@ class Groups:
                 firing.append(entry)  # The end of a warning must not arrive during the page that inhibits it.
             else:
                 ended.append(entry)
-        is_page = any(entry.is_page or self._is_long_blindness(entry, moment) for entry in firing)
-        return texts.Change(firing=firing, new=new, ended=ended, is_page=is_page)
+        is_page = any(entry.is_page or self._is_long_unwatched(entry, moment) for entry in firing)
+        return texts.GroupChange(firing=firing, new=new, ended=ended, is_page=is_page)
 
-    def _is_long_blindness(self, entry: Entry, moment: _Moment) -> bool:
+    def _is_long_unwatched(self, entry: OutboxEntry, moment: _Moment) -> bool:
         """No Prometheus can fire OutriderBlind, so the warning about unwatched jobs becomes the page."""
         record = entry.record
         if record.alert != JOBS_UNWATCHED.name or record.ended_at or not moment.is_blind:
             return False
         choice = self._outbox.messages.settings.choices.get(BLIND.alert, Choice())
         hold_seconds = BLIND.hold_seconds if choice.hold_seconds is None else choice.hold_seconds
-        blind_seconds = moment.now - record.opened_at + JOBS_UNWATCHED.hold_seconds
+        blind_seconds = moment.now - record.opened_at + JOBS_UNWATCHED.for_seconds
         return choice.enabled and blind_seconds >= hold_seconds
 
-    def _pages_again(self, last: Notification | None, change: texts.Change, now: float) -> bool:
+    def _pages_again(self, last: Notification | None, change: texts.GroupChange, now: float) -> bool:
         """Return whether a page must be loud although it has no new critical alert."""
         if not change.is_page or all(entry.record.ended_at and not entry.record.culprit for entry in change.firing):
             return False
-        if last is None or last.state is not State.CRITICAL:
+        if last is None or last.state is not NotificationState.CRITICAL:
             return True
         is_old = abs(now - last.at) >= self._outbox.messages.settings.times.repeat_interval_seconds
         return is_old and abs(now - self._started_at) >= STARTING_SECONDS
 
     def _is_due(
-        self, last: Notification | None, change: texts.Change, members: Sequence[Entry], now: float, *, is_loud: bool
+        self,
+        last: Notification | None,
+        change: texts.GroupChange,
+        members: Sequence[OutboxEntry],
+        now: float,
+        *,
+        is_loud: bool,
     ) -> bool:
         if not change.firing:
             is_going_on = any(entry.incident and entry.resolved_at is None for entry in members)
@@ -147,7 +155,7 @@ class Groups:
         has_waited = abs(now - last.at) >= self._outbox.messages.settings.times.group_interval_seconds
         return bool(change.new or change.ended) and (is_paced or has_waited)
 
-    def _wait(self, entry: Entry) -> float:
+    def _wait(self, entry: OutboxEntry) -> float:
         """Return how long *entry* waits for the other alerts of its group, and for one that inhibits it."""
         alert = entry.record.alert
         if silenced_by(alert):
@@ -161,23 +169,23 @@ class Groups:
         key = "outrider-" + hashlib.sha256(identity.encode()).hexdigest()[:24]
         if last is None:
             return (key,)
-        if last.state is State.WARNING and notification.state is State.CRITICAL:
+        if last.state is NotificationState.WARNING and notification.state is NotificationState.CRITICAL:
             return (*last.keys, key)
         return last.keys
 
 
-def _group_of(entry: Entry) -> str:
+def _group_of(entry: OutboxEntry) -> str:
     record = entry.record
     return entry.incident or repr((record.alert, *record.job, entry.labels.get("incident", "")))
 
 
-def _is_unannounced_page(entry: Entry) -> bool:
+def _is_unannounced_page(entry: OutboxEntry) -> bool:
     """The first page of an incident has already woken somebody for its cause, and for the jobs that it names."""
     record = entry.record
-    is_announced = record.shared is not None and (not record.job or record.shared.names(record.job))
+    is_announced = record.shared_incident is not None and (not record.job or record.shared_incident.names(record.job))
     return entry.is_page and (entry.is_relapse or not is_announced)
 
 
-def _forget(ended: Sequence[Entry]) -> None:
+def _forget(ended: Sequence[OutboxEntry]) -> None:
     for entry in ended:
         del entry.holders[NOTIFIED]

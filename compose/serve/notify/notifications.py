@@ -5,10 +5,10 @@ from enum import Enum
 import msgspec
 from msgspec.structs import replace
 
-from compose.serve.delivery.entries import Entry, packed_entries, unpacked_entries
+from compose.serve.outbox.entries import OutboxEntry, packed_entries, unpacked_entries
 
 
-class State(Enum):
+class NotificationState(Enum):
     """The first word of a title."""
 
     CRITICAL = "CRITICAL"
@@ -19,7 +19,7 @@ class State(Enum):
     @property
     def is_firing(self) -> bool:
         """Whether the problem goes on."""
-        return self in {State.CRITICAL, State.WARNING}
+        return self in {NotificationState.CRITICAL, NotificationState.WARNING}
 
 
 class ListedAlert(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,7 +36,7 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     keys: tuple[str, ...]
     """A pager has one incident for each key. A message updates the last one, and an end closes all."""
     at: float
-    state: State
+    state: NotificationState
     subject: str
     lines: tuple[str, ...]
     link: str = ""
@@ -63,22 +63,22 @@ class Unsent(msgspec.Struct, kw_only=True):
     services: list[str]
 
 
-class Stored(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
+class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
     """One file has all parts, so that a crash cannot leave an alert marked as notified without its message."""
 
-    entries: list[Entry] = []
+    entries: list[OutboxEntry] = []
     open_groups: dict[str, Notification] = {}
     """The last notification of each group that has not resolved."""
     unsent: list[Unsent] = []
     services: list[str] = []
 
 
-def encoded(stored: Stored) -> bytes:
+def encoded(stored: StoredNotifications) -> bytes:
     """Return the content of the file."""
     return msgspec.json.encode(replace(stored, entries=packed_entries(stored.entries)))
 
 
-def decoded(content: bytes) -> Stored:
+def decoded(content: bytes) -> StoredNotifications:
     """Return what *content* has. Raises msgspec.MsgspecError."""
-    stored = msgspec.json.decode(content, type=Stored)
+    stored = msgspec.json.decode(content, type=StoredNotifications)
     return replace(stored, entries=unpacked_entries(stored.entries))

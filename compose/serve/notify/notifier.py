@@ -10,16 +10,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.serve.delivery.sender import ENTRIES_PER_SECOND, STEP_SECONDS, Source
 from compose.serve.notify import texts
 from compose.serve.notify.backlog import Backlog
 from compose.serve.notify.grouping import Groups
-from compose.serve.notify.notifications import Notification, Stored, Unsent, encoded
-from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, Schedule
-from compose.serve.notify.service import Failure, NotifyService, NotSent, deliver
-from telemetry.jobs.sight import Blindness
-from telemetry.judging.causes import counted
-from telemetry.judging.records import duration
+from compose.serve.notify.notifications import Notification, StoredNotifications, Unsent, encoded
+from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, RetrySchedule
+from compose.serve.notify.service import NotifyService, NotSent, SendFailure, deliver
+from compose.serve.outbox.feed import ENTRIES_PER_SECOND, STEP_SECONDS, OutboxFeed
+from telemetry.alerting.causes import counted
+from telemetry.jobs.visibility import StaleReason
+from telemetry.shared.durations import duration_in_words
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -29,7 +29,7 @@ SAVE_SECONDS = 10.0
 _UNEXPECTED = "an unexpected error occurred; see the log"
 
 
-class Trouble(NamedTuple):
+class NotifyProblem(NamedTuple):
     """A reason why notifications may not arrive, and for how long it has lasted."""
 
     text: str
@@ -44,68 +44,72 @@ class Notifier:
 
     def __init__(
         self,
-        source: Source,
-        stored: Stored,
+        feed: OutboxFeed,
+        stored: StoredNotifications,
         store: Callable[[bytes], object],
         request: Callable[[Callable[[], None]], object],
     ) -> None:
         self.services: Sequence[NotifyService] = ()
         self.names_cluster = False
         """Whether commands name the cluster, which only a settings file can confirm."""
-        self._source = source
-        self._groups = Groups(source.outbox, stored.open_groups, source.clock.wall())
+        self._feed = feed
+        self._groups = Groups(feed.outbox, stored.open_groups, feed.clock.wall())
         self._backlog = Backlog(stored.unsent, stored.services)
-        self._schedules = defaultdict[str, Schedule](Schedule)
+        self._schedules = defaultdict[str, RetrySchedule](RetrySchedule)
         self._request = request
         self._is_removed = False
         self._store = store
         self._saving = threading.Lock()
         self._saved = b""
         self._save_problem = ""
-        self._saved_at = source.clock.monotonic()
-        self._written_at = source.clock.monotonic()
+        self._saved_at = feed.clock.monotonic()
+        self._written_at = feed.clock.monotonic()
 
     def follow(self, services: Sequence[NotifyService]) -> None:
         """Notify *services* from now on."""
-        with self._source.lock:
+        with self._feed.lock:
             self.services = services
             self._backlog.follow([service.id for service in services], self._groups.open.values())
 
     def write(self) -> float:
         """Queue the notifications that are due. Return the seconds until the next call."""
-        source = self._source
-        place = source.board.place()
+        feed = self._feed
+        place = feed.region_state.place()
         if not self.names_cluster:
             place = replace(place, cluster="")
         has_news = False
-        with source.lock:
+        with feed.lock:
             if not self._is_removed:
-                source.follow()
-            now = source.clock.wall()
-            is_blind = source.board.sight.blindness(now) not in {None, Blindness.NO_LEADER, Blindness.STARTING}
+                feed.update()
+            now = feed.clock.wall()
+            is_blind = feed.region_state.visibility.stale_reason(now) not in {
+                None,
+                StaleReason.NO_LEADER,
+                StaleReason.STARTING,
+            }
             for notification in self._groups.due(now, place, is_blind=is_blind):
                 self._backlog.add(notification)
                 has_news = True
-        self._written_at = source.clock.monotonic()
+        self._written_at = feed.clock.monotonic()
         if has_news or self._written_at - self._saved_at >= SAVE_SECONDS:
             self.save()
-        return max(STEP_SECONDS, len(source.outbox.entries) / ENTRIES_PER_SECOND)
+        return max(STEP_SECONDS, len(feed.outbox.entries) / ENTRIES_PER_SECOND)
 
     def expire_all(self) -> None:
         """End every alert, because the region has been removed from the settings."""
-        with self._source.lock:
+        with self._feed.lock:
             self._is_removed = True
-            self._source.outbox.end_all(self._source.clock.wall())
+            self._feed.outbox.end_all(self._feed.clock.wall())
         self.write()
 
     def send(self, service: NotifyService) -> float:
         """Send the next message that is due for *service*. Return the seconds until the next call."""
-        source = self._source
-        with source.lock:
+        feed = self._feed
+        with feed.lock:
             waiting = self._backlog.waiting(service.id)
             going_on = self._groups.going_on() if waiting else set()
             paging = [name for name, messages in waiting.items() if name in going_on and _has_loud(messages)]
-            attempt = self._schedules[service.id].begin(waiting, paging, source.clock.monotonic())
+            attempt = self._schedules[service.id].begin(waiting, paging, feed.clock.monotonic())
             if attempt is None:
                 return STEP_SECONDS
             notification = self._as_sent(attempt, is_over=attempt.incident not in going_on)
@@ -118,7 +122,7 @@ class Notifier:
         if _has_loud(attempt.overtaken) and not is_end:
             notification = msgspec.structs.replace(notification, is_loud=True)
         is_down_again = is_end and self._groups.is_down_again(notification)
-        return texts.as_sent(notification, self._source.clock.wall(), is_over=is_over, is_down_again=is_down_again)
+        return texts.as_sent(notification, self._feed.clock.wall(), is_over=is_over, is_down_again=is_down_again)
 
     def _deliver(self, service: NotifyService, attempt: Attempt, notification: Notification, *, is_page: bool) -> None:
         try:
@@ -128,9 +132,9 @@ class Notifier:
             self._note_failure(service, attempt, error, is_page=is_page)
             return
         except Exception:
-            self._note_failure(service, attempt, NotSent(_UNEXPECTED, Failure.REFUSED), is_page=is_page)
+            self._note_failure(service, attempt, NotSent(_UNEXPECTED, SendFailure.REFUSED), is_page=is_page)
             raise
-        with self._source.lock:
+        with self._feed.lock:
             self._backlog.remove([*attempt.overtaken, attempt.unsent], service.id)
             self._schedules[service.id].succeeded(attempt)
         self.save()
@@ -143,8 +147,8 @@ class Notifier:
             )
 
     def _note_failure(self, service: NotifyService, attempt: Attempt, error: NotSent, *, is_page: bool) -> None:
-        with self._source.lock:
-            is_new = self._schedules[service.id].failed(attempt, error, self._source.clock.monotonic(), is_page=is_page)
+        with self._feed.lock:
+            is_new = self._schedules[service.id].failed(attempt, error, self._feed.clock.monotonic(), is_page=is_page)
         if is_new:
             title = attempt.unsent.notification.title
             log.warning("cannot notify, will try again service=%r error=%r title=%r", service.name, str(error), title)
@@ -152,15 +156,15 @@ class Notifier:
     def save(self) -> None:
         """Write the file if it has changed. A full disk delays no notification."""
         with self._saving:
-            with self._source.lock:
-                stored = Stored(
-                    entries=list(self._source.outbox.entries.values()),
+            with self._feed.lock:
+                stored = StoredNotifications(
+                    entries=list(self._feed.outbox.entries.values()),
                     open_groups=self._groups.open,
                     unsent=self._backlog.unsent,
                     services=self._backlog.services,
                 )
                 content = encoded(stored)
-            self._saved_at = self._source.clock.monotonic()
+            self._saved_at = self._feed.clock.monotonic()
             try:
                 if content != self._saved:
                     self._store(content)
@@ -180,25 +184,26 @@ class Notifier:
     @property
     def is_sending(self) -> bool:
         """Whether a request to a service has not ended yet."""
-        with self._source.lock:
+        with self._feed.lock:
             return any(schedule.is_sending for schedule in self._schedules.values())
 
-    def troubles(self) -> Iterator[Trouble]:
+    def problems(self) -> Iterator[NotifyProblem]:
         """Yield each reason why notifications may not arrive."""
-        now = self._source.clock.monotonic()
+        now = self._feed.clock.monotonic()
         if now - self._written_at >= HUNG_SECONDS:
-            yield Trouble("no notifications are being written; see the log", now - self._written_at)
+            yield NotifyProblem("no notifications are being written; see the log", now - self._written_at)
         if self._save_problem:
-            yield Trouble(self._save_problem, 0.0)
+            yield NotifyProblem(self._save_problem, 0.0)
         for service in self.services:
-            with self._source.lock:
+            with self._feed.lock:
                 delay = self._schedules[service.id].longest_delay(now)
             if delay is None:
                 continue
             seconds = now - delay.since
             unsent = counted(self._backlog.count(service.id), "message")
-            yield Trouble(
-                f"{service.name} has been failing for {duration(seconds)}: {delay.reason}. Unsent: {unsent}", seconds
+            yield NotifyProblem(
+                f"{service.name} has been failing for {duration_in_words(seconds)}: {delay.reason}. Unsent: {unsent}",
+                seconds,
             )
 
 

@@ -6,15 +6,15 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from alert_rules.messages import Messages
 from compose.serve.damaged_state import read_state
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.region import repeat_in_thread
-from compose.serve.delivery.sender import STEP_SECONDS, Source
-from compose.serve.notify.notifications import Stored, decoded
+from compose.serve.notify.notifications import StoredNotifications, decoded
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotifyService
-from compose.serve.state import RegionState
+from compose.serve.outbox.feed import STEP_SECONDS, OutboxFeed
+from compose.serve.outbox.messages import Messages
+from compose.serve.outbox.outbox import Outbox
+from compose.serve.state import RegionFiles
+from compose.serve.threads import repeat_in_thread
 from compose.settings.file import Settings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import Clock
@@ -43,13 +43,15 @@ class RegionNotifications:
     is_cut_off = False
     """No fall-back could take over."""
 
-    def __init__(self, exporter: RegionExporter, state: RegionState, settings: Settings, clock: Clock) -> None:
+    def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings, clock: Clock) -> None:
         self._state = state
-        stored = read_state(state.notifications_file, decoded, "the notifications") or Stored()
+        stored = read_state(state.notifications_file, decoded, "the notifications") or StoredNotifications()
         outbox = Outbox(self._messages(settings), stored.entries, is_standalone=True)
         outbox.instance = socket.gethostname()
-        self._source = Source(outbox=outbox, board=exporter.board, clock=exporter.clock, host_clock=clock)
-        self.notifier = Notifier(self._source, stored, self._store, self._request)
+        self._feed = OutboxFeed(
+            outbox=outbox, region_state=exporter.region_state, clock=exporter.clock, host_clock=clock
+        )
+        self.notifier = Notifier(self._feed, stored, self._store, self._request)
         self._senders: dict[str, threading.Thread] = {}
         self._writer: threading.Thread | None = None
         self._is_stopped = False
@@ -57,8 +59,8 @@ class RegionNotifications:
     def follow(self, settings: Settings, standalone: Standalone) -> None:
         """Use these settings from now on."""
         messages = self._messages(settings)
-        with self._source.lock:
-            self._source.outbox.messages = messages
+        with self._feed.lock:
+            self._feed.outbox.messages = messages
         self.notifier.names_cluster = standalone.has_listed_servers
         self.notifier.follow(standalone.services)
         for service in standalone.services:
@@ -71,7 +73,7 @@ class RegionNotifications:
 
     def stop(self, *, ends_alerts: bool = False) -> None:
         """Stop sending. The alerts stay open, unless *ends_alerts*."""
-        clock = self._source.clock
+        clock = self._feed.clock
         deadline = clock.monotonic() + STOP_SECONDS
         if ends_alerts:
             self.notifier.expire_all()
@@ -86,7 +88,7 @@ class RegionNotifications:
 
     def problems(self) -> list[str]:
         """Say why notifications may not arrive."""
-        return [trouble.text for trouble in self.notifier.troubles()]
+        return [problem.text for problem in self.notifier.problems()]
 
     def metrics(self) -> bytes:
         """Return no series, because no rule reads them."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from compose.serve.notify.notifications import Unsent
-from compose.serve.notify.service import Failure, NotSent
+from compose.serve.notify.service import NotSent, SendFailure
 
 HUNG_SECONDS = 10.0
 """A request or a thread that takes this long is reported."""
@@ -53,7 +53,7 @@ class _Trying:
     """Whether the oldest message has just failed in a way that a later one may not."""
 
 
-class Schedule:
+class RetrySchedule:
     """The attempts to reach one service."""
 
     def __init__(self) -> None:
@@ -95,8 +95,8 @@ class Schedule:
         failing_seconds = now - trying.since
         trying.is_sending = False
         trying.reason = str(error)
-        trying.may_overtake = error.failure is not Failure.UNAVAILABLE and attempt.unsent is not trying.newest
-        if error.failure is Failure.UNANSWERED:
+        trying.may_overtake = error.failure is not SendFailure.UNAVAILABLE and attempt.unsent is not trying.newest
+        if error.failure is SendFailure.UNANSWERED:
             longest = PAGE_BACKOFF_SECONDS_MAX if is_page else BACKOFF_SECONDS_MAX
             trying.retry_at = now + min(max(BACKOFF_SECONDS, failing_seconds), longest)
         else:

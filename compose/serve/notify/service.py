@@ -7,7 +7,7 @@ from typing import Protocol
 from compose.serve.notify.notifications import Notification
 
 
-class Failure(Enum):
+class SendFailure(Enum):
     """How an attempt has failed. It decides what is tried next."""
 
     UNAVAILABLE = auto()
@@ -21,7 +21,7 @@ class Failure(Enum):
 class NotSent(Exception):
     """A service has not accepted a message. The text says why, and has no part of the URL."""
 
-    def __init__(self, reason: str, failure: Failure) -> None:
+    def __init__(self, reason: str, failure: SendFailure) -> None:
         super().__init__(reason)
         self.failure = failure
 
@@ -48,7 +48,7 @@ def deliver(service: NotifyService, notification: Notification) -> str:
     try:
         service.send(notification)
     except NotSent as error:
-        if error.failure is not Failure.REFUSED:
+        if error.failure is not SendFailure.REFUSED:
             raise
         service.send(notification, is_short=True)
         return str(error)

@@ -9,13 +9,13 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from alert_rules.alertmanager.templates import HAS_EXPIRED, INCIDENT_IS_OVER
-from compose.serve.delivery.bodies import go_duration
-from compose.serve.delivery.entries import Entry
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.notify.notifications import ListedAlert, Notification, State
-from telemetry.judging.alerts import JOB_DOWN
-from telemetry.judging.records import CULPRIT, Ending, Record
+from compose.serve.notify.notifications import ListedAlert, Notification, NotificationState
+from compose.serve.outbox.entries import OutboxEntry
+from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.records import CAUSE_MARK, AlertRecord, Ending
 from telemetry.shared.commands import Place
+from telemetry.shared.durations import go_duration
 
 ALERTS_MAX = 100
 """The most names in one list, and the most alerts in the JSON of one notification."""
@@ -34,12 +34,12 @@ _WITHOUT_INSTALLATION = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class GroupChange:
     """The alerts of one group. *new* is the part of *firing* that no message has reported."""
 
-    firing: Sequence[Entry]
-    new: Sequence[Entry]
-    ended: Sequence[Entry]
+    firing: Sequence[OutboxEntry]
+    new: Sequence[OutboxEntry]
+    ended: Sequence[OutboxEntry]
     is_page: bool
 
 
@@ -51,14 +51,14 @@ class _Text(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Writer:
+class NotificationWriter:
     """Writes the notifications of one region. Their commands go to *place*."""
 
     outbox: Outbox
     place: Place
     now: float
 
-    def notification(self, change: Change, *, is_first: bool) -> Notification:
+    def notification(self, change: GroupChange, *, is_first: bool) -> Notification:
         """Return the notification about *change*, still without its keys."""
         shown = sorted(change.firing or change.ended, key=_importance)
         lead = shown[0]
@@ -82,7 +82,7 @@ class Writer:
             alerts=tuple(alerts[:ALERTS_MAX]),
         )
 
-    def _subject(self, shown: Sequence[Entry], state: State) -> str:
+    def _subject(self, shown: Sequence[OutboxEntry], state: NotificationState) -> str:
         lead = shown[0]
         record = lead.record
         region = f"{self.outbox.messages.cluster}/{self.outbox.messages.region}"
@@ -97,7 +97,7 @@ class Writer:
             return f"{record.alert} ({len(shown)}) in {region}"
         return f"{record.alert} {_name(record)} in {region}" if record.subject else f"{record.alert} in {region}"
 
-    def _alert(self, shown: Sequence[Entry], change: Change) -> Iterator[str]:
+    def _alert(self, shown: Sequence[OutboxEntry], change: GroupChange) -> Iterator[str]:
         lead = shown[0]
         if lead.record.job:
             yield from (self._text(entry).problem for entry in shown[:DESCRIBED_MAX])
@@ -111,13 +111,18 @@ class Writer:
         yield f"Since: {_minute(min(entry.starts_at for entry in shown))}"
         yield from self._text(lead).advice
 
-    def _incident(self, shown: Sequence[Entry], change: Change, *, is_first: bool) -> Iterator[str]:
+    def _incident(self, shown: Sequence[OutboxEntry], change: GroupChange, *, is_first: bool) -> Iterator[str]:
         lead = shown[0].record
         current = [entry.record for entry in shown if self.outbox.is_down(entry)]
         down = [_name(record) for record in current if record.alert == JOB_DOWN.name]
         warned = [_name(record) for record in current if record.job and record.alert != JOB_DOWN.name]
-        if is_first and lead.shared and lead.shared.jobs and not set(lead.shared.jobs.split(", ")) <= {*down, *warned}:
-            yield f"Affected: {lead.shared.jobs}"
+        if (
+            is_first
+            and lead.shared_incident
+            and lead.shared_incident.jobs
+            and not set(lead.shared_incident.jobs.split(", ")) <= {*down, *warned}
+        ):
+            yield f"Affected: {lead.shared_incident.jobs}"
         if not is_first:
             yield from _list("New", (_name(entry.record) for entry in change.new))
         still_named = set(map(_name, current))
@@ -134,9 +139,9 @@ class Writer:
             yield from text.advice
         yield f"Since: {_minute(_start(shown))}. An update can take five minutes."
 
-    def _end(self, shown: Sequence[Entry], state: State) -> Iterator[str]:
+    def _end(self, shown: Sequence[OutboxEntry], state: NotificationState) -> Iterator[str]:
         lead = shown[0]
-        if state is State.EXPIRED:
+        if state is NotificationState.EXPIRED:
             yield HAS_EXPIRED
         if lead.incident:
             yield INCIDENT_IS_OVER
@@ -155,7 +160,7 @@ class Writer:
         end = max(entry.record.ended_at for entry in shown)
         yield f"Lasted: {_minute(start)} until {_minute(end)} ({go_duration(end - start)})"
 
-    def _text(self, entry: Entry) -> _Text:
+    def _text(self, entry: OutboxEntry) -> _Text:
         """A record's own title is more exact than the summary of its alert."""
         annotations = self._annotations(entry)
         description = annotations["description"]
@@ -166,7 +171,7 @@ class Writer:
             description = description.replace(advice, replacement)
         return _Text(description if entry.record.title else f"{summary} {description}")
 
-    def _annotations(self, entry: Entry) -> Mapping[str, str]:
+    def _annotations(self, entry: OutboxEntry) -> Mapping[str, str]:
         messages = self.outbox.messages
         if entry.record.alert not in messages.rules:
             return {"summary": entry.record.about or entry.record.alert, "description": ""}
@@ -175,7 +180,7 @@ class Writer:
 
 def expiry_of(last: Notification, now: float) -> Notification:
     """Return the end of a group whose alerts were lost with a damaged file."""
-    return replace(last, at=now, state=State.EXPIRED, lines=(HAS_EXPIRED,), is_loud=False, alerts=())
+    return replace(last, at=now, state=NotificationState.EXPIRED, lines=(HAS_EXPIRED,), is_loud=False, alerts=())
 
 
 def as_sent(notification: Notification, now: float, *, is_over: bool, is_down_again: bool) -> Notification:
@@ -195,21 +200,21 @@ def as_sent(notification: Notification, now: float, *, is_over: bool, is_down_ag
     return notification
 
 
-def _state(change: Change) -> State:
+def _state(change: GroupChange) -> NotificationState:
     if change.firing:
-        return State.CRITICAL if change.is_page else State.WARNING
+        return NotificationState.CRITICAL if change.is_page else NotificationState.WARNING
     has_expired = any(entry.record.ending is Ending.EXPIRED for entry in change.ended)
-    return State.EXPIRED if has_expired else State.RESOLVED
+    return NotificationState.EXPIRED if has_expired else NotificationState.RESOLVED
 
 
-def _importance(entry: Entry) -> tuple[bool, bool, bool, tuple[str, ...]]:
+def _importance(entry: OutboxEntry) -> tuple[bool, bool, bool, tuple[str, ...]]:
     """Sort open alerts first, and among them the cause and the pages."""
     record = entry.record
     is_cause = not record.job or record.job == record.culprit
     return bool(record.ended_at), not is_cause, not entry.is_page, record.subject
 
 
-def _job_subject(shown: Sequence[Entry], state: State, region: str) -> str:
+def _job_subject(shown: Sequence[OutboxEntry], state: NotificationState, region: str) -> str:
     """An end names its group, because another group can be down in a shared incident."""
     record = shown[0].record
     subject = f"{record.alert} {_name(record)}"
@@ -220,17 +225,17 @@ def _job_subject(shown: Sequence[Entry], state: State, region: str) -> str:
     if state.is_firing and record.is_flapping:
         subject += " is flapping"
     subject += f" in {region}"
-    if state.is_firing and record.facts and record.facts.unmarked:
-        culprit = record.cause.partition(CULPRIT)[2].partition(". ")[0]
+    if state.is_firing and record.details and record.details.unmarked:
+        culprit = record.cause.partition(CAUSE_MARK)[2].partition(". ")[0]
         subject += f": {culprit.removesuffix('.')[:_NAME_LETTERS_MAX]}"
     return subject
 
 
-def _name(record: Record) -> str:
+def _name(record: AlertRecord) -> str:
     return "/".join(record.job or record.subject[:1])[:_NAME_LETTERS_MAX] or record.alert
 
 
-def _note(entry: Entry) -> str:
+def _note(entry: OutboxEntry) -> str:
     ending = entry.record.ending
     return "" if ending is None or ending is Ending.RECOVERED else f" ({ending.value}, not recovered)"
 
@@ -242,12 +247,14 @@ def _list(label: str, names: Iterable[str]) -> Iterator[str]:
         yield f"{label}: {', '.join(distinct[:ALERTS_MAX])}{more}"
 
 
-def _listed(entry: Entry, status: str) -> ListedAlert:
+def _listed(entry: OutboxEntry, status: str) -> ListedAlert:
     return ListedAlert(status=status, labels=entry.labels, cause=entry.record.stated_cause)
 
 
-def _start(shown: Sequence[Entry]) -> float:
-    return min(entry.record.shared.opened_at if entry.record.shared else entry.starts_at for entry in shown)
+def _start(shown: Sequence[OutboxEntry]) -> float:
+    return min(
+        entry.record.shared_incident.opened_at if entry.record.shared_incident else entry.starts_at for entry in shown
+    )
 
 
 def _minute(seconds: float) -> str:

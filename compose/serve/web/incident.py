@@ -11,14 +11,14 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
-from compose.serve.chronicle import Incident, Submission
-from compose.serve.history import HIDDEN_CULPRIT
-from compose.serve.snapshots import Snapshot
+from compose.serve.evidence.incidents import Incident, Submission
+from compose.serve.evidence.snapshots import JobSnapshot
+from compose.serve.history import HIDDEN_CAUSE
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
-from telemetry.judging.alerts import BY_NAME, JOB_DOWN
-from telemetry.judging.causes import CauseKind
-from telemetry.judging.records import Ending, IncidentFacts, Record, Subject
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
+from telemetry.alerting.causes import CauseKind
+from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, Subject
 from telemetry.shared.address import watcher
 from telemetry.shared.commands import SUBCOMMAND, Place, command
 
@@ -35,7 +35,7 @@ class IncidentView:
         self.spec = SPECS[query["alert"]]
         self.incident = view.find(query)
         self._records = self.incident.records if self.incident else []
-        self._down = {subject[:2] for subject in view.board.ledger.open(JOB_DOWN)}
+        self._down = {subject[:2] for subject in view.region_state.alert_store.open(JOB_DOWN)}
 
     @property
     def namesakes(self) -> list[Incident]:
@@ -50,9 +50,9 @@ class IncidentView:
         return [each for each in row if each is not self.incident]
 
     @lazy
-    def jobs(self) -> list[Record]:
+    def jobs(self) -> list[AlertRecord]:
         """One record for each job: the job that caused the incident, and then those that are still in trouble."""
-        found: dict[Subject, Record] = {}
+        found: dict[Subject, AlertRecord] = {}
         for each in sorted(self._records, key=lambda each: (bool(each.ended_at), each.alert != JOB_DOWN.name)):
             if each.job:
                 found.setdefault(each.job, each)
@@ -62,26 +62,26 @@ class IncidentView:
     def unalerted(self) -> list[Subject]:
         """The affected jobs without an alert."""
         alerted = {each.job for each in self._records}
-        return [job for job in self._facts.jobs if job not in alerted and self._view.rights.reads_jobs(job[0])]
+        return [job for job in self._details.jobs if job not in alerted and self._view.rights.reads_jobs(job[0])]
 
     @lazy
     def last_jobs(self) -> list[Subject]:
         """The jobs that the region had when it became unreachable."""
-        jobs = {job for record in self._records if record.facts for job in record.facts.last_jobs or ()}
+        jobs = {job for record in self._records if record.details for job in record.details.last_jobs or ()}
         return [job for job in sorted(jobs) if self._view.rights.reads_jobs(job[0])]
 
     @property
-    def variable(self) -> IncidentFacts | None:
+    def variable(self) -> IncidentDetails | None:
         """The cause, if it is a changed variable in a namespace that the visitor may read."""
-        facts = self._facts
-        if facts.kind == CauseKind.VARIABLE.name and self._view.rights.reads_jobs(facts.namespace):
-            return facts
+        details = self._details
+        if details.kind == CauseKind.VARIABLE.name and self._view.rights.reads_jobs(details.namespace):
+            return details
         return None
 
     @property
-    def _facts(self) -> IncidentFacts:
-        shared = self.incident.first.shared if self.incident else None
-        return shared.facts if shared and shared.facts else IncidentFacts()
+    def _details(self) -> IncidentDetails:
+        shared = self.incident.first.shared_incident if self.incident else None
+        return shared.details if shared and shared.details else IncidentDetails()
 
     @lazy
     def job(self) -> Subject:
@@ -92,16 +92,16 @@ class IncidentView:
         return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
 
     @lazy
-    def evidence(self) -> Snapshot | None:
+    def evidence(self) -> JobSnapshot | None:
         """What was known about `job` when it fired. A large incident has that for only some jobs, so any one will do."""
         view = self._view
-        stored = view.watched.chronicle.evidence(self._records) if view.plan.history.enabled else []
+        stored = view.watched.incident_history.evidence(self._records) if view.plan.history.enabled else []
         found = min(stored, key=lambda each: (bool(each.problem), each.job != self.job), default=None)
         if found is None:
             return None
         found = _directed(found, view.place)
-        if not (view.rights.reads_culprit(self._records[0]) and view.rights.reads_cause(found.facts)):
-            found = replace(found, cause=HIDDEN_CULPRIT)
+        if not (view.rights.reads_cause_of(self._records[0]) and view.rights.reads_cause(found.details)):
+            found = replace(found, cause=HIDDEN_CAUSE)
         if not found.stderr:
             return found
         if not view.plan.history.logs:
@@ -122,7 +122,7 @@ class IncidentView:
         is_about_a_job = not self.incident or self.incident.main.job
         return (self.why.next if self.why and is_about_a_job else ()) or (command(self._view.place, "outrider why"),)
 
-    def state(self, record: Record) -> str:
+    def state(self, record: AlertRecord) -> str:
         """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
             return "is down again" if record.job in self._down else _end_of(record)
@@ -135,11 +135,11 @@ class IncidentView:
             return []
         first, view = self.incident.first, self._view
         jobs = {first.culprit, *self.unalerted, *(each.job for each in self.jobs)}
-        before = view.watched.chronicle.before(first.opened_at)
+        before = view.watched.incident_history.before(first.opened_at)
         return [(at, job) for at, job in before if job in jobs and view.rights.reads_jobs(job[0])][:CHANGES_MAX]
 
     @property
-    def time_line(self) -> list[tuple[float, str, Record]]:
+    def time_line(self) -> list[tuple[float, str, AlertRecord]]:
         """Each start and end of an alert."""
         events = (
             (at, word, each)
@@ -157,19 +157,21 @@ class IncidentView:
         place = {"cluster": view.cluster, "region": view.region}
         labels = view.labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
         silenced = (
-            place | {"incident": first.shared.incident} if first and first.shared else labels | {"alertname": alert}
+            place | {"incident": first.shared_incident.incident}
+            if first and first.shared_incident
+            else labels | {"alertname": alert}
         )
         matchers = [
             f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
             for name, value in silenced.items()
             if dialect.label(name)
         ]
-        if first and first.shared and not view.rights.is_management():
+        if first and first.shared_incident and not view.rights.is_management():
             # The incident can have jobs that the visitor does not see, also later. Its other alerts have no namespace.
             seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
-        owners = first.owner[2] if first and not first.shared else ""
+        owners = first.owner[2] if first and not first.shared_incident else ""
         return {
             "Runbook": owners
             if owners.startswith(("http://", "https://"))
@@ -179,7 +181,7 @@ class IncidentView:
         }
 
 
-def _directed(snapshot: Snapshot, place: Place) -> Snapshot:
+def _directed(snapshot: JobSnapshot, place: Place) -> JobSnapshot:
     """Return *snapshot* with its commands directed at *place*. Release 0.4.0 stored them without a place."""
     commands = []
     for line in snapshot.next:
@@ -193,7 +195,7 @@ def _directed(snapshot: Snapshot, place: Place) -> Snapshot:
     return replace(snapshot, next=tuple(commands), changed=changed)
 
 
-def _end_of(record: Record) -> str:
+def _end_of(record: AlertRecord) -> str:
     """Return how a record ended, in words."""
     if record.ending is Ending.EXPIRED:
         return "expired without a recovery"

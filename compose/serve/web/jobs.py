@@ -8,16 +8,16 @@ from urllib.parse import quote, urlencode
 from msgspec.structs import replace
 
 from compose.serve.callers import in_parallel
-from compose.serve.chronicle import Incident
+from compose.serve.evidence.incidents import Incident
 from compose.serve.month import RANKS, Month, rank_of
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
+from telemetry.alerting.records import Subject
 from telemetry.explaining.changes import changes_of
-from telemetry.history.availability import KEPT_SECONDS, JobAvailability, JobRuns, Outage, State
-from telemetry.history.keeper import Keeper
+from telemetry.history.availability import KEPT_SECONDS, AvailabilityState, JobAvailability, JobRuns, Outage
+from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
-from telemetry.judging.alerts import BY_NAME, JOB_DOWN
-from telemetry.judging.records import Subject
 from telemetry.nomad.job_bodies import NANOSECONDS
 
 PAGE_JOBS = 50
@@ -28,12 +28,12 @@ _UNREADABLE = (
     "The history cannot be read, so availability, outages and runs are unknown. The log of `outrider serve` has the"
     " reason."
 )
-_WARNED = RANKS[State.UNKNOWN] - 0.5
+_WARNED = RANKS[AvailabilityState.UNKNOWN] - 0.5
 
 T = TypeVar("T")
 
 
-class Entry(NamedTuple):
+class ListedJob(NamedTuple):
     """A job in a list. *alert* is the phrase of an open warning about it."""
 
     view: RegionView
@@ -44,19 +44,19 @@ class Entry(NamedTuple):
     @property
     def has_bad_run(self) -> bool:
         """Whether its last run failed or was missed."""
-        return self.job.state in {State.FAILED, State.MISSED}
+        return self.job.state in {AvailabilityState.FAILED, AvailabilityState.MISSED}
 
     @property
     def tone(self) -> str:
         """The style of its card."""
-        if self.job.state is State.DOWN:
+        if self.job.state is AvailabilityState.DOWN:
             return "critical"
         if self.alert or self.has_bad_run:
             return "warning"
-        return "resolved" if self.job.state in {State.UP, State.OK} else "expired"
+        return "resolved" if self.job.state in {AvailabilityState.UP, AvailabilityState.OK} else "expired"
 
 
-class Version(NamedTuple):
+class ShownVersion(NamedTuple):
     """A version of a job, and how it differs from the one before."""
 
     number: int
@@ -70,11 +70,11 @@ class Past:
 
     def __init__(self, view: RegionView) -> None:
         self.view = view
-        self.problems = dict.fromkeys(each.text for each in view.watched.history.troubles())
+        self.problems = dict.fromkeys(each.text for each in view.watched.history.problems())
         self.gap = ""
         self.hides_namespaces = False
 
-    def read(self, question: Callable[[Keeper], T]) -> T | None:
+    def read(self, question: Callable[[JobHistory], T]) -> T | None:
         """Return the answer to *question*, or None if the history is off or unreadable."""
         if not self.view.plan.history.enabled:
             self.problems[_OFF] = None
@@ -85,7 +85,7 @@ class Past:
             self.problems[_UNREADABLE] = None
             return None
 
-    def entries(self, limit: int, words: Collection[str] = (), only: Subject = ()) -> tuple[int, list[Entry]]:
+    def entries(self, limit: int, words: Collection[str] = (), only: Subject = ()) -> tuple[int, list[ListedJob]]:
         """Return how many jobs that the visitor may read match *words*, and at least the worst *limit* of them."""
         view, month = self.view, self.read(lambda _: self.view.watched.month.get())
         if month is None:
@@ -94,26 +94,26 @@ class Past:
         namespaces = {each.namespace for each in jobs}
         readable = view.rights.readable(namespaces)
         self.hides_namespaces = readable != namespaces
-        ledger = view.board.ledger
+        alert_store = view.region_state.alert_store
         warnings = (each for each in BY_NAME.values() if each.phrase and each is not JOB_DOWN)
-        alerts = {subject[:2]: each.phrase for each in warnings for subject in ledger.notified(each)}
-        pages, workload = ledger.open(JOB_DOWN).values(), view.board.workload
+        alerts = {subject[:2]: each.phrase for each in warnings for subject in alert_store.notified(each)}
+        pages, workload = alert_store.open(JOB_DOWN).values(), view.region_state.workload
         # The page of a flapping job stays open while the job serves.
         held = {each.job for each in pages if each.is_flapping and workload and not workload.is_down(each.job)}
         paged, alerts = {each.job for each in pages} - held, alerts | dict.fromkeys(held, "is flapping")
-        count, found = 0, list[Entry]()
+        count, found = 0, list[ListedJob]()
         for stored in jobs:
             if stored.namespace not in readable:
                 continue
             key = stored.namespace, stored.job
             # The month may be minutes old, and a job that has just paged must not look healthy.
-            job, alert = replace(stored, state=State.DOWN) if key in paged else stored, alerts.get(key, "")
+            job, alert = replace(stored, state=AvailabilityState.DOWN) if key in paged else stored, alerts.get(key, "")
             if words and not _matches(job, alert, words):
                 continue
             count += 1
             # The month is sorted, so only an alert can move a later job to the front.
             if count <= limit or alert or job is not stored:
-                found.append(Entry(view, month, job, alert))
+                found.append(ListedJob(view, month, job, alert))
         return count, found
 
 
@@ -126,7 +126,7 @@ class JobList:
         words, page = set(query.get("q", "").casefold().split()), query.get("page", "")
         asked = max(1, int(page[:9])) if page.isdecimal() else 1
 
-        def read(past: Past) -> tuple[int, list[Entry]]:
+        def read(past: Past) -> tuple[int, list[ListedJob]]:
             entries = past.entries(asked * PAGE_JOBS, words)
             past.gap = past.view.gap
             return entries
@@ -151,8 +151,10 @@ class JobView:
         self.past = Past(view)
         self.entry = next(iter(self.past.entries(1, only=job)[1]), None)
         self.why, self._evidence = view.why(job)
-        self.runs: JobRuns | None = self.past.read(lambda keeper: keeper.runs(*job))
-        found = self.past.read(lambda keeper: keeper.outages(job[0], job[1], view.now - KEPT_SECONDS, keeper.now()))
+        self.runs: JobRuns | None = self.past.read(lambda job_history: job_history.runs(*job))
+        found = self.past.read(
+            lambda job_history: job_history.outages(job[0], job[1], view.now - KEPT_SECONDS, job_history.now())
+        )
         self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
 
     @lazy
@@ -174,7 +176,7 @@ class JobView:
         )
 
     @property
-    def versions(self) -> list[Version] | None:
+    def versions(self) -> list[ShownVersion] | None:
         """The versions that Nomad has, the newest first; None if they could not be read."""
         if self._evidence is None:
             return None
@@ -182,7 +184,9 @@ class JobView:
         for job in self._evidence.versions:
             changes = list(map(str, changes_of(diff))) if (diff := next(diffs, None)) else []
             more = [f"and {len(changes) - CHANGES_MAX} more"] if len(changes) > CHANGES_MAX else []
-            found.append(Version(job.Version, job.SubmitTime / NANOSECONDS, job.Stable, changes[:CHANGES_MAX] + more))
+            found.append(
+                ShownVersion(job.Version, job.SubmitTime / NANOSECONDS, job.Stable, changes[:CHANGES_MAX] + more)
+            )
         return found
 
     @property
@@ -199,6 +203,6 @@ def _matches(job: JobAvailability, alert: str, words: Collection[str]) -> bool:
     return all(word in text for word in words)
 
 
-def _rank(entry: Entry) -> tuple[float, float, str, str]:
+def _rank(entry: ListedJob) -> tuple[float, float, str, str]:
     rank, share = rank_of(entry.job)
     return min(rank, _WARNED) if entry.alert else rank, share, entry.job.namespace, entry.job.job

@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from compose.serve.callers import in_parallel
-from compose.serve.web.rows import Row
+from compose.serve.web.rows import OutageRow
 from compose.serve.web.views import RegionView
-from telemetry.judging.causes import counted
+from telemetry.alerting.causes import counted
 
 
 class OpenOutage(NamedTuple):
     """An outage that has not ended."""
 
     view: RegionView
-    row: Row
+    row: OutageRow
     tone: str
     title: str
     """Building it can ask Nomad, which must not happen for one region after the other."""

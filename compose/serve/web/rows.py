@@ -11,13 +11,13 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME as SPECS
-from compose.serve.chronicle import BEFORE_SECONDS, Incident
-from telemetry.judging.alerts import BY_NAME, ZONE_DOWN
-from telemetry.judging.incidents import CAUSE_SECONDS
-from telemetry.judging.records import Record
+from compose.serve.evidence.incidents import BEFORE_SECONDS, Incident
+from telemetry.alerting.alerts import BY_NAME, ZONE_DOWN
+from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.alerting.records import AlertRecord
 
 
-class Row(NamedTuple):
+class OutageRow(NamedTuple):
     """The incident that gives an outage its title, and the other incidents of that outage."""
 
     main: Incident
@@ -29,19 +29,19 @@ class Row(NamedTuple):
         return Incident([record for each in (self.main, *self.others) for record in each.records])
 
 
-_Index = dict[object, list[tuple[Record, Row]]]
+_Index = dict[object, list[tuple[AlertRecord, OutageRow]]]
 """The records of each row's main incident, by job, alert and shared cause, the oldest first."""
 
 
-def rows_of(incidents: Iterable[Incident]) -> list[Row]:
+def rows_of(incidents: Iterable[Incident]) -> list[OutageRow]:
     """Return one row for each outage, the newest first."""
-    rows: list[Row] = []
+    rows: list[OutageRow] = []
     index: _Index = defaultdict(list)
     for incident in sorted(incidents, key=_rank):
         if (row := _row_of(incident, index)) is not None:
             row.others.append(incident)
             continue
-        rows.append(Row(incident, []))
+        rows.append(OutageRow(incident, []))
         for record in incident.records:
             insort(index[record.job or record.alert], (record, rows[-1]), key=_start)
         if key := _cause_of(incident.first):
@@ -53,10 +53,10 @@ def _rank(incident: Incident) -> tuple[bool, int, bool, float]:
     """Sort causes before their consequences."""
     is_critical = any(BY_NAME[each.alert].is_critical for each in incident.records)
     inhibitors = min(len(SPECS[each.alert].silenced_by) for each in incident.records)
-    return not is_critical, inhibitors, not incident.first.shared, incident.first.opened_at
+    return not is_critical, inhibitors, not incident.first.shared_incident, incident.first.opened_at
 
 
-def _row_of(incident: Incident, index: _Index) -> Row | None:
+def _row_of(incident: Incident, index: _Index) -> OutageRow | None:
     """Return the row that explains every record of *incident*."""
     for row in _explaining(incident.first, index):
         if all(any(each is row for each in _explaining(record, index)) for record in incident.records):
@@ -64,7 +64,7 @@ def _row_of(incident: Incident, index: _Index) -> Row | None:
     return None
 
 
-def _explaining(record: Record, index: _Index) -> Iterator[Row]:
+def _explaining(record: AlertRecord, index: _Index) -> Iterator[OutageRow]:
     """Yield the rows with an alert at the same time that has the job or the cause of *record*, or inhibits it."""
     for key in (_cause_of(record), *((record.job,) if record.job else SPECS[record.alert].silenced_by)):
         entries = index.get(key, [])
@@ -77,14 +77,14 @@ def _explaining(record: Record, index: _Index) -> Iterator[Row]:
                 yield row
 
 
-def _cause_of(record: Record) -> str:
+def _cause_of(record: AlertRecord) -> str:
     """Return the key of a known shared cause. An incident without one has its alert's name as the key."""
-    return record.shared.key if record.shared and record.shared.key not in BY_NAME else ""
+    return record.shared_incident.key if record.shared_incident and record.shared_incident.key not in BY_NAME else ""
 
 
-def _belongs(record: Record, cause: Record) -> bool:
-    if record.shared and cause.shared and _cause_of(record) == cause.shared.key:
-        return abs(record.shared.since - cause.shared.since) <= CAUSE_SECONDS
+def _belongs(record: AlertRecord, cause: AlertRecord) -> bool:
+    if record.shared_incident and cause.shared_incident and _cause_of(record) == cause.shared_incident.key:
+        return abs(record.shared_incident.since - cause.shared_incident.since) <= CAUSE_SECONDS
     if not record.job:
         return cause.alert != ZONE_DOWN.name or record.zone in {"", *cause.subject}
     # A warning that is much older than the other alert is about another fault.
@@ -92,9 +92,9 @@ def _belongs(record: Record, cause: Record) -> bool:
     return is_during_page or abs(cause.opened_at - record.opened_at) <= BEFORE_SECONDS
 
 
-def _start(entry: tuple[Record, Row]) -> float:
+def _start(entry: tuple[AlertRecord, OutageRow]) -> float:
     return entry[0].opened_at
 
 
-def _end(record: Record) -> float:
+def _end(record: AlertRecord) -> float:
     return record.ended_at or math.inf

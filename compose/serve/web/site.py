@@ -12,19 +12,20 @@ from urllib.parse import urlencode
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from alert_rules.alerts import BY_NAME
-from compose.inspection.why.answer import clock_time, moment, span
+from compose.inspection.why.answer import clock_time, moment
 from compose.serve.callers import Refused, cluster_of_caller, in_parallel
 from compose.serve.plan import chosen_by
-from compose.serve.service import Service
+from compose.serve.service import WatchedRegions
 from compose.serve.web.incident import IncidentView
 from compose.serve.web.jobs import JobList, JobView
 from compose.serve.web.overview import Overview
 from compose.serve.web.strip import days, percent, words
 from compose.serve.web.views import RegionView
-from compose.serve.web.visitors import SESSION_SECONDS, Sessions
+from compose.serve.web.visitors import SESSION_SECONDS, VisitorSessions
 from telemetry.apis.job_login import CHALLENGE
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.availability import FAILURES, SERVING_TYPES
+from telemetry.shared.durations import short_duration
 from telemetry.shared.http_server import Response
 
 HTML = "text/html; charset=utf-8"
@@ -61,7 +62,7 @@ class Site:
     """The pages `/`, `/incident`, `/jobs` and `/job`. A form on each one signs in or out."""
 
     def __init__(self) -> None:
-        self._sessions = Sessions()
+        self._sessions = VisitorSessions()
         self._renames = 0
         # Browsers share cookies among the ports of a host, and another `serve` there must not overwrite this one.
         self._cookie = f"outrider_session_{secrets.token_hex(4)}"
@@ -70,11 +71,11 @@ class Site:
         """Return whether *cookies* name a session."""
         return bool(self._sessions.tokens(self._session(cookies), now))
 
-    def answer(self, service: Service, request: Visit) -> Response:
+    def answer(self, service: WatchedRegions, request: Visit) -> Response:
         """Handle a request; thread-safe."""
         if service.renames != self._renames:
             # Sessions keep tokens by the cluster's name, which another Nomad may have now.
-            self._sessions = Sessions()
+            self._sessions = VisitorSessions()
             self._renames = service.renames
         tokens = self._sessions.tokens(self._session(request.cookies), request.now)
         try:
@@ -99,20 +100,20 @@ class Site:
         return found[1] if found else ""
 
 
-def _after_form(service: Service, form: Mapping[str, str], tokens: dict[str, str], now: float) -> dict[str, str]:
+def _after_form(service: WatchedRegions, form: Mapping[str, str], tokens: dict[str, str], now: float) -> dict[str, str]:
     """Return the visitor's new tokens. A form without a token signs out of its cluster, or else of all. Raises Refused."""
     cluster = form.get("cluster", "")
     token = form.get("token", "").strip()
     if token:
         views = _verify(service, cluster, token, now)
-        in_parallel(lambda view: view.rights.verify_all(view.board.sight.watched), views)
+        in_parallel(lambda view: view.rights.verify_all(view.region_state.visibility.watched), views)
         return tokens | {cluster: token}
     if cluster:
         return {name: kept for name, kept in tokens.items() if name != cluster}
     return {}
 
 
-def _from_header(service: Service, request: Visit) -> dict[str, str]:
+def _from_header(service: WatchedRegions, request: Visit) -> dict[str, str]:
     """Return the token in the header by its cluster; nothing if that cluster is unknown. Raises Refused."""
     token = request.header_token
     if not token or not can_be_sent(token) or not chosen_by(request.query, service.regions):
@@ -125,7 +126,7 @@ def _from_header(service: Service, request: Visit) -> dict[str, str]:
     return {cluster: token}
 
 
-def _verify(service: Service, cluster: str, token: str, now: float) -> list[RegionView]:
+def _verify(service: WatchedRegions, cluster: str, token: str, now: float) -> list[RegionView]:
     """Return the regions of *cluster*. Raises Refused unless one of them knows *token*."""
     keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
     views = [RegionView(service, key, token, now) for key in keys]
@@ -140,7 +141,7 @@ def _verify(service: Service, cluster: str, token: str, now: float) -> list[Regi
     raise Refused(HTTPStatus.FORBIDDEN, error)
 
 
-def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: str = "") -> Response:
+def _page(service: WatchedRegions, request: Visit, tokens: Mapping[str, str], error: str = "") -> Response:
     now, query = request.now, request.query
     chosen = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
     locked = [view for view in chosen if request.needs_token and not view.is_signed_in]
@@ -161,7 +162,7 @@ def _page(service: Service, request: Visit, tokens: Mapping[str, str], error: st
         "all_clusters": list(dict.fromkeys(cluster for cluster, _ in service.regions)),
         "moment": partial(moment, now=now),
         "clock": partial(clock_time, now=now),
-        "span": span,
+        "duration": short_duration,
         "rows": ROWS_MAX,
         "first_rows": FIRST_ROWS,
     }

@@ -3,9 +3,9 @@
 import math
 from datetime import UTC, datetime
 
-from compose.inspection.why.answer import span
 from compose.serve.month import DAY_SECONDS, DAYS, Month
 from telemetry.history.availability import JobAvailability, Times
+from telemetry.shared.durations import short_duration
 
 GAP_SECONDS = 60.0
 """A day with less unknown time, such as a restart of `serve`, is drawn as up. Its text still has that time."""
@@ -25,7 +25,10 @@ def percent(share: float) -> str:
 def words(times: Times | JobAvailability) -> str:
     """Return how a period divides, such as "up 23h 58m, down 2m 0s"."""
     parts = (("up", times.up_seconds), ("down", times.down_seconds), ("unknown", times.unknown_seconds))
-    return ", ".join(f"{name} {span(max(seconds, 1))}" for name, seconds in parts if seconds > 0.001) or "not running"
+    return (
+        ", ".join(f"{name} {short_duration(max(seconds, 1))}" for name, seconds in parts if seconds > 0.001)
+        or "not running"
+    )
 
 
 def _style(day: Times) -> str:

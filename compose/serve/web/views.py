@@ -11,18 +11,18 @@ from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.callers import is_dark
-from compose.serve.chronicle import Incident
+from compose.serve.evidence.incidents import Incident
 from compose.serve.history import KeptHistory
 from compose.serve.plan import Key
-from compose.serve.service import Service
+from compose.serve.service import WatchedRegions
 from compose.serve.web.lazy import lazy
-from compose.serve.web.rows import Row, rows_of
+from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.visitors import Rights
-from telemetry.explaining.evidence import Evidence
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.causes import counted
-from telemetry.judging.quorum_texts import Seen, need, state
-from telemetry.judging.records import Ending, Record, Subject
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.causes import counted
+from telemetry.alerting.records import AlertRecord, Ending, Subject
+from telemetry.cluster.quorum_texts import LastSeen, need, state
+from telemetry.explaining.evidence import JobEvidence
 
 FIRED_SECONDS = 300.0
 """How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
@@ -31,19 +31,19 @@ FIRED_SECONDS = 300.0
 class RegionView:
     """A region's data for the templates. It queries Nomad only for values that a template uses."""
 
-    def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
+    def __init__(self, service: WatchedRegions, key: Key, token: str, now: float) -> None:
         self.cluster, self.region = key
         self.name = "/".join(key)
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
-        self.board = self.watched.exporter.board
-        self.place = self.board.place()
+        self.region_state = self.watched.exporter.region_state
+        self.place = self.region_state.place()
         self.status = self.watched.exporter.status()
         self.problems = self.watched.problems()
         self.is_dark = is_dark(self.watched)
         self.rights = Rights(service, key, token, now)
         history = KeptHistory(url="", cluster=self.cluster, service=service, region=self.region)
-        self._gatherer = Gatherer(self.rights.nomad, history, lambda: now, lambda: last_read_of(self.board))
+        self._gatherer = Gatherer(self.rights.nomad, history, lambda: now, lambda: last_read_of(self.region_state))
 
     @property
     def shows_servers(self) -> bool:
@@ -96,28 +96,30 @@ class RegionView:
 
     @lazy
     def _all(self) -> list[Incident]:
-        return self.watched.chronicle.incidents(self.board.ledger.records())
+        return self.watched.incident_history.incidents(self.region_state.alert_store.records())
 
     @lazy
     def _sizes(self) -> dict[str, int]:
-        return {each.first.shared.incident: len(each.records) for each in self._all if each.first.shared}
+        return {
+            each.first.shared_incident.incident: len(each.records) for each in self._all if each.first.shared_incident
+        }
 
     @lazy
     def incidents(self) -> list[Incident]:
         """The incidents, each with the records that the visitor may see. The newest is first."""
-        is_on = self.board.ledger.thresholds.is_enabled
+        is_on = self.region_state.alert_store.thresholds.is_enabled
         shown = (
             [one for one in each.records if is_on(BY_NAME[one.alert]) and self.rights.reads(one)] for each in self._all
         )
         return [Incident(records) for records in shown if records]
 
     @lazy
-    def rows(self) -> list[Row]:
+    def rows(self) -> list[OutageRow]:
         """The outages, the newest first."""
         return rows_of(self.incidents)
 
     @property
-    def open_rows(self) -> list[Row]:
+    def open_rows(self) -> list[OutageRow]:
         """The outages that have not ended, the critical ones first."""
         found = (row for row in self.rows if not row.main.ended_at)
         return sorted(found, key=lambda row: self.tone(row.whole) != "critical")
@@ -129,11 +131,11 @@ class RegionView:
         `fired` is when its alert began to fire.
         """
 
-        def is_named(record: Record) -> bool:
+        def is_named(record: AlertRecord) -> bool:
             if record.incident != query.get("incident", ""):
                 return False
             own = self.labels(record) | {"alert": record.alert, "at": f"{record.opened_at:.0f}"}
-            return bool(record.shared) or all(query.get(name, value) == value for name, value in own.items())
+            return bool(record.shared_incident) or all(query.get(name, value) == value for name, value in own.items())
 
         found = [each for each in self.incidents if any(map(is_named, each.records))]
         if not (fired := query.get("fired", "")).isdecimal():
@@ -152,27 +154,27 @@ class RegionView:
         # Fallback alerts have no incident number. Their link must not show an earlier, resolved outage.
         fired = query.get("fired", "")
         is_its_own = fired.isdecimal() and float(fired) <= found.ended_at
-        return found if is_its_own or self.board.ledger.is_judged(BY_NAME[found.first.alert]) else None
+        return found if is_its_own or self.region_state.alert_store.is_evaluated(BY_NAME[found.first.alert]) else None
 
     def title(self, incident: Incident) -> str:
         """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
         first = incident.first
-        if first.shared and (
-            len(incident.records) < self._sizes[first.shared.incident] or not self.rights.reads_culprit(first)
+        if first.shared_incident and (
+            len(incident.records) < self._sizes[first.shared_incident.incident] or not self.rights.reads_cause_of(first)
         ):
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
         if SPECS[first.alert].title and first.argument:
             return first.argument
         return (
-            first.shared.title
-            if first.shared
+            first.shared_incident.title
+            if first.shared_incident
             else first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
         )
 
     def servers(self) -> list[tuple[str, str]]:
         """Return the name and the state of each server."""
         servers, seen = self.status.quorum.servers, self.status.seen
-        return [(name, state(each, seen.get(name, Seen()))) for name, each in servers.items()]
+        return [(name, state(each, seen.get(name, LastSeen()))) for name, each in servers.items()]
 
     @property
     def need(self) -> str:
@@ -181,12 +183,12 @@ class RegionView:
 
     def tone(self, incident: Incident) -> str:
         """Return "resolved", "expired", "critical" or "warning"."""
-        is_page = self.board.ledger.thresholds.is_page
+        is_page = self.region_state.alert_store.thresholds.is_page
         pages = [is_page(BY_NAME[each.alert], each.owner[1]) for each in incident.records if not each.ended_at]
         ended = "expired" if any(each.ending is Ending.EXPIRED for each in incident.records) else "resolved"
         return "critical" if any(pages) else "warning" if pages else ended
 
-    def why(self, job: Subject) -> tuple[Answer, Evidence | None]:
+    def why(self, job: Subject) -> tuple[Answer, JobEvidence | None]:
         """Return what `outrider why` says about *job* now, and what it read with the visitor's token."""
         if self.is_dark:
             return Answer(state="The job's present state is unknown, because no server answers.", is_well=False), None
@@ -196,7 +198,7 @@ class RegionView:
             return Answer(state=f"Outrider cannot explain {'/'.join(job)}: {error}", is_well=False), None
         return explain(evidence, self.place, self._gatherer.stderr), evidence
 
-    def link(self, record: Record) -> str:
+    def link(self, record: AlertRecord) -> str:
         """Return the relative URL of the incident page for *record*. That page explains the record's job."""
         more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}
         return f"incident?{urlencode(self.labels(record) | more)}"
@@ -205,7 +207,7 @@ class RegionView:
         """Return the relative URL of the page of *job*."""
         return f"job?{urlencode({'cluster': self.cluster, 'region': self.region, 'namespace': job[0], 'job': job[1]})}"
 
-    def labels(self, record: Record) -> dict[str, str]:
+    def labels(self, record: AlertRecord) -> dict[str, str]:
         """Return the labels that identify the alert of *record* in Prometheus, without its task group."""
         alert = BY_NAME[record.alert]
         named = zip(subject_of(alert)[len(judges_of(alert)) :], record.subject, strict=True)

@@ -13,12 +13,13 @@ from compose.serve.callers import is_dark
 from compose.serve.history import why_no_logs
 from compose.serve.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
 from compose.serve.plan import Key
-from compose.serve.service import Service
+from compose.serve.service import WatchedRegions
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.figures import FIGURES
-from telemetry.judging.records import CauseFacts, Record, duration
+from telemetry.cluster.figures import FIGURES
 from telemetry.nomad.refusals import is_refusal
+from telemetry.shared.durations import duration_in_words
 
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
@@ -27,7 +28,7 @@ _READ_NODES = "/v1/nodes"
 UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden until Nomad is back."
 _REMEMBERED = (
     "No Nomad server can verify your rights now. You see only what Nomad has let your token read in the last"
-    f" {duration(KEPT_SECONDS)}."
+    f" {duration_in_words(KEPT_SECONDS)}."
 )
 _NOT_ANONYMOUS = (
     "Nomad has no ACLs, and Outrider cannot verify client certificates or proxy logins. To show jobs and clients to every"
@@ -40,7 +41,7 @@ _NOT_SIGNED_IN = (
 )
 
 
-class Sessions:
+class VisitorSessions:
     """Keeps the visitors' tokens in memory.
 
     The cookie holds only a random session name, because browsers send cookies to every port of the host.
@@ -76,7 +77,7 @@ class Sessions:
 class Rights:
     """The rights of one token in one region, for one request. Whatever Nomad has not granted is hidden."""
 
-    def __init__(self, service: Service, key: Key, token: str, now: float) -> None:
+    def __init__(self, service: WatchedRegions, key: Key, token: str, now: float) -> None:
         watched = service.regions[key]
         own = watched.exporter.leader_first(service.plan.regions[key].exporter)
         # Always use the visitor's token, even if it is empty, and never the token of `serve`.
@@ -168,37 +169,37 @@ class Rights:
         self._verify([Right(_READ_JOB, namespace) for namespace in namespaces])
         return set(filter(self.reads_jobs, namespaces))
 
-    def reads(self, record: Record) -> bool:
+    def reads(self, record: AlertRecord) -> bool:
         """Return whether the visitor may see *record*."""
         if "namespace" in BY_NAME[record.alert].subject:
             return self.reads_jobs(record.subject[0])
         path = next((each.source.path for each in FIGURES if each.alert.name == record.alert), None)
         return self._allows(Right(path)) if path else self.reads_agents
 
-    def cause(self, record: Record) -> str:
+    def cause(self, record: AlertRecord) -> str:
         """Return the cause of a visible *record*; empty if it could name a job that the visitor may not see."""
         is_hidden = BY_NAME[record.alert].names_any_job and not self.is_management()
-        if is_hidden or not self.reads_culprit(record):
+        if is_hidden or not self.reads_cause_of(record):
             return ""
-        if record.facts and record.facts.unmarked:
-            return record.facts.unmarked
+        if record.details and record.details.unmarked:
+            return record.details.unmarked
         return record.cause
 
-    def reads_culprit(self, record: Record) -> bool:
+    def reads_cause_of(self, record: AlertRecord) -> bool:
         """Return False if another job or a variable caused *record*, and the visitor may not read its namespace."""
-        if record.shared is not None:
-            incident = record.shared.facts
+        if record.shared_incident is not None:
+            incident = record.shared_incident.details
             if incident is None:
                 return self.is_management()
             if incident.namespace and not self.reads_jobs(incident.namespace):
                 return False
-        return self.reads_cause(record.facts)
+        return self.reads_cause(record.details)
 
-    def reads_cause(self, facts: CauseFacts | None) -> bool:
+    def reads_cause(self, details: CauseDetails | None) -> bool:
         """Return whether the visitor may read every namespace that a cause names."""
-        if facts is None or facts.has_unknown_namespaces:
+        if details is None or details.has_unknown_namespaces:
             return self.is_management()
-        return all(map(self.reads_jobs, facts.namespaces))
+        return all(map(self.reads_jobs, details.namespaces))
 
     def is_management(self) -> bool:
         """Return whether the visitor may see everything."""

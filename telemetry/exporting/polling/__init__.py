@@ -1,1 +1,1 @@
-"""The exporter's threads. Each polls one source, evaluates alerts, or saves state."""
+"""The threads of one region. Each polls one source, evaluates alerts, or saves state."""

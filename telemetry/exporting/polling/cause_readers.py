@@ -11,13 +11,14 @@ from urllib.parse import quote
 
 import msgspec
 
+from telemetry.alerting.causes import Cause, CauseKind, JobKey
+from telemetry.alerting.evidence import LossReport
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.probes import answering_server, is_alive, is_connected
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
-from telemetry.jobs.alerts.origins import could_break
+from telemetry.jobs.alerts.causes import could_break
 from telemetry.jobs.alerts.restarts import docker_stopped_at
-from telemetry.judging.causes import Cause, CauseKind, JobKey, Visit
 from telemetry.nomad.bodies import NodeDetails
 from telemetry.nomad.job_bodies import NANOSECONDS
 from telemetry.nomad.reader import Reader
@@ -43,13 +44,13 @@ _THREADS = 25
 T = TypeVar("T")
 
 
-class _Disk(msgspec.Struct, frozen=True):
+class _DiskStats(msgspec.Struct, frozen=True):
     Size: int = 0
     Available: int = 0
 
 
 class _Host(msgspec.Struct, frozen=True):
-    AllocDirStats: _Disk | None = None
+    AllocDirStats: _DiskStats | None = None
     Timestamp: int = 0
     Uptime: int = 0
 
@@ -122,11 +123,11 @@ class LossReader(Asking):
 
     def step(self) -> float:
         """Investigate newly lost clients."""
-        board = self._reading.board
-        lost = board.signs.lost
+        region_state = self._reading.region_state
+        lost = region_state.evidence.lost
         visits = {
             node: each
-            for node, each in (board.signs.visits or {}).items()
+            for node, each in (region_state.evidence.visits or {}).items()
             if node in lost and each.of == lost[node].since
         }
         if new := sorted(lost.keys() - visits.keys()):
@@ -134,12 +135,15 @@ class LossReader(Asking):
             with ThreadPoolExecutor(1) as pool:
                 asked = pool.submit(_each, self._answers, new[:CLIENTS_ASKED])
                 silent = self._silent() if lost[new[0]].kind is not CauseKind.ZONE else set()
-            jobs = frozenset(board.workload.jobs_on({*new, *silent}, since) if board.workload else ())
-            visits |= {node: Visit(lost[node].since, jobs, asked.result().get(node)) for node in new}
-        board.signs.visits = visits
-        cordoned = board.signs.cordoned
-        if board.workload is not None and cordoned != self._cordoned:
-            self._cordoned, board.signs.occupied = cordoned, board.workload.occupied(cordoned) if cordoned else ()
+            jobs = frozenset(region_state.workload.jobs_on({*new, *silent}, since) if region_state.workload else ())
+            visits |= {node: LossReport(lost[node].since, jobs, asked.result().get(node)) for node in new}
+        region_state.evidence.visits = visits
+        cordoned = region_state.evidence.cordoned
+        if region_state.workload is not None and cordoned != self._cordoned:
+            self._cordoned, region_state.evidence.occupied = (
+                cordoned,
+                region_state.workload.occupied(cordoned) if cordoned else (),
+            )
         return _VISIT_SECONDS
 
     def _silent(self) -> set[str]:
@@ -150,7 +154,7 @@ class LossReader(Asking):
         if (server := answering_server(self._settings, self._reading)) is None:
             return set()
         hurried = replace(self._settings, timeout_seconds=_HURRIED_SECONDS)
-        ready = self._reading.board.signs.ready[:READS_MAX]
+        ready = self._reading.region_state.evidence.ready[:READS_MAX]
         reached = _each(partial(is_connected, hurried, self._reading, server), list(ready))
         return {node for node, answers in reached.items() if answers is False}
 
@@ -169,59 +173,59 @@ class FailureReader(Asking):
 
     def step(self) -> float:
         """Investigate the recent failures."""
-        board = self._reading.board
+        region_state = self._reading.region_state
         now = self._reading.clock.wall()
-        if not board.sight.confirmed_at or board.signs.boots_asked_at is not None:
+        if not region_state.visibility.confirmed_at or region_state.evidence.boots_asked_at is not None:
             self._read_first_boot_times(now)
             return _STARTING_SECONDS
-        breaks = board.workload.breaks(now - FRESH_SECONDS) if board.workload else []
-        board.signs.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
+        breaks = region_state.workload.breaks(now - FRESH_SECONDS) if region_state.workload else []
+        region_state.evidence.variables = self._variables({job: at for at, job, _ in reversed(breaks)})
         nodes = list(dict.fromkeys(node for _, _, nodes in breaks for node in nodes))[:READS_MAX]
         self._find_docker_stops(nodes)
-        if now < board.sight.settled_at:
+        if now < region_state.visibility.settled_at:
             # The servers' outage may have been a reboot, and the tasks can have ended before `FRESH_SECONDS`.
             nodes += [node for node in self._few_clients() if node not in nodes]
         self._read_hosts(nodes)
         return ROUND_SECONDS
 
     def _few_clients(self) -> list[str]:
-        ready = self._reading.board.signs.ready
+        ready = self._reading.region_state.evidence.ready
         return list(ready) if len(ready) <= _FEW_CLIENTS else []
 
     def _read_first_boot_times(self, now: float) -> None:
         """Find out whether this process has rebooted with a client. A page can be due at its first evaluation."""
-        board = self._reading.board
-        signs = board.signs
-        if not board.sight.confirmed_at:
-            signs.boots_asked_at = now  # The wait begins only when the jobs have been read.
-        is_listed = signs.expected is not None
-        unread = [node for node in self._few_clients() if node not in signs.booted]
+        region_state = self._reading.region_state
+        evidence = region_state.evidence
+        if not region_state.visibility.confirmed_at:
+            evidence.boots_asked_at = now  # The wait begins only when the jobs have been read.
+        is_listed = evidence.expected is not None
+        unread = [node for node in self._few_clients() if node not in evidence.booted]
         self._read_hosts(unread)
-        is_read = is_listed and all(node in signs.booted for node in unread)
-        if is_read or not signs.awaits_boot_times(now):
-            signs.boots_asked_at = None
+        is_read = is_listed and all(node in evidence.booted for node in unread)
+        if is_read or not evidence.awaits_boot_times(now):
+            evidence.boots_asked_at = None
 
     def _read_hosts(self, nodes: list[str]) -> None:
-        signs = self._reading.board.signs
+        evidence = self._reading.region_state.evidence
         hosts = _each(lambda node: self._find("/v1/client/stats", _Host, node_id=node) or _Host(), nodes)
-        signs.full_disks = {node for node, host in hosts.items() if host.is_full}
-        signs.booted = self._renewed(signs.booted, {node: host.booted_at for node, host in hosts.items()})
+        evidence.full_disks = {node for node, host in hosts.items() if host.is_full}
+        evidence.booted = self._renewed(evidence.booted, {node: host.booted_at for node, host in hosts.items()})
 
     def _find_docker_stops(self, nodes: list[str]) -> None:
-        board = self._reading.board
-        containers = board.workload.containers_on(nodes) if board.workload else {}
+        region_state = self._reading.region_state
+        containers = region_state.workload.containers_on(nodes) if region_state.workload else {}
         found = {node: docker_stopped_at(own) for node, own in containers.items()}
-        board.signs.docker_stopped = self._renewed(board.signs.docker_stopped, found)
+        region_state.evidence.docker_stopped = self._renewed(region_state.evidence.docker_stopped, found)
 
     def _renewed(self, before: Mapping[str, float], found: Mapping[str, float | None]) -> dict[str, float]:
         """Keep the times of the clients that Nomad lists, because a page can open after `FRESH_SECONDS`."""
-        names = self._reading.board.signs.names
+        names = self._reading.region_state.evidence.names
         kept = {node: at for node, at in before.items() if node in names}
         return kept | {node: at for node, at in found.items() if at is not None}
 
     def _variables(self, broken: dict[JobKey, float]) -> dict[JobKey, Cause]:
         """Return the variable that broke each job. Keep earlier findings, because the fix changes the variable again."""
-        before = self._reading.board.signs.variables
+        before = self._reading.region_state.evidence.variables
         found = {job: each for job, each in before.items() if job in broken and could_break(each.since, broken[job])}
         unexplained = {job: at for job, at in broken.items() if job not in found}
         changes = _each(self._changes, sorted({job[0] for job in unexplained})[:READS_MAX])

@@ -12,6 +12,7 @@ from functools import partial
 from itertools import islice
 from urllib.parse import quote
 
+from telemetry.alerting.causes import JobKey
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.consul import ConsulChecks
 from telemetry.exporting.polling.forwarding import Forwarding
@@ -23,7 +24,6 @@ from telemetry.jobs.groups import GroupKey
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.delays import READ_SECONDS
 from telemetry.jobs.workload import Workload
-from telemetry.judging.causes import JobKey
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.job_bodies import Registration, decode_checks, decode_list
 
@@ -83,12 +83,12 @@ class NomadChecksReader:
 
     def step(self) -> float:
         """Run one second's worth of reads."""
-        board, clock = self._reading.board, self._reading.clock
-        workload, servers, began = board.workload, board.candidates(), clock.monotonic()
-        if workload is None or not servers or not board.sight.is_confirmed(clock.wall()):
+        region_state, clock = self._reading.region_state, self._reading.clock
+        workload, servers, began = region_state.workload, region_state.candidates(), clock.monotonic()
+        if workload is None or not servers or not region_state.visibility.is_confirmed(clock.wall()):
             self._rota = Rota()
             return TICK_SECONDS
-        keys, urgent = workload.checked_groups(in_trouble=False), set(workload.checked_groups(in_trouble=True))
+        keys, urgent = workload.checked_groups(only_unhealthy=False), set(workload.checked_groups(only_unhealthy=True))
         period = min(max(len(keys) / QUIET_READS, ROUND_SECONDS_MIN), ROUND_SECONDS_MAX)
         needed = max(QUIET_READS, 1.2 * len(keys) / period) + READS_IN_A_TURN * len(urgent)
         limit = min(self._settings.checks_per_second, SERVER_READS_MAX * len(servers))
@@ -104,8 +104,8 @@ class NomadChecksReader:
             for lane in lanes:
                 lane.result()
         overdue = {key[:2]: age for key, at in self._rota.read_at.items() if (age := began - at) > OVERDUE_SECONDS}
-        board.sight.checks_round_seconds = max([period, *overdue.values()]) if keys else None
-        board.sight.behind = Counter(key[0] for key in overdue)
+        region_state.visibility.checks_round_seconds = max([period, *overdue.values()]) if keys else None
+        region_state.visibility.behind = Counter(key[0] for key in overdue)
         return max(0.0, began + (TICK_SECONDS if keys else READ_SECONDS) - clock.monotonic())
 
     def _read_groups(
@@ -178,10 +178,10 @@ class CatalogReader:
 
     def step(self) -> float:
         """Run ten seconds' worth of reads."""
-        board, clock = self._reading.board, self._reading.clock
-        workload, api = board.workload, next(map(self._apis.get, board.candidates()), None)
-        if workload is None or api is None or board.sight.blindness(clock.wall()):
-            board.sight.catalog_unread, board.sight.is_catalog_read = {}, False
+        region_state, clock = self._reading.region_state, self._reading.clock
+        workload, api = region_state.workload, next(map(self._apis.get, region_state.candidates()), None)
+        if workload is None or api is None or region_state.visibility.stale_reason(clock.wall()):
+            region_state.visibility.catalog_unread, region_state.visibility.is_catalog_read = {}, False
             return TICK_SECONDS
         keys, urgent = workload.registering()
         self._failed.intersection_update(keys)
@@ -206,8 +206,8 @@ class CatalogReader:
             self._read.add(key)
             if found is not None:
                 workload.registered(key, found, clock.wall())
-        board.sight.catalog_unread = Counter(key[0] for key in self._failed)
-        board.sight.is_catalog_read = len(self._read | self._failed) == len(keys)
+        region_state.visibility.catalog_unread = Counter(key[0] for key in self._failed)
+        region_state.visibility.is_catalog_read = len(self._read | self._failed) == len(keys)
         return ROUND_SECONDS_MAX
 
 
@@ -219,7 +219,7 @@ class ConsulChecksReader:
     def __init__(self, settings: ConsulSettings, reading: Reading) -> None:
         self._reading = reading
         self._checks = ConsulChecks(settings)
-        reading.board.sight.awaits_consul = True
+        reading.region_state.visibility.awaits_consul = True
 
     def close(self) -> None:
         """Close the connection."""
@@ -227,21 +227,21 @@ class ConsulChecksReader:
 
     def step(self) -> float:
         """Read the checks once."""
-        board, clock = self._reading.board, self._reading.clock
-        if board.workload is None:
+        region_state, clock = self._reading.region_state, self._reading.clock
+        if region_state.workload is None:
             return TICK_SECONDS
         try:
             results = self._checks.read()
         except (ApiFailure, BodyError) as error:
-            if not board.sight.is_consul_lost:
+            if not region_state.visibility.is_consul_lost:
                 log.warning("Consul's checks cannot be read error=%r", str(error))
-            board.sight.is_consul_lost = not self._reading.is_over
+            region_state.visibility.is_consul_lost = not self._reading.is_over
             return CONSUL_SECONDS
-        if board.sight.is_consul_lost:
+        if region_state.visibility.is_consul_lost:
             log.info("Consul's checks are read again")
-        board.sight.is_consul_lost = False
+        region_state.visibility.is_consul_lost = False
         # A check fails when Nomad stops its allocation, so use results only while the allocation data is current.
-        if not self._reading.is_over and board.sight.is_confirmed(clock.wall()):
-            board.workload.checked_in_consul(results, clock.wall())
-            board.sight.awaits_consul = False
+        if not self._reading.is_over and region_state.visibility.is_confirmed(clock.wall()):
+            region_state.workload.checked_in_consul(results, clock.wall())
+            region_state.visibility.awaits_consul = False
         return CONSUL_SECONDS

@@ -6,13 +6,13 @@ from urllib.parse import quote
 
 import msgspec
 
+from telemetry.alerting.alerts import CLIENT_FLAPPING
 from telemetry.apis.nomad_api import ApiFailure
+from telemetry.cluster.flapping import FlappingEvaluator
 from telemetry.exporting.polling.probes import answering_server
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.polling.rota import Rota
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.alerts import CLIENT_FLAPPING
-from telemetry.judging.flapping import Flapping
 from telemetry.nomad.bodies import ListedClient
 from telemetry.nomad.job_bodies import seconds_of
 from telemetry.nomad.reader import Reader
@@ -36,23 +36,23 @@ class _Node(msgspec.Struct, frozen=True):
 
 
 class ClientEventsReader:
-    """Feeds the judge of flapping clients."""
+    """Feeds the evaluator of flapping clients."""
 
     task = "conditions"
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._flapping = Flapping(reading.board.ledger, settings.elastic_pools)
+        self._flapping = FlappingEvaluator(reading.region_state.alert_store, settings.elastic_pools)
         self._rota: Rota[tuple[str, str]] = Rota()
 
     def close(self) -> None:
         """Do nothing: this reader keeps no connection open."""
 
     def step(self) -> float:
-        """Read a few clients, and judge all."""
-        board, clock = self._reading.board, self._reading.clock
-        clients = board.clients(clock.monotonic())
+        """Read a few clients, and evaluate all."""
+        region_state, clock = self._reading.region_state, self._reading.clock
+        clients = region_state.clients(clock.monotonic())
         server = answering_server(self._settings, self._reading)
         if clients is None or server is None or not self._reading.region_clock.is_set:
             self._flapping.unlisted(clock.wall())
@@ -62,7 +62,9 @@ class ClientEventsReader:
         for key in list(self._rota.due(unread, (), 0.0, clock.monotonic()))[:READS_MAX]:
             self._rota.read_at[key] = clock.monotonic()
             self._read(Reader(self._settings.api_of(server, self._settings.timeout_seconds)), unread[key])
-        board.report(CLIENT_FLAPPING, self._flapping.judge(clock.wall()), clock.monotonic() + 3 * ROUND_SECONDS)
+        region_state.report(
+            CLIENT_FLAPPING, self._flapping.evaluate(clock.wall()), clock.monotonic() + 3 * ROUND_SECONDS
+        )
         return ROUND_SECONDS
 
     def _read(self, reader: Reader, client: ListedClient) -> None:

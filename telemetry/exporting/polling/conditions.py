@@ -1,4 +1,4 @@
-"""Reads the keyring, the drains, and the figures of `telemetry/judging/figures.py`.
+"""Reads the keyring, the drains, and the figures of `telemetry/cluster/figures.py`.
 
 Source: each condition was reproduced on Nomad 1.11.3.
 """
@@ -8,12 +8,12 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
+from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
+from telemetry.cluster.figures import FIGURES, ROUND_SECONDS, Figure
 from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.judging.figures import FIGURES, ROUND_SECONDS, Figure
-from telemetry.judging.records import Clear, Finding
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import Client
 from telemetry.nomad.job_bodies import Allocation
@@ -48,17 +48,17 @@ class ConditionsReader:
 
     def step(self) -> float:
         """Read each condition once."""
-        reading, board = self._reading, self._reading.board
-        names = [name for name in board.candidates() if name in self._apis]
+        reading, region_state = self._reading, self._reading.region_state
+        names = [name for name in region_state.candidates() if name in self._apis]
         # A server without a leader may have just started, with an old or empty state.
-        if not names or not board.knows_leader():
+        if not names or not region_state.knows_leader():
             return LEADERLESS_POLL_SECONDS
         for figure in FIGURES:
             self._read_figure(names[0], figure)
         for name in names:
             is_broken = reading.read(name, Source.KEYRING, partial(_is_keyring_broken, self._apis[name]))
             if not isinstance(is_broken, Exception) and not reading.is_over:
-                board.keyring_read(name, reading.clock.monotonic() + KEPT_SECONDS, is_broken=is_broken)
+                region_state.keyring_read(name, reading.clock.monotonic() + KEPT_SECONDS, is_broken=is_broken)
         if (now := self._reading.clock.monotonic()) >= self._drains_due:
             self._drains_due = now + self._settings.list_seconds
             self._read_drains(names[0])
@@ -71,22 +71,28 @@ class ConditionsReader:
             return
         faults = figure.faults(body, {name: self._settings.thresholds.number(alert, name) for name in alert.numbers})
         until = reading.clock.monotonic() + KEPT_SECONDS
-        reading.board.report(alert, [Finding(*each) if each[1] else Clear(each[0]) for each in faults.items()], until)
+        reading.region_state.report(
+            alert, [Finding(*each) if each[1] else Clear(each[0]) for each in faults.items()], until
+        )
         if alert.series is not None:
-            reading.board.show(alert.name, [Sampled(alert.series, float(sum(map(bool, faults.values()))))], until)
+            reading.region_state.show(
+                alert.name, [Sampled(alert.series, float(sum(map(bool, faults.values()))))], until
+            )
 
     def _read_drains(self, server: str) -> None:
         reading, api = self._reading, self._list_apis[server]
-        clients = reading.board.draining()[:DRAINS_MAX]
+        clients = reading.region_state.draining()[:DRAINS_MAX]
         left = reading.read(server, Source.DRAINS, lambda: {each: _left_on(each, api) for each in clients})
         if isinstance(left, Exception) or reading.is_over:
             return
-        reading.board.left_on_drains = {client.node_id: _named(names) for client, names in left.items()}
+        reading.region_state.left_on_drains = {client.node_id: _named(names) for client, names in left.items()}
         samples = [
             Sampled(conditions.DRAIN_ALLOCATIONS, float(len(names)), (*each, _named(names)))
             for each, names in left.items()
         ]
-        reading.board.show("drains", samples, reading.clock.monotonic() + self._settings.list_seconds + KEPT_SECONDS)
+        reading.region_state.show(
+            "drains", samples, reading.clock.monotonic() + self._settings.list_seconds + KEPT_SECONDS
+        )
 
 
 def _is_keyring_broken(api: NomadApi) -> bool:

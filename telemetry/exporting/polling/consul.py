@@ -14,7 +14,7 @@ import msgspec
 from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
 from telemetry.exporting.state.settings import ConsulSettings
-from telemetry.jobs.alerts.stale_instances import Instance
+from telemetry.jobs.alerts.stale_instances import CatalogEntry
 from telemetry.nomad.bodies import BodyError
 
 Results = dict[str, dict[str, bool]]
@@ -30,7 +30,7 @@ _HEADER = "X-Consul-Token"
 _RIGHTS = 'give the token in token_file the policy "read" for node_prefix "" and service_prefix ""'
 
 
-class Check(msgspec.Struct, frozen=True, gc=False):
+class ConsulCheck(msgspec.Struct, frozen=True, gc=False):
     """One Consul check. A node check has no service."""
 
     Node: str
@@ -40,25 +40,25 @@ class Check(msgspec.Struct, frozen=True, gc=False):
     ServiceName: str = ""
 
 
-class _Node(msgspec.Struct, frozen=True, gc=False):
+class _ConsulNode(msgspec.Struct, frozen=True, gc=False):
     Node: str
     Address: str = ""
 
 
-class _Service(msgspec.Struct, frozen=True, gc=False):
+class _ConsulService(msgspec.Struct, frozen=True, gc=False):
     ID: str
     Address: str = ""
     Port: int = 0
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    Node: _Node
-    Service: _Service
-    Checks: list[Check] | None = None
+    Node: _ConsulNode
+    Service: _ConsulService
+    Checks: list[ConsulCheck] | None = None
 
     @property
-    def instance(self) -> Instance:
-        return Instance(
+    def instance(self) -> CatalogEntry:
+        return CatalogEntry(
             id=self.Service.ID,
             allocation=self.Service.ID[_ALLOCATION],
             address=f"{self.Service.Address or self.Node.Address}:{self.Service.Port}",
@@ -68,11 +68,11 @@ class _Entry(msgspec.Struct, frozen=True):
 
 
 _ENTRIES = msgspec.json.Decoder(list[_Entry] | None)
-_CHECKS = msgspec.json.Decoder(list[Check] | None)
+_CHECKS = msgspec.json.Decoder(list[ConsulCheck] | None)
 _SERVICES = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
-def results_of(checks: Collection[Check]) -> Results:
+def results_of(checks: Collection[ConsulCheck]) -> Results:
     """Return the health of each Nomad service instance. A critical check on it, its proxy or its node fails it.
 
     Maintenance mode is also a critical check. It is ignored, because an operator chose it.
@@ -90,7 +90,7 @@ def results_of(checks: Collection[Check]) -> Results:
     return results
 
 
-def _updated(results: Results, before: frozenset[Check], checks: frozenset[Check]) -> Results:
+def _updated(results: Results, before: frozenset[ConsulCheck], checks: frozenset[ConsulCheck]) -> Results:
     """Compute `results_of(checks)` incrementally from the previous read, because few checks change between reads."""
     changed = before ^ checks
     if any(not check.ServiceID for check in changed):
@@ -110,7 +110,7 @@ class ConsulChecks:
     def __init__(self, settings: ConsulSettings) -> None:
         self._settings = settings
         self._api: NomadApi | None = None
-        self._last: tuple[int, Results, frozenset[Check]] | None = None
+        self._last: tuple[int, Results, frozenset[ConsulCheck]] | None = None
         """Consul's index at the last complete read, its results and its checks."""
 
     def close(self) -> None:
@@ -149,7 +149,7 @@ class ConsulChecks:
             raise ApiError(403, f"Consul shows no service, not even its own; {_RIGHTS}")
         return list(names)
 
-    def instances(self, service: str) -> list[Instance]:
+    def instances(self, service: str) -> list[CatalogEntry]:
         """Return the instances that a Nomad has registered, also those without checks. Raises ApiFailure."""
         entries = self._get(self._connected(), f"/v1/health/service/{quote(service, safe='')}", _ENTRIES).value
         if not entries:

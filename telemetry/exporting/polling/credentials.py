@@ -16,7 +16,7 @@ from telemetry.nomad.job_bodies import seconds_of
 from telemetry.nomad.reader import Reader
 
 
-class _Token(msgspec.Struct, frozen=True):
+class _TokenExpiry(msgspec.Struct, frozen=True):
     CreateTime: datetime | None = None
     ExpirationTime: datetime | None = None
 
@@ -35,7 +35,7 @@ def of_token(nomad: Reader, now: float) -> Validity | None:
     Return None if the token never expires or is a workload identity, which Nomad renews.
     """
     is_plain = nomad.api.token and "." not in nomad.api.token
-    token = (nomad.find("/v1/acl/token/self", _Token) if is_plain else None) or _Token()
+    token = (nomad.find("/v1/acl/token/self", _TokenExpiry) if is_plain else None) or _TokenExpiry()
     end = seconds_of(token.ExpirationTime)
     return Validity(end - now, end - seconds_of(token.CreateTime)) if end else None
 
@@ -64,6 +64,6 @@ class CredentialsReader:
     def _show(self, name: str, validity: Validity | None) -> None:
         metrics = (exporter.CREDENTIAL_EXPIRATION_SECONDS, exporter.CREDENTIAL_LIFETIME_SECONDS)
         if not self._reading.is_over:
-            self._reading.board.show(
+            self._reading.region_state.show(
                 name, [Sampled(*each, (name,)) for each in zip(metrics, validity or (), strict=False)]
             )

@@ -8,11 +8,11 @@ import logging
 import math
 from typing import NamedTuple
 
+from telemetry.alerting.read_times import FRESH_SECONDS, ReadTimes
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.job_lists import JobLists
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.workload import Workload
-from telemetry.judging.freshness import FRESH_SECONDS, Freshness
 from telemetry.nomad.bodies import BodyError
 from telemetry.shared.clock import Clock
 
@@ -42,12 +42,12 @@ class Checkpoint(NamedTuple):
 
 
 class FreshReads:
-    """Keeps `Freshness` current for one connection. Not thread-safe."""
+    """Keeps `ReadTimes` current for one connection. Not thread-safe."""
 
-    def __init__(self, probes: JobLists, workload: Workload, freshness: Freshness, clock: Clock) -> None:
+    def __init__(self, probes: JobLists, workload: Workload, read_times: ReadTimes, clock: Clock) -> None:
         self._probes = probes
         self._workload = workload
-        self._freshness = freshness
+        self._read_times = read_times
         self._clock = clock
         self._reached = 0
         """The table has every change up to this Raft index."""
@@ -76,7 +76,7 @@ class FreshReads:
         self._lists_allowed_at = now + min(PAUSE_FACTOR * (now - before.monotonic), PAUSE_SECONDS_MAX)
         self._reached = max(self._reached, before.raft_index or 0)
         self._workload.listed_index = before.raft_index or 0
-        self._freshness.all_read_at = before.wall
+        self._read_times.all_read_at = before.wall
         self._unreached = [each for each in self._unreached if each.monotonic > before.monotonic]
         self._confirm_reached()
 
@@ -85,7 +85,7 @@ class FreshReads:
         now = self._clock.monotonic()
         if now < self._retry_at or now - self._checked_at < URGENT_SECONDS:
             return
-        is_page_near = abs(self._freshness.next_page_at - self._clock.wall()) <= FRESH_SECONDS
+        is_page_near = abs(self._read_times.next_page_at - self._clock.wall()) <= FRESH_SECONDS
         if now - self._checked_at < IDLE_SECONDS and not is_page_near and not self._waiting():
             return
         try:
@@ -114,26 +114,26 @@ class FreshReads:
             oldest = self._unreached[0]
             if oldest.raft_index is None or oldest.raft_index > self._reached:
                 return
-            self._freshness.all_read_at = oldest.wall
+            self._read_times.all_read_at = oldest.wall
             del self._unreached[0]
 
     def _waiting(self) -> list[JobKey]:
-        awaited = self._workload.ledger.awaited_reads()
-        return [job for job, since in awaited.items() if not self._freshness.is_read_since(job, since)]
+        awaited = self._workload.alert_store.awaited_reads()
+        return [job for job, since in awaited.items() if not self._read_times.is_read_since(job, since)]
 
     def _read_single_jobs(self) -> bool:
         """Read the jobs whose alerts wait, if they are few. Return whether none is left waiting."""
         waiting = self._waiting()
         if len(waiting) > SINGLE_JOBS_MAX:
             return False
-        freshness = self._freshness
-        awaited = self._workload.ledger.awaited_reads()
-        freshness.job_read_at = {job: at for job, at in freshness.job_read_at.items() if job in awaited}
+        read_times = self._read_times
+        awaited = self._workload.alert_store.awaited_reads()
+        read_times.job_read_at = {job: at for job, at in read_times.job_read_at.items() if job in awaited}
         deadline = self._clock.monotonic() + FRESH_SECONDS
         for job in waiting:
             if self._clock.monotonic() > deadline:
                 break  # This thread must also keep probing the server.
             began = self._clock.wall()
             if self._probes.read_job_into(self._workload, job, began):
-                freshness.job_read_at = {**freshness.job_read_at, job: began}
+                read_times.job_read_at = {**read_times.job_read_at, job: began}
         return not self._waiting()

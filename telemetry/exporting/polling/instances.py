@@ -8,16 +8,16 @@ from urllib.parse import quote
 
 import msgspec
 
+from telemetry.alerting.alerts import STALE_INSTANCE
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.polling.consul import ConsulChecks
 from telemetry.exporting.polling.readers import Reading, Sessions
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.jobs.alerts.stale_instances import CONSUL, NOMAD, Instance, StaleInstances
+from telemetry.jobs.alerts.stale_instances import CONSUL, NOMAD, CatalogEntry, StaleInstances
 from telemetry.jobs.observations.allocation import ENDED
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.residents import Home, Residents
 from telemetry.jobs.workload import Workload
-from telemetry.judging.alerts import STALE_INSTANCE
 from telemetry.nomad.reader import read
 
 log = logging.getLogger(__name__)
@@ -55,12 +55,12 @@ class _Registration(_Placed, frozen=True, gc=False):
     Port: int = 0
 
 
-class _Allocation(_Placed, frozen=True, gc=False):
+class _ListedAllocation(_Placed, frozen=True, gc=False):
     ClientStatus: str
 
 
 class InstancesReader:
-    """Feeds the judge of stale instances. It asks the leader, because a lagging server lacks new allocations."""
+    """Feeds the evaluator of stale instances. It asks the leader, because a lagging server lacks new allocations."""
 
     task = "checks"
 
@@ -68,7 +68,7 @@ class InstancesReader:
         self._reading = reading
         self._apis = Sessions(settings, _WAIT_SECONDS, reading.clock)
         self._consul = ConsulChecks(settings.consul) if settings.consul else None
-        self._stale = StaleInstances(reading.board.ledger)
+        self._stale = StaleInstances(reading.region_state.alert_store)
         self._failing: set[str] = set()
 
     def close(self) -> None:
@@ -79,17 +79,19 @@ class InstancesReader:
 
     def step(self) -> float:
         """Run one round."""
-        board, clock = self._reading.board, self._reading.clock
-        workload = board.workload
-        api = next(map(self._apis.get, board.candidates()), None)
-        if workload is None or api is None or board.sight.blindness(clock.wall()):
+        region_state, clock = self._reading.region_state, self._reading.clock
+        workload = region_state.workload
+        api = next(map(self._apis.get, region_state.candidates()), None)
+        if workload is None or api is None or region_state.visibility.stale_reason(clock.wall()):
             return _WAIT_SECONDS
         residents = workload.residents()
-        self._stale.begin(residents, board.sight.watched, clock.wall())
+        self._stale.begin(residents, region_state.visibility.watched, clock.wall())
         self._attempt("Nomad's catalog", partial(self._read_nomad, api, workload))
         self._attempt("Consul's catalog", partial(self._read_consul, workload, residents))
         self._attempt("an allocation", partial(self._read_allocations, api))
-        board.report(STALE_INSTANCE, self._stale.judge(board.signs.gone), clock.monotonic() + 2 * ROUND_SECONDS)
+        region_state.report(
+            STALE_INSTANCE, self._stale.evaluate(region_state.evidence.gone), clock.monotonic() + 2 * ROUND_SECONDS
+        )
         return ROUND_SECONDS
 
     def _attempt(self, what: str, action: Callable[[], None]) -> None:
@@ -105,7 +107,7 @@ class InstancesReader:
     def _read_nomad(self, api: NomadApi, workload: Workload) -> None:
         hints = workload.take_stray_services()
         listed = read(api, "/v1/services", list[_Namespace], {"namespace": "*"}, stale=False)
-        watched = (entry for entry in listed if entry.Namespace in self._reading.board.sight.watched)
+        watched = (entry for entry in listed if entry.Namespace in self._reading.region_state.visibility.watched)
         offers = {Offer(NOMAD, entry.Namespace, name.ServiceName) for entry in watched for name in entry.Services or ()}
         # The list silently leaves out a namespace that the token has just lost. A read of the service is refused.
         self._stale.listed(NOMAD, sorted(offers | self._stale.warned(NOMAD)))
@@ -123,7 +125,7 @@ class InstancesReader:
                 self._stale.hint(Offer(CONSUL, "", name) for name in passes if passes[name])
         self._read_services(CONSUL, lambda offer: consul.instances(offer.name))
 
-    def _read_services(self, provider: str, instances_of: Callable[[Offer], list[Instance]]) -> None:
+    def _read_services(self, provider: str, instances_of: Callable[[Offer], list[CatalogEntry]]) -> None:
         for offer in self._stale.due(provider, SERVICE_READS[provider]):
             try:
                 self._stale.read(offer, instances_of(offer))
@@ -136,7 +138,7 @@ class InstancesReader:
         for instance in self._stale.doubtful()[:ALLOCATION_READS]:
             path = f"/v1/allocation/{quote(instance.allocation, safe='')}"
             try:
-                allocation = read(api, path, _Allocation, stale=False)
+                allocation = read(api, path, _ListedAllocation, stale=False)
             except ApiError as error:
                 # A proxy can answer 404 too. A hidden allocation is an "Unknown allocation".
                 is_gone = error.status == HTTPStatus.NOT_FOUND and "alloc not found" in error.body
@@ -145,7 +147,7 @@ class InstancesReader:
                 self._stale.answered(instance, allocation.home, is_gone=allocation.ClientStatus in ENDED)
 
 
-def _nomad_instances(api: NomadApi, offer: Offer) -> list[Instance]:
+def _nomad_instances(api: NomadApi, offer: Offer) -> list[CatalogEntry]:
     path = f"/v1/service/{quote(offer.name, safe='')}"
     entries = read(api, path, list[_Registration], {"namespace": offer.namespace}, stale=False)
-    return [Instance(entry.ID, entry.AllocID, f"{entry.Address}:{entry.Port}", entry.home) for entry in entries]
+    return [CatalogEntry(entry.ID, entry.AllocID, f"{entry.Address}:{entry.Port}", entry.home) for entry in entries]

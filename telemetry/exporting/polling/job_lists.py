@@ -14,8 +14,8 @@ from telemetry.exporting.state.journal import DENIED, is_denied
 from telemetry.exporting.state.settings import Observer
 from telemetry.jobs.deployments import versions_as_intended
 from telemetry.jobs.jobs import JobKey
-from telemetry.jobs.sight import STALE_SECONDS
 from telemetry.jobs.skipped import past_limit
+from telemetry.jobs.visibility import STALE_SECONDS
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import (
     Allocation,

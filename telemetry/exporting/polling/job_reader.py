@@ -19,7 +19,7 @@ from telemetry.exporting.state.journal import DENIED, Trouble
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.jobs.job_table import subjects_of
 from telemetry.jobs.jobs import JobKey
-from telemetry.jobs.sight import STALE_SECONDS, Blindness
+from telemetry.jobs.visibility import STALE_SECONDS, StaleReason
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import decode_events
 from telemetry.nomad.refusals import is_refusal
@@ -61,26 +61,31 @@ class _Connection:
 
 
 class JobsReader:
-    """Keeps the board's workload in sync with the servers. Not thread-safe."""
+    """Keeps the region's state's workload in sync with the servers. Not thread-safe."""
 
     task = "jobs"
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._sight = reading.board.sight
-        memory = reading.board.memory()
-        self._workload = reading.board.workload or Workload(
-            (), memory.groups, reading.board.ledger, memory.vanished, memory.runs, memory.consul_clients
+        self._visibility = reading.region_state.visibility
+        saved_state = reading.region_state.saved_state()
+        self._workload = reading.region_state.workload or Workload(
+            (),
+            saved_state.groups,
+            reading.region_state.alert_store,
+            saved_state.vanished,
+            saved_state.runs,
+            saved_state.consul_clients,
         )
-        self._workload.ledger.require_fresh_reads(self._sight.freshness)
+        self._workload.alert_store.require_fresh_reads(self._visibility.read_times)
         self._workload.recorder = settings.recorder
         self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
         self._connection: _Connection | None = None
         self._server = ""
         self._failed_at: dict[str, float] = {}
         self._started = reading.clock.monotonic()
-        self._listed_at = dict.fromkeys(self._sight.watched | self._sight.denied, self._started)
+        self._listed_at = dict.fromkeys(self._visibility.watched | self._visibility.denied, self._started)
         self._logged = ""
 
     def close(self) -> None:
@@ -97,10 +102,10 @@ class JobsReader:
         now = self._reading.clock.monotonic()
         was_connected = self._connection is not None
         if not was_connected:
-            names = self._reading.board.candidates()
+            names = self._reading.region_state.candidates()
             if not names:
                 if now - self._started > STALE_SECONDS:
-                    self._lose(Blindness.UNREACHABLE)
+                    self._lose(StaleReason.UNREACHABLE)
                 return LEADERLESS_POLL_SECONDS
             self._server = min(names, key=lambda name: max(now - AVOIDED_SECONDS, self._failed_at.get(name, -now)))
         elif self._connection is not None and self._connection.stream is not None:
@@ -110,24 +115,26 @@ class JobsReader:
         except Exception:
             # The error may have lost events, so reconnect.
             self.close()
-            self._lose(Blindness.UNREADABLE)
+            self._lose(StaleReason.UNREADABLE)
             raise
         if read is None:
             return WAIT_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
         self.close()
         self._failed_at[self._server] = now
-        reason = _blindness(read)
-        if reason is Blindness.NO_LEADER and 2 * len(self._reading.board.candidates()) <= len(self._settings.servers):
+        reason = _stale_reasons(read)
+        if reason is StaleReason.NO_LEADER and 2 * len(self._reading.region_state.candidates()) <= len(
+            self._settings.servers
+        ):
             # The unreachable servers may have a leader, and in that case no other alert fires.
-            reason = Blindness.UNREACHABLE
+            reason = StaleReason.UNREACHABLE
         self._lose(reason)
-        if was_connected or reason in {Blindness.NO_LEADER, Blindness.UNREACHABLE}:
+        if was_connected or reason in {StaleReason.NO_LEADER, StaleReason.UNREACHABLE}:
             return LEADERLESS_POLL_SECONDS
-        return DENIED_SECONDS if reason is Blindness.DENIED else AGAIN_SECONDS
+        return DENIED_SECONDS if reason is StaleReason.DENIED else AGAIN_SECONDS
 
-    def _lose(self, reason: Blindness) -> None:
+    def _lose(self, reason: StaleReason) -> None:
         if not self._reading.is_over:
-            self._sight.lose(reason)
+            self._visibility.lose(reason)
 
     def _api(self, timeout_seconds: float) -> NomadApi:
         target = next(each for each in self._settings.servers if each.name == self._server)
@@ -139,7 +146,7 @@ class JobsReader:
             JobLists(self._api(seconds), lambda: self._reading.is_over, self._settings.observer)
             for seconds in (LIST_TIMEOUT_SECONDS, PROBE_TIMEOUT_SECONDS)
         )
-        fresh = FreshReads(probes, self._workload, self._sight.freshness, self._reading.clock)
+        fresh = FreshReads(probes, self._workload, self._visibility.read_times, self._reading.clock)
         connection = self._connection = _Connection(lists, probes, fresh)
         connection.listed = probes.namespaces()
         self._find_allowed(connection)
@@ -157,8 +164,8 @@ class JobsReader:
                 is_partial = connection.stream is None
         self._compare(connection)
         if not self._reading.is_over:
-            self._sight.is_partial = is_partial
-            self._reading.board.workload = self._workload
+            self._visibility.is_partial = is_partial
+            self._reading.region_state.workload = self._workload
             self._log_mode(connection, is_partial=is_partial)
         self._confirm(connection)
 
@@ -187,7 +194,7 @@ class JobsReader:
         connection.fresh.check()
         if now < connection.probe_due and not is_behind:
             return
-        self._reading.board.differed(len(connection.news))
+        self._reading.region_state.differed(len(connection.news))
         connection.news = set()
         if connection.probes.namespaces() != connection.listed or (
             connection.stream is None and now >= connection.renew_due
@@ -249,10 +256,10 @@ class JobsReader:
         self._take_events(connection)
         connection.probe_due = self._reading.clock.monotonic() + PROBE_SECONDS
         if not self._reading.is_over:
-            self._sight.denied = (
-                self._sight.denied | self._sight.watched
+            self._visibility.denied = (
+                self._visibility.denied | self._visibility.watched
             ) & self._listed_at.keys() - connection.allowed
-            self._sight.confirm(connection.allowed, self._reading.clock.wall())
+            self._visibility.confirm(connection.allowed, self._reading.clock.wall())
 
     def _log_mode(self, connection: _Connection, *, is_partial: bool) -> None:
         """Log how the jobs are watched, when that changes."""
@@ -267,9 +274,9 @@ class JobsReader:
         self._logged = text
 
 
-def _blindness(trouble: Trouble) -> Blindness:
-    if isinstance(trouble, NoLeader) or (isinstance(trouble, ApiError) and "No cluster leader" in trouble.body):
-        return Blindness.NO_LEADER
-    if isinstance(trouble, ApiUnreachable):
-        return Blindness.UNREACHABLE
-    return Blindness.DENIED if is_refusal(trouble) else Blindness.UNREADABLE
+def _stale_reasons(problem: Trouble) -> StaleReason:
+    if isinstance(problem, NoLeader) or (isinstance(problem, ApiError) and "No cluster leader" in problem.body):
+        return StaleReason.NO_LEADER
+    if isinstance(problem, ApiUnreachable):
+        return StaleReason.UNREACHABLE
+    return StaleReason.DENIED if is_refusal(problem) else StaleReason.UNREADABLE

@@ -16,9 +16,9 @@ from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.state.board import Board
-from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.merging import merged
+from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.metrics.registry import Sampled
 from telemetry.scrape.endpoint import query_of
@@ -34,24 +34,30 @@ TIMEOUT_SECONDS = 1.0
 """Short, because at startup a process also queries its own address, which does not respond yet."""
 
 
-def state_for_peer(board: Board, query: Mapping[str, str]) -> bytes:
-    """Return the body of `/state`: the whole memory, or with `only=records` the records."""
+def state_for_peer(region_state: RegionState, query: Mapping[str, str]) -> bytes:
+    """Return the body of `/state`: the whole saved state, or with `only=records` the records."""
     if query.get("only") == "records":
-        return encoded(Memory(board.ledger.records(), started_at=board.started_at, notified=board.peers.own_notified))
-    return encoded(msgspec.structs.replace(board.memory(), started_at=board.started_at))
+        return encoded(
+            SavedState(
+                region_state.alert_store.records(),
+                started_at=region_state.started_at,
+                notified=region_state.peers.own_notified,
+            )
+        )
+    return encoded(msgspec.structs.replace(region_state.saved_state(), started_at=region_state.started_at))
 
 
-def with_peers(settings: ExporterSettings) -> Memory:
-    """Return the initial memory: the state file, and what the running peers know."""
-    memory = settings.memory or Memory()
+def with_peers(settings: ExporterSettings) -> SavedState:
+    """Return the initial state: the state file, and what the running peers know."""
+    saved_state = settings.saved_state or SavedState()
     for url in settings.peers:
         with suppress(ValueError):  # `PeerReader` reports it
-            memory = merged(memory, _read(url, settings.password_file))
-    return memory
+            saved_state = merged(saved_state, _read(url, settings.password_file))
+    return saved_state
 
 
 class PeerReader:
-    """Passes one peer's records to the ledger. If the peer is this process, nothing changes."""
+    """Passes one peer's records to the alert store. If the peer is this process, nothing changes."""
 
     task = "peers"
 
@@ -76,24 +82,24 @@ class PeerReader:
             self._record(has_failed=True)
             return ROUND_SECONDS
         self._record(has_failed=False)
-        board, now = self._reading.board, self._reading.clock.wall()
-        if theirs.started_at == board.started_at:
-            board.peers.own_address = urlsplit(self._url).netloc
+        region_state, now = self._reading.region_state, self._reading.clock.wall()
+        if theirs.started_at == region_state.started_at:
+            region_state.peers.own_address = urlsplit(self._url).netloc
         else:
-            board.peers.note(self._url, theirs.records, now, theirs.notified)
-        board.ledger.learn(theirs.records, now)
-        board.ledger.awaits_peer &= theirs.started_at == board.started_at
-        if 0 < theirs.started_at < board.started_at:
-            board.ledger.older_seen_at = now
+            region_state.peers.note(self._url, theirs.records, now, theirs.notified)
+        region_state.alert_store.learn(theirs.records, now)
+        region_state.alert_store.awaits_peer &= theirs.started_at == region_state.started_at
+        if 0 < theirs.started_at < region_state.started_at:
+            region_state.alert_store.older_seen_at = now
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
 
     def _record(self, *, has_failed: bool) -> None:
         self._failures = self._failures + 1 if has_failed else 0
         sample = Sampled(PEER_UNREACHABLE, float(self._failures >= FAILURES_MAX), (urlsplit(self._url).netloc,))
-        self._reading.board.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
+        self._reading.region_state.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
 
 
-def _read(url: str, password_file: str, **query: str) -> Memory:
+def _read(url: str, password_file: str, **query: str) -> SavedState:
     """Fetch a peer's state. Raises ValueError."""
     parts, login = urlsplit(url), own_login(password_file)
     try:

@@ -1,4 +1,4 @@
-"""The probes that verdicts are based on."""
+"""The probes that the alerts about servers and clients are based on."""
 
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
@@ -51,7 +51,7 @@ class ServerProbe:
             answer = answer_of(error)
         now = self._reading.clock.monotonic()
         if not self._reading.is_over:
-            self._reading.board.probed(self._name, answer, now)
+            self._reading.region_state.probed(self._name, answer, now)
         return max(0.0, began + PROBE_SECONDS - now)
 
 
@@ -73,18 +73,21 @@ class ClientsProbe:
 
     def step(self) -> float:
         """Probe the clients if needed. Otherwise look up their addresses while a server is available."""
-        board = self._reading.board
+        region_state = self._reading.region_state
         answer = Answer.UNCLEAR
-        if board.needs_clients(self._reading.clock.monotonic()):
+        if region_state.needs_clients(self._reading.clock.monotonic()):
             answer = self._best_answer()
         else:
             self._look_up()
         if not self._reading.is_over:
-            board.clients_probed(answer, self._reading.clock.monotonic())
+            region_state.clients_probed(answer, self._reading.clock.monotonic())
         return PROBE_SECONDS
 
     def _best_answer(self) -> Answer:
-        known = (*self._reading.board.client_addresses.values(), *(each.address for each in self._settings.clients))
+        known = (
+            *self._reading.region_state.client_addresses.values(),
+            *(each.address for each in self._settings.clients),
+        )
         servers = {server.address for server in self._settings.servers}
         addresses = [each for each in dict.fromkeys(known) if each and each not in servers][:CLIENTS_ASKED]
         with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
@@ -106,14 +109,14 @@ class ClientsProbe:
 
     def _look_up(self) -> None:
         """Read the HTTP address of each chosen client once; Nomad's list has no port."""
-        board = self._reading.board
-        known, chosen = board.client_addresses, board.ready_clients()
+        region_state = self._reading.region_state
+        known, chosen = region_state.client_addresses, region_state.ready_clients()
         server = answering_server(self._settings, self._reading)
         if not chosen or server is None or known.keys() == set(chosen):
             return
         with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
             try:
-                board.client_addresses = {
+                region_state.client_addresses = {
                     each: known[each] if each in known else _address(api, each) for each in chosen
                 }
             except ApiUnreachable:
@@ -140,13 +143,13 @@ class ZonesProbe:
         """Probe each suspect zone once."""
         reached = {}
         if server := answering_server(self._settings, self._reading):
-            for zone, clients in self._reading.board.suspects().items():
+            for zone, clients in self._reading.region_state.suspects().items():
                 with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
                     answers = list(pool.map(partial(self._is_reached, server), clients[:CLIENTS_ASKED]))
                 if any(answers) or None not in answers:
                     reached[zone] = any(answers)
         if not self._reading.is_over:
-            self._reading.board.zones_probed(reached)
+            self._reading.region_state.zones_probed(reached)
         return PROBE_SECONDS
 
     def _is_reached(self, server: Target, node_id: str) -> bool | None:
@@ -163,16 +166,16 @@ class ElectionProbe(ZonesProbe):
 
     def step(self) -> float:
         """Probe each unconfirmed client once."""
-        board, began = self._reading.board, self._reading.clock.wall()
-        if (clients := board.doubted()) and (server := answering_server(self._settings, self._reading)):
+        region_state, began = self._reading.region_state, self._reading.clock.wall()
+        if (clients := region_state.doubted()) and (server := answering_server(self._settings, self._reading)):
             with ThreadPoolExecutor(_AT_ONCE) as pool:
                 reached = dict(zip(clients, pool.map(partial(self._is_reached, server), clients), strict=True))
-                others = filter(None, board.client_addresses.values()) if False in reached.values() else ()
+                others = filter(None, region_state.client_addresses.values()) if False in reached.values() else ()
                 has_route = any(pool.map(partial(is_alive, self._settings), others))
             if not has_route and self._reading.forwarding.is_full(server.name):
                 # Neither way could ask every client, so a missing answer proves nothing.
                 reached = {client: answer or None for client, answer in reached.items()}
-            board.doubted_probed(reached, began, has_route=has_route)
+            region_state.doubted_probed(reached, began, has_route=has_route)
         return max(PROBE_SECONDS, len(clients) / _AT_ONCE)
 
 
@@ -182,12 +185,12 @@ class RecoveryProbe(ZonesProbe):
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
         self._silent_since: dict[str, float] = {}
-        reading.board.signs.probed = ()
+        reading.region_state.evidence.probed = ()
 
     def step(self) -> float:
         """Probe each such client once."""
-        board, now = self._reading.board, self._reading.clock.monotonic()
-        recovering = board.workload.recovering_clients() if board.workload else set()
+        region_state, now = self._reading.region_state, self._reading.clock.monotonic()
+        recovering = region_state.workload.recovering_clients() if region_state.workload else set()
         clients = sorted(recovering)[:_AT_ONCE]
         server = answering_server(self._settings, self._reading)
         silent = []
@@ -196,8 +199,10 @@ class RecoveryProbe(ZonesProbe):
                 reached = pool.map(partial(self._is_reached, server), clients)
                 silent = [each for each, is_reached in zip(clients, reached, strict=True) if is_reached is False]
         self._silent_since = {each: self._silent_since.get(each, now) for each in silent}
-        board.signs.silent = {each for each, since in self._silent_since.items() if now - since < _SILENT_SECONDS}
-        board.signs.probed = recovering if server else ()  # Those past the limit must not wait for ever.
+        region_state.evidence.silent = {
+            each for each, since in self._silent_since.items() if now - since < _SILENT_SECONDS
+        }
+        region_state.evidence.probed = recovering if server else ()  # Those past the limit must not wait for ever.
         return 2 * PROBE_SECONDS
 
 
@@ -235,7 +240,7 @@ def is_alive(settings: ExporterSettings, address: str) -> bool:
 def answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:
     """Return the best server to ask."""
     servers = {server.name: server for server in settings.servers}
-    return next((servers[name] for name in reading.board.candidates() if name in servers), None)
+    return next((servers[name] for name in reading.region_state.candidates() if name in servers), None)
 
 
 def _client_api(settings: ExporterSettings, address: str) -> NomadApi:

@@ -2,11 +2,11 @@
 
 import logging
 
+from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.cluster.storage import Storage, evaluate_storage
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import PrometheusWatch
-from telemetry.judging.alerts import PROMETHEUS_UNAVAILABLE
-from telemetry.judging.storage import Storage, judge_storage
 
 log = logging.getLogger(__name__)
 
@@ -34,14 +34,14 @@ class PrometheusReader:
     def step(self) -> float:
         """Query every server once."""
         found = {server.shown: self._storage_of(server) for server in self._servers}
-        board = self._reading.board
+        region_state = self._reading.region_state
         now = self._reading.clock.monotonic()
-        record = board.ledger.open(PROMETHEUS_UNAVAILABLE).get(())
-        is_scraped = board.is_scraped_since(now - self._watch.scraped_seconds)
+        record = region_state.alert_store.open(PROMETHEUS_UNAVAILABLE).get(())
+        is_scraped = region_state.is_scraped_since(now - self._watch.scraped_seconds)
         longest_round = ROUND_SECONDS + TIMEOUT_SECONDS * len(self._servers)
         if not self._reading.is_over:
-            said = judge_storage(found, record, is_scraped=is_scraped)
-            board.report(PROMETHEUS_UNAVAILABLE, said, now + 2 * longest_round)
+            results = evaluate_storage(found, record, is_scraped=is_scraped)
+            region_state.report(PROMETHEUS_UNAVAILABLE, results, now + 2 * longest_round)
         return ROUND_SECONDS
 
     def _storage_of(self, server: Prometheus) -> Storage:

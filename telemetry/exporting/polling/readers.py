@@ -1,6 +1,6 @@
 """Readers for per-server data and for cluster-wide data. Each runs in one thread.
 
-A reader's `step()` runs the reads that are due, stores the results on the board, and returns the seconds to sleep. All
+A reader's `step()` runs the reads that are due, stores the results on the region's state, and returns the seconds to sleep. All
 reads except autopilot and nodes are stale reads. A server without a leader answers those at once from local state,
 while other reads hang for 5 s. Source: measured on Nomad 2.0.5.
 """
@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.forwarding import Forwarding
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.state.region_clock import RegionClock
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.series import Expiry, Found, ServerView
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.nomad import bodies
@@ -55,8 +55,10 @@ class Reading:
     This keeps a hung reader from overwriting the results of its replacement.
     """
 
-    def __init__(self, board: Board, journal: Journal, clock: Clock, stop: threading.Event | None = None) -> None:
-        self.board = board
+    def __init__(
+        self, region_state: RegionState, journal: Journal, clock: Clock, stop: threading.Event | None = None
+    ) -> None:
+        self.region_state = region_state
         self.journal = journal
         self.clock = clock
         self.region_clock = clock if isinstance(clock, RegionClock) else RegionClock(clock)
@@ -76,12 +78,12 @@ class Reading:
         except (ApiFailure, BodyError) as error:
             if not self.is_over:
                 now = self.clock.monotonic()
-                self.board.ended(server, source, now, now - began, failed=True, denied=is_denied(error))
+                self.region_state.ended(server, source, now, now - began, failed=True, denied=is_denied(error))
                 self.journal.failed(server, source, error)
             return error
         if not self.is_over:
             now = self.clock.monotonic()
-            self.board.ended(server, source, now, now - began, failed=False, denied=False)
+            self.region_state.ended(server, source, now, now - began, failed=False, denied=False)
             self.journal.succeeded(server, source)
         return value
 
@@ -117,17 +119,17 @@ class ServerReader:
 
     def step(self) -> float:
         """Poll the server once."""
-        clock, board = self._reading.clock, self._reading.board
+        clock, region_state = self._reading.clock, self._reading.region_state
         began = clock.monotonic()
         view, reachable = self._view()
         now = clock.monotonic()
         if not self._reading.is_over:
-            board.polled(self._name, view, now, reachable=reachable)
+            region_state.polled(self._name, view, now, reachable=reachable)
             if view.own is not None:
                 self._reading.journal.led(self._name, view.own.term, leads=view.leads)
             if self._settings.scheme == "https" and now >= self._certificate_due:
                 expiry = self._expiry()
-                board.certified(self._name, expiry)
+                region_state.certified(self._name, expiry)
                 self._certificate_due = now + CERTIFICATE_SECONDS if expiry is not None else 0.0
         interval = self._settings.poll_seconds
         if view.has_leader is False:
@@ -183,19 +185,19 @@ class _ClusterReader:
         self._apis.close()
 
     def read(self, source: Source, ask: Callable[[str, NomadApi], Found]) -> bool:
-        """Store the result of *ask* on the board. Return False if the read should be retried soon."""
+        """Store the result of *ask* on the region's state. Return False if the read should be retried soon."""
         now = self._reading.clock.monotonic()
         avoided = {name for name, at in self._failed_at.items() if now - at < AVOIDED_SECONDS}
-        names = [name for name in self._reading.board.candidates() if name in self._apis]
+        names = [name for name in self._reading.region_state.candidates() if name in self._apis]
         for name in sorted(names, key=avoided.__contains__)[:TRIES]:
             found = self._reading.read(name, source, lambda name=name: ask(name, self._apis[name]))  # type: ignore[misc]
             if self._reading.is_over:
                 return True
             if not isinstance(found, Exception):
-                self._reading.board.found(name, source, found, self._reading.clock.monotonic())
+                self._reading.region_state.found(name, source, found, self._reading.clock.monotonic())
                 return True
             if is_final(found):
-                self._reading.board.forget(source)
+                self._reading.region_state.forget(source)
                 return True
             self._failed_at[name] = now
         return False
@@ -212,11 +214,11 @@ class AutopilotReader(_ClusterReader):
     def step(self) -> float:
         """Read autopilot health once."""
         began = self._reading.clock.monotonic()
-        if not self._reading.board.knows_leader():
-            self._reading.board.forget(Source.AUTOPILOT)
+        if not self._reading.region_state.knows_leader():
+            self._reading.region_state.forget(Source.AUTOPILOT)
             return LEADERLESS_POLL_SECONDS
         if not self.read(Source.AUTOPILOT, _autopilot):
-            self._reading.board.forget(Source.AUTOPILOT)
+            self._reading.region_state.forget(Source.AUTOPILOT)
         return max(0.0, began + self._settings.poll_seconds - self._reading.clock.monotonic())
 
 
@@ -239,7 +241,7 @@ class ListsReader(_ClusterReader):
     def step(self) -> float:
         """Read the lists that are due."""
         clock = self._reading.clock
-        if not self._reading.board.candidates():
+        if not self._reading.region_state.candidates():
             return LEADERLESS_POLL_SECONDS
         for source in self._due:
             now = clock.monotonic()
@@ -262,7 +264,7 @@ class ListsReader(_ClusterReader):
             return _understand(source, api.pages(source.path, {**_CSI[source], "stale": ""}, per_page=PAGE_ITEMS))
         params = {} if source is Source.NODES else _ALL_NAMESPACES
         # A restarted server knows the leader at once, but serves an old node list while it replays its log.
-        is_current = source is Source.NODES and self._reading.board.knows_leader()
+        is_current = source is Source.NODES and self._reading.region_state.knows_leader()
         params = params if is_current else {**params, "stale": ""}
         index = api.get(source.path, {**params, **index_only(source.path)}).index
         known = self._known.get(source)

@@ -3,13 +3,13 @@
 import logging
 import math
 
+from telemetry.alerting.causes import JobKey
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.explaining.room import room_text
 from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
 from telemetry.exporting.polling.probes import answering_server
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.judging.causes import JobKey
 from telemetry.nomad.capacity import Demand, read_demands, read_rooms
 from telemetry.nomad.reader import Reader
 
@@ -30,11 +30,13 @@ class RoomReader(Asking):
 
     def step(self) -> float:
         """Explain the jobs without room, those that were changed last first."""
-        board = self._reading.board
-        waiting = board.workload.without_room() if board.workload else {}
+        region_state = self._reading.region_state
+        waiting = region_state.workload.without_room() if region_state.workload else {}
         versions = sorted(waiting.items(), key=lambda each: -each[1])[:READS_MAX]
         self._demands = {version: self._demands[version] for version in versions if version in self._demands}
-        board.signs.room = {job: board.signs.room[job] for job, _ in self._demands if job in board.signs.room}
+        region_state.evidence.room = {
+            job: region_state.evidence.room[job] for job, _ in self._demands if job in region_state.evidence.room
+        }
         unread = [version for version in versions if version not in self._demands]
         server = answering_server(self._settings, self._reading)
         now = self._reading.clock.monotonic()
@@ -47,14 +49,14 @@ class RoomReader(Asking):
             if type(error) not in self._failed:
                 log.warning("cannot read the free room, so an alert may lack its figures error=%r", str(error))
             self._failed.add(type(error))
-            board.signs.room = {}
+            region_state.evidence.room = {}
         return ROUND_SECONDS
 
     def _read(self, reader: Reader, unread: list[tuple[JobKey, int]]) -> None:
         rooms = read_rooms(reader)
         for job, index in unread:
             self._demands[job, index] = read_demands(reader, *job)
-        self._reading.board.signs.room = {
+        self._reading.region_state.evidence.room = {
             job: {group: room_text(demand, rooms, job[0]) for group, demand in demands.items()}
             for (job, _), demands in self._demands.items()
         }

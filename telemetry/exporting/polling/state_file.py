@@ -1,10 +1,10 @@
-"""Writes an exporter's memory to its state file."""
+"""Writes an exporter's `SavedState` to its file."""
 
 import logging
 from pathlib import Path
 
 from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.state.memory import Memory, encoded
+from telemetry.exporting.state.saved_state import SavedState, encoded
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 log = logging.getLogger(__name__)
@@ -23,7 +23,7 @@ class StateWriter:
     def __init__(self, path: Path, reading: Reading) -> None:
         self._path = path
         self._reading = reading
-        self._written: Memory | None = None
+        self._written: SavedState | None = None
         self._has_failed = False
 
     def close(self) -> None:
@@ -32,17 +32,17 @@ class StateWriter:
 
     def step(self) -> float:
         """Write the file if the state has changed."""
-        memory = self._reading.board.memory()
-        pause = min(max(SAVE_SECONDS, len(memory.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
-        if memory == self._written:
+        saved_state = self._reading.region_state.saved_state()
+        pause = min(max(SAVE_SECONDS, len(saved_state.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
+        if saved_state == self._written:
             return pause
         try:
-            write_files([File(self._path, encoded(memory), Way.REPLACE, mode=0o600)])
+            write_files([File(self._path, encoded(saved_state), Way.REPLACE, mode=0o600)])
         except NotWritten as error:
             if not self._has_failed:
                 log.warning("cannot write the state file error=%r", str(error))
             self._has_failed = True
-            self._reading.board.task_failed(self.task)
+            self._reading.region_state.task_failed(self.task)
         else:
-            self._written, self._has_failed = memory, False
+            self._written, self._has_failed = saved_state, False
         return pause

@@ -36,7 +36,7 @@ ABANDONED_SECONDS = 300.0
 """A test job of this age belongs to a process that was killed during a run."""
 PREFIX = "outrider-test-"
 TOPICS = _TOKEN, _RESULT = "test job token", "test job result"
-"""The runner's topics on the board. Both survive a reload, so that changing the token does not resolve an alert."""
+"""The runner's topics on the region's state. Both survive a reload, so that changing the token does not resolve an alert."""
 
 _OURS = re.compile(rf"{PREFIX}[0-9a-f]{{8}}")
 _PRIORITY = 10
@@ -136,8 +136,8 @@ class SyntheticJobRunner:
         return POLL_SECONDS if self._is_running else max(0.0, self._began + INTERVAL_SECONDS - clock.monotonic())
 
     def _api(self) -> NomadApi | None:
-        board = self._reading.board
-        names = board.candidates() if board.knows_leader() else []
+        region_state = self._reading.region_state
+        names = region_state.candidates() if region_state.knows_leader() else []
         return next((self._apis[name] for name in names if name in self._apis), None)
 
     def _start(self, api: NomadApi) -> None:
@@ -185,12 +185,12 @@ class SyntheticJobRunner:
         self._is_running = False
         if self._reading.is_over:
             return
-        board = self._reading.board
-        board.show(_TOKEN, [Sampled(conditions.TEST_JOB_DENIED, float(step is None), (self._job.namespace,))])
+        region_state = self._reading.region_state
+        region_state.show(_TOKEN, [Sampled(conditions.TEST_JOB_DENIED, float(step is None), (self._job.namespace,))])
         if step is None:
             text = f"the token may not run the test job needs='submit-job in namespace {self._job.namespace}'"
         else:
-            board.show(_RESULT, [Sampled(conditions.TEST_JOB_FAILED_STEP, float(step))])
+            region_state.show(_RESULT, [Sampled(conditions.TEST_JOB_FAILED_STEP, float(step))])
             text = f"the test job failed step={step.name.lower()} reason={reason!r}" if step else ""
         if text and text != self._logged:
             log.warning("%s", text)

@@ -7,11 +7,11 @@ from urllib.parse import quote
 
 import msgspec
 
+from telemetry.alerting.evidence import RequiredVariables, Variable
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.exporting.polling.probes import answering_server
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.causes import RequiredVariables, Variable
 from telemetry.nomad.reader import Reader
 
 log = logging.getLogger(__name__)
@@ -53,13 +53,21 @@ class VariablesReader:
 
     def step(self) -> float:
         """Compare the list with what the jobs need."""
-        board = self._reading.board
+        region_state = self._reading.region_state
         server = answering_server(self._settings, self._reading)
-        if board.workload is None or server is None or board.sight.blindness(self._reading.clock.wall()):
-            board.signs.required_variables = RequiredVariables()
+        if (
+            region_state.workload is None
+            or server is None
+            or region_state.visibility.stale_reason(self._reading.clock.wall())
+        ):
+            region_state.evidence.required_variables = RequiredVariables()
             return _WAIT_SECONDS
-        required = board.workload.required_variables()
-        needs = {variable: jobs for variable, jobs in required.items() if variable.namespace in board.sight.watched}
+        required = region_state.workload.required_variables()
+        needs = {
+            variable: jobs
+            for variable, jobs in required.items()
+            if variable.namespace in region_state.visibility.watched
+        }
         found = RequiredVariables()
         if needs:
             reader = Reader(self._settings.api_of(server, _WAIT_SECONDS))
@@ -68,7 +76,7 @@ class VariablesReader:
             except ApiFailure as error:
                 self._report(f"the variables cannot be listed: {error}")
         jobs = {job for variable in found.missing for job in needs[variable]}
-        board.signs.required_variables = found._replace(jobs=jobs)
+        region_state.evidence.required_variables = found._replace(jobs=jobs)
         return ROUND_SECONDS
 
     def _compare(self, reader: Reader, needed: Collection[Variable]) -> RequiredVariables:

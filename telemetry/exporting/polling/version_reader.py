@@ -2,13 +2,14 @@
 
 from urllib.parse import quote
 
-from telemetry.explaining.evidence import Evidence
+from telemetry.alerting.causes import JobKey
+from telemetry.alerting.evidence import BadVersion
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import reports_of
 from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.jobs.alerts.suspects import Suspect
-from telemetry.judging.causes import BadVersion, JobKey
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Evaluation, JobVersions
 
@@ -22,14 +23,14 @@ class VersionReader(Asking):
 
     def step(self) -> float:
         """Investigate the suspects, those with the oldest result first."""
-        board, now = self._reading.board, self._reading.clock.wall()
-        suspects = board.workload.suspects(now) if board.workload else {}
+        region_state, now = self._reading.region_state, self._reading.clock.wall()
+        suspects = region_state.workload.suspects(now) if region_state.workload else {}
         read = self._read = {key: each for key, each in self._read.items() if key in suspects}
         due = [key for key, each in suspects.items() if key not in read or read[key][0] != each]
         for key in sorted(due, key=lambda key: read[key][1] if key in read else 0.0)[:READS_MAX]:
             if (found := self._bad_versions(key, suspects[key], now)) is not None:
                 read[key] = suspects[key], now, found
-        board.signs.bad_versions = {key: each[2] for key, each in read.items() if each[2]}
+        region_state.evidence.bad_versions = {key: each[2] for key, each in read.items() if each[2]}
         return ROUND_SECONDS
 
     def _bad_versions(self, key: JobKey, suspect: Suspect, now: float) -> dict[str, BadVersion] | None:
@@ -40,7 +41,7 @@ class VersionReader(Asking):
         if versions is None or not versions.Versions or allocations is None:
             return None
         evaluations = self._find(f"{path}/evaluations", list[Evaluation], namespace=namespace) if suspect.queued else ()
-        evidence = Evidence(
+        evidence = JobEvidence(
             namespace=namespace,
             name=key[1],
             now=now,

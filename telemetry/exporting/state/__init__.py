@@ -1,1 +1,1 @@
-"""The settings of the exporter, and what it has read."""
+"""The state of one region: its settings, the latest responses, and what is saved for a restart or sent to a peer."""

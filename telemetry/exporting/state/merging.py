@@ -1,29 +1,29 @@
-"""Merges a running peer's memory into the stored one. The peer's is newer, but the peer may have started empty. Pure."""
+"""Merges a running peer's state into the stored one. The peer's is newer, but the peer may have started empty. Pure."""
 
 from msgspec.structs import replace
 
-from telemetry.exporting.state.memory import Memory
+from telemetry.alerting.store import AlertStore
+from telemetry.cluster.clients import KnownClient
+from telemetry.exporting.state.saved_state import SavedState
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup
-from telemetry.judging.clients import KnownClient
-from telemetry.judging.ledger import Ledger
 
 
-def merged(mine: Memory, theirs: Memory) -> Memory:
+def merged(mine: SavedState, theirs: SavedState) -> SavedState:
     """Return what both know. Nothing is dropped only because the peer lacks it."""
-    ledger = Ledger(mine.records)
-    ledger.learn(theirs.records, 0.0)
+    alert_store = AlertStore(mine.records)
+    alert_store.learn(theirs.records, 0.0)
     groups, runs = {each.key: each for each in mine.groups}, {each.key: each for each in mine.runs}
     for key in groups.keys() - {each.key for each in theirs.groups}:
         # The peer has watched this group serve. So it knows whether it was purged, which Nomad soon forgets.
-        if theirs.groups and 0 < theirs.started_at < groups[key].verdict.served_from:
+        if theirs.groups and 0 < theirs.started_at < groups[key].status.served_from:
             del groups[key]
     groups |= {each.key: _group(groups.get(each.key), each) for each in theirs.groups}
     runs |= {each.key: _runs(runs.get(each.key), each) for each in theirs.runs}
     drivers = {node: tuple(sorted({*each, *mine.drivers.get(node, ())})) for node, each in theirs.drivers.items()}
-    return Memory(
-        ledger.records(),
+    return SavedState(
+        alert_store.records(),
         list(groups.values()),
         mine.servers | theirs.servers,
         mine.clients | {node: _client(mine.clients.get(node), each) for node, each in theirs.clients.items()},
@@ -33,16 +33,16 @@ def merged(mine: Memory, theirs: Memory) -> Memory:
         runs=list(runs.values()),
         consul_clients=sorted({*mine.consul_clients, *theirs.consul_clients}),
         term=theirs.term or mine.term,
-        waits=list({(each.alert, each.subject): each for each in (*mine.waits, *theirs.waits)}.values()),
+        pending=list({(each.alert, each.subject): each for each in (*mine.pending, *theirs.pending)}.values()),
     )
 
 
 def _group(mine: StoredGroup | None, theirs: StoredGroup) -> StoredGroup:
     if mine is None or theirs.floor > max(mine.index, mine.floor):
         return theirs  # The group has been stopped or recreated.
-    has_seen_recovery = theirs.verdict.recovered_at > mine.verdict.since
-    knows_less = theirs.verdict.state is GroupState.STARTING or (
-        mine.verdict.state.is_paged and not (theirs.verdict.state.is_paged or has_seen_recovery)
+    has_seen_recovery = theirs.status.recovered_at > mine.status.since
+    knows_less = theirs.status.state is GroupState.STARTING or (
+        mine.status.state.is_paged and not (theirs.status.state.is_paged or has_seen_recovery)
     )
     better = mine if knows_less else theirs
     return replace(

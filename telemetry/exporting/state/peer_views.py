@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from telemetry.judging.records import Record, RecordKey
+from telemetry.alerting.records import AlertRecord, RecordKey
 
 KEPT_SECONDS = 15.0
 """A peer that has not answered for this long counts as gone."""
@@ -32,7 +32,7 @@ class PeerViews:
         """What this process has delivered, so that a peer which was cut off does not deliver it late."""
         self._views: dict[str, _View] = {}
 
-    def note(self, address: str, records: Iterable[Record], now: float, notified: Iterable[Notified] = ()) -> None:
+    def note(self, address: str, records: Iterable[AlertRecord], now: float, notified: Iterable[Notified] = ()) -> None:
         """Store the *records* of the peer at *address*."""
         open_keys = frozenset(record.key for record in records if not record.ended_at)
         self._views[address] = _View(now, open_keys, frozenset(notified))

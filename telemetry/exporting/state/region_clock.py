@@ -16,7 +16,7 @@ ANSWER_SECONDS = 1.0
 """Slower responses are not used to set the clock."""
 KEPT_SECONDS = 30.0
 FIRST_SECONDS = 2.5
-"""How long the judges wait at startup for every server to report its time."""
+"""How long the evaluators wait at startup for every server to report its time."""
 DOUBT_SECONDS_MAX = 86_400.0
 """Every expiry is due within a day, so after that long a wrong clock cannot cause an early one."""
 

@@ -5,12 +5,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
 
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.apis.prometheus_api import Credentials
-from telemetry.exporting.state.memory import Memory
-from telemetry.jobs.judged import Recorder
+from telemetry.exporting.state.saved_state import SavedState
+from telemetry.jobs.evaluated import Recorder
 from telemetry.jobs.owner import Default
-from telemetry.judging.alerts import Thresholds
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.source import LIST_SECONDS
@@ -100,7 +100,7 @@ class ExporterSettings:
     consul: ConsulSettings | None = None
     """If None, Consul service checks are not watched."""
     state_file: Path | None = None
-    memory: Memory | None = None
+    saved_state: SavedState | None = None
     """What *state_file* held at the start."""
     password_file: str = ""
     """Has the password for the peers."""
@@ -177,8 +177,8 @@ class ExporterSettings:
         return 2 * (1 + 2 * CLIENTS_ASKED * self.timeout_seconds)
 
     @property
-    def hold_seconds(self) -> float:
-        """Minimum duration of a verdict, so that both the rules and a second scraper with a 60 s interval see it."""
+    def linger_seconds(self) -> float:
+        """How long an ended alert stays exported, so that both the rules and a second scraper with a 60 s interval see it."""
         return max(2 * self.scrape_seconds + self.evaluation_seconds, _SLOWEST_SECONDS + _MARGIN_SECONDS)
 
     @property

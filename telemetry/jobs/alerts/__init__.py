@@ -1,1 +1,1 @@
-"""Turns the timelines and the results of the policies into alert records, each with its cause."""
+"""Turns the timelines and the results of the policies into findings for the alert store, each with its cause."""

@@ -1,4 +1,4 @@
-"""What a judge of jobs looks at, and the type of its rules. Pure."""
+"""What an evaluator of jobs looks at, and the type of the evaluators of warnings. Pure."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -6,23 +6,18 @@ from typing import Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from telemetry.jobs.alerts.origins import origin_of
+from telemetry.alerting.causes import Cause, CauseKind, sentence
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.evidence import BadVersion, ClusterEvidence
+from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Ending, Subject
+from telemetry.alerting.results import Finding
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
 from telemetry.jobs.policies.shortfall import pending_seconds
 from telemetry.jobs.timeline.model import Timeline
-from telemetry.judging.alerts import Thresholds
-from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, sentence
-from telemetry.judging.definition import Alert
-from telemetry.judging.records import (
-    NO_BASIS,
-    Basis,
-    Ending,
-    Finding,
-    Record,
-    Subject,
-)
 from telemetry.nomad.diagnosis import ABOUT_IMAGE
 
 
@@ -31,8 +26,8 @@ class Moment:
     """What all jobs share in one evaluation."""
 
     now: float
-    limits: Thresholds
-    signs: Signs
+    thresholds: Thresholds
+    evidence: ClusterEvidence
     reports_clients: bool = False
     """Whether an alert about lost clients is open."""
     schedules: bool = True
@@ -41,11 +36,11 @@ class Moment:
     """The causes that only a look at other jobs shows: dependencies, and shared symptoms."""
 
 
-class Culprit(NamedTuple):
-    """What broke a group, in sentences. *origin* is set if other jobs can share it, and *version* if that is to blame."""
+class GroupCause(NamedTuple):
+    """What broke a group, in sentences. *cause* is set if other jobs can share it, and *version* if that is to blame."""
 
     text: str = ""
-    origin: Cause | None = None
+    cause: Cause | None = None
     version: BadVersion | None = None
 
 
@@ -54,7 +49,7 @@ class JobCase:
     """One job at one moment."""
 
     key: JobKey
-    job: Known
+    job: JobState
     moment: Moment
 
     @property
@@ -73,25 +68,30 @@ class JobCase:
         version = progress.reverted_to if (progress := self.job.unsettled) else ""
         return version and f"Nomad automatically reverted the job to version {version}."
 
-    def culprit(self) -> Culprit:
+    def cause(self) -> GroupCause:
         """Return what broke one of its groups. A cause that other jobs can share comes first."""
-        return max((each.culprit() for each in groups_of(self)), key=_rank, default=Culprit())
+        return max((each.cause() for each in groups_of(self)), key=_rank, default=GroupCause())
 
     def found(
-        self, *sentences: str, argument: str = "", basis: Basis = NO_BASIS, shares: bool = True, may_open: bool = True
+        self,
+        *sentences: str,
+        argument: str = "",
+        evidence: AlertEvidence = NO_EVIDENCE,
+        shares: bool = True,
+        may_open: bool = True,
     ) -> Finding:
         """Return a finding. *shares* is False for a fault that must not join the incident of a shared cause."""
-        text, origin, version = self.culprit() if shares else Culprit()
+        text, cause, version = self.cause() if shares else GroupCause()
         return Finding(
             self.subject,
             " ".join(filter(None, (text, *sentences))),
             argument,
             self.job.owner.labels,
-            origin,
+            cause,
             may_open=may_open,
-            basis=replace(basis, index=basis.index or self.index, may_vanish=self.job.may_vanish),
+            evidence=replace(evidence, index=evidence.index or self.index, may_vanish=self.job.may_vanish),
             is_new_version=version is not None,
-            names_culprit=bool(text),
+            names_cause=bool(text),
             revert_to=version.good if version and not self.reverted else None,
             has_logs=not shares or self.has_logs(),
         )
@@ -158,7 +158,7 @@ class GroupCase(JobCase):
     def room(self) -> str:
         """What the group needs and what is free, if it lacks a resource."""
         lacks_room = self.timeline.blocked and self.timeline.placement.exhausted
-        return self.moment.signs.room.get(self.key, {}).get(self.name, "") if lacks_room else ""
+        return self.moment.evidence.room.get(self.key, {}).get(self.name, "") if lacks_room else ""
 
     def has_logs(self) -> bool:
         """Return False if the task that is to blame never ran."""
@@ -167,13 +167,13 @@ class GroupCase(JobCase):
         wanted = self.timeline.wanted
         return not wanted or any(each.client_status != "pending" or each.tasks.have_started for each in wanted)
 
-    def culprit(self) -> Culprit:
+    def cause(self) -> GroupCause:
         """Return what broke the group. Notifications, the web pages and `why` all show this."""
-        signs = self.moment.signs
-        origin = self.moment.upstream.get((*self.key, self.name)) or origin_of(self.key, self.group, signs)
-        if origin and (origin.through or origin.kind is not CauseKind.JOB):
-            return Culprit(sentence(origin), origin)
-        version = signs.bad_versions.get(self.key, {}).get(self.name)
+        evidence = self.moment.evidence
+        cause = self.moment.upstream.get((*self.key, self.name)) or shared_cause_of(self.key, self.group, evidence)
+        if cause and (cause.through or cause.kind is not CauseKind.JOB):
+            return GroupCause(sentence(cause), cause)
+        version = evidence.bad_versions.get(self.key, {}).get(self.name)
         version = version if version and version.modified == self.job.modified else None
         texts = []
         streak = self.failures.worst_streak
@@ -182,11 +182,11 @@ class GroupCase(JobCase):
             texts.append(f"I{streak.last.reason[1:]}.")
         if version:
             texts.append(f"Version {version.number} has never worked.")
-        return Culprit(" ".join(texts), origin, version)
+        return GroupCause(" ".join(texts), cause, version)
 
 
-def _rank(culprit: Culprit) -> tuple[bool, bool]:
-    return culprit.origin is not None, bool(culprit.text)
+def _rank(cause: GroupCause) -> tuple[bool, bool]:
+    return cause.cause is not None, bool(cause.text)
 
 
 def groups_of(case: JobCase) -> list[GroupCase]:
@@ -198,13 +198,13 @@ _Case = TypeVar("_Case", bound=JobCase)
 
 
 @dataclass(frozen=True, slots=True)
-class Rule(Generic[_Case]):
-    """How one alert is judged. If neither function has an answer, the subject is unknown."""
+class WarningEvaluator(Generic[_Case]):
+    """How one alert is evaluated. If neither function has an answer, the subject is unknown."""
 
-    alert: Alert
-    bad: Callable[[_Case, Record | None], Finding | None]
+    alert: AlertDefinition
+    bad: Callable[[_Case, AlertRecord | None], Finding | None]
     """Takes the subject's open record too, if it has one."""
-    good: Callable[[_Case, Record], bool | Ending]
+    good: Callable[[_Case, AlertRecord], bool | Ending]
     """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
-    repaired: Callable[[_Case, Record], bool] | None = None
+    repaired: Callable[[_Case, AlertRecord], bool] | None = None
     """For a rule whose *good* needs the whole group: whether the record's own fault is over."""

@@ -3,18 +3,19 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from telemetry.jobs.alerts.origins import origin_of
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.alerting.incidents import JOIN_SECONDS
+from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.alerts.symptoms import symptom_of
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import JobKey, Known
-from telemetry.jobs.offers import WHOLE_JOB, Offer, Stop, needs_of, offers_of
+from telemetry.jobs.jobs import JobKey, JobState
+from telemetry.jobs.offers import WHOLE_JOB, JobStop, Offer, needs_of, offers_of
 from telemetry.jobs.policies.durations import SKEW_SECONDS, UNDATED_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.shortfall import lost_clients
 from telemetry.jobs.policies.steadiness import has_come_up
 from telemetry.jobs.timeline.model import CATALOG
-from telemetry.judging.causes import Cause, CauseKind, Signs
-from telemetry.judging.incidents import JOIN_SECONDS
 
 
 class _Provider(NamedTuple):
@@ -27,18 +28,22 @@ class _Provider(NamedTuple):
 
 
 def upstream_causes(
-    jobs: Mapping[JobKey, Known], troubled: Iterable[JobKey], stops: Mapping[JobKey, Stop], signs: Signs, now: float
+    jobs: Mapping[JobKey, JobState],
+    unhealthy: Iterable[JobKey],
+    stops: Mapping[JobKey, JobStop],
+    evidence: ClusterEvidence,
+    now: float,
 ) -> dict[GroupKey, Cause]:
     """Return the cause for each group that fails because of another job, and for each group at the root of that."""
     failing = {
-        (*key, name): group for key in troubled for name, group in jobs[key].groups.items() if _is_failing(group, now)
+        (*key, name): group for key in unhealthy for name, group in jobs[key].groups.items() if _is_failing(group, now)
     }
     needs = {key: set(needs_of(key[0], group.spec, jobs[key[:2]].owner.depends_on)) for key, group in failing.items()}
     needed = set[Offer]().union(*needs.values())
     providers = _without_served(_providers(failing, stops, needed), jobs, failing) if needed else {}
     if not providers:
         return {}
-    own_causes = {key: origin_of(key[:2], group, signs) for key, group in failing.items()}
+    own_causes = {key: shared_cause_of(key[:2], group, evidence) for key, group in failing.items()}
     upstream = {}
     for key, group in failing.items():
         candidates = (providers[offer] for offer in needs[key] if offer in providers)
@@ -54,7 +59,7 @@ def upstream_causes(
     for key, root in _roots(upstream):
         namespace, job, _ = root
         if root in failing:
-            cause = own_causes[root] or Cause(CauseKind.JOB, job, failing[root].verdict.since, namespace=namespace)
+            cause = own_causes[root] or Cause(CauseKind.JOB, job, failing[root].status.since, namespace=namespace)
             causes[root] = cause
         else:
             cause = Cause(CauseKind.STOPPED, job, stops[namespace, job].at, namespace=namespace)
@@ -64,7 +69,7 @@ def upstream_causes(
 
 def _is_failing(group: Group, now: float) -> bool:
     """A task that a template has restarted once does not count."""
-    if group.verdict.state in {GroupState.STARTING, GroupState.SERVING} or not group.spec.Count:
+    if group.status.state in {GroupState.STARTING, GroupState.SERVING} or not group.spec.Count:
         return False
     timeline = group.timeline
     return bool(timeline.broken_services) or not any(
@@ -73,19 +78,19 @@ def _is_failing(group: Group, now: float) -> bool:
 
 
 def _providers(
-    failing: Mapping[GroupKey, Group], stops: Mapping[JobKey, Stop], needed: set[Offer]
+    failing: Mapping[GroupKey, Group], stops: Mapping[JobKey, JobStop], needed: set[Offer]
 ) -> dict[Offer, _Provider]:
     """Return for each *needed* offer the provider that was the last to break or to be stopped."""
     found = [(_Provider(stop.at, (*job, "")), offer) for job, stop in stops.items() for offer in stop.offers & needed]
     for key, group in failing.items():
         is_noticed_late = group.timeline.broken_services or lost_clients(group.timeline)
-        provider = _Provider(group.verdict.since, key, UNDATED_SECONDS if is_noticed_late else SKEW_SECONDS)
+        provider = _Provider(group.status.since, key, UNDATED_SECONDS if is_noticed_late else SKEW_SECONDS)
         found += ((provider, offer) for offer in offers_of(key[:2], group.spec, group.registered) if offer in needed)
     return {offer: provider for provider, offer in sorted(found)}
 
 
 def _without_served(
-    providers: Mapping[Offer, _Provider], jobs: Mapping[JobKey, Known], failing: Mapping[GroupKey, Group]
+    providers: Mapping[Offer, _Provider], jobs: Mapping[JobKey, JobState], failing: Mapping[GroupKey, Group]
 ) -> dict[Offer, _Provider]:
     """Leave out what some group still serves."""
     left = dict(providers)
@@ -111,7 +116,7 @@ def _has_other_fault(group: Group, offer: Offer) -> bool:
 
 def _could_break(provider: _Provider, user: Group) -> bool:
     """Return whether *provider* stopped serving shortly before *user*, or at the same time."""
-    return -provider.tolerance <= user.verdict.since - provider.at <= JOIN_SECONDS
+    return -provider.tolerance <= user.status.since - provider.at <= JOIN_SECONDS
 
 
 def _fail_alike(provider: Group | None, user: Group) -> bool:

@@ -1,17 +1,18 @@
 """When each warning about a deployment is bad, and when it is good again. Pure."""
 
-from telemetry.jobs.alerts.cases import JobCase, Rule, groups_of
+from telemetry.alerting import alerts
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending
+from telemetry.alerting.results import Finding
+from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator, groups_of
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.policies.shortfall import is_renewed
 from telemetry.jobs.wording import missed_deadline
-from telemetry.judging import alerts
-from telemetry.judging.records import Basis, Ending, Finding, Record
 from telemetry.nomad.job_bodies import NANOSECONDS
 
 _STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
 
 
-def _failed(case: JobCase, record: Record | None) -> Finding | None:
+def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     progress = case.job.unsettled
     if progress is None or progress.status != "failed":
         return None
@@ -24,43 +25,43 @@ def _failed(case: JobCase, record: Record | None) -> Finding | None:
     unplaced = max((each.unplaced for each in groups), default="")
     began_at = progress.deployment.CreateTime / NANOSECONDS
     too_slow = max((missed_deadline(each.timeline, began_at) for each in groups), default="")
-    basis = Basis(index=progress.deployment.JobSpecModifyIndex)
+    evidence = AlertEvidence(index=progress.deployment.JobSpecModifyIndex)
     return case.found(
-        "Nomad has marked the deployment as failed.", failure or too_slow, unplaced, case.reverted, basis=basis
+        "Nomad has marked the deployment as failed.", failure or too_slow, unplaced, case.reverted, evidence=evidence
     )
 
 
-def _is_deployed_again(case: JobCase, record: Record) -> bool | Ending:
+def _is_deployed_again(case: JobCase, record: AlertRecord) -> bool | Ending:
     progress = case.job.progress
-    is_retried = progress is not None and progress.deployment.JobSpecModifyIndex >= record.basis.index
-    if is_retried or case.job.modified != record.basis.index:
+    is_retried = progress is not None and progress.deployment.JobSpecModifyIndex >= record.evidence.index
+    if is_retried or case.job.modified != record.evidence.index:
         return Ending.REPLACED
     return False
 
 
-def _stuck(case: JobCase, _: Record | None) -> Finding | None:
+def _stuck(case: JobCase, _: AlertRecord | None) -> Finding | None:
     progress = case.job.unsettled
     if progress is None or progress.status == "failed":
         return None
     threshold = "promotion" if progress.status == "promotion" else "patience"
     seconds = case.moment.now - progress.at
-    if seconds <= case.moment.limits.number(alerts.DEPLOYMENT_STUCK, threshold):
+    if seconds <= case.moment.thresholds.number(alerts.DEPLOYMENT_STUCK, threshold):
         return None
     unplaced = next((each.unplaced for each in groups_of(case) if each.unplaced), "")
     text = f"The deployment has made no progress for {over(seconds)}."
     return case.found(text, _STUCK.get(progress.status, ""), unplaced)
 
 
-def _has_progressed(case: JobCase, record: Record) -> bool | Ending:
+def _has_progressed(case: JobCase, record: AlertRecord) -> bool | Ending:
     progress = case.job.progress
-    if record.basis.index and case.job.modified != record.basis.index:
+    if record.evidence.index and case.job.modified != record.evidence.index:
         return Ending.REPLACED
     if progress is None:  # Nomad collects only deployments that have ended.
         return all(each.timeline.counts.shortfall <= 0 and not each.failures.streaks for each in groups_of(case))
     return progress.status != "failed" and (case.job.is_deployed or progress.at > record.opened_at)
 
 
-OF_DEPLOYMENTS: tuple[Rule[JobCase], ...] = (
-    Rule(alerts.DEPLOYMENT_FAILED, _failed, _is_deployed_again),
-    Rule(alerts.DEPLOYMENT_STUCK, _stuck, _has_progressed),
+OF_DEPLOYMENTS: tuple[WarningEvaluator[JobCase], ...] = (
+    WarningEvaluator(alerts.DEPLOYMENT_FAILED, _failed, _is_deployed_again),
+    WarningEvaluator(alerts.DEPLOYMENT_STUCK, _stuck, _has_progressed),
 )

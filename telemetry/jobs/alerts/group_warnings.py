@@ -3,73 +3,76 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from telemetry.jobs.alerts.cases import GroupCase, Rule
+from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.evidence import Variable
+from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord
+from telemetry.alerting.results import Finding
+from telemetry.jobs.alerts.cases import GroupCase, WarningEvaluator
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS, WELL_SECONDS
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
 from telemetry.jobs.wording import not_replaced, templates_of, wait_of
-from telemetry.judging import alerts
-from telemetry.judging.causes import Cause, CauseKind, Variable
-from telemetry.judging.records import NAMES_MAX, Basis, Finding, Record, duration
 from telemetry.nomad.job_bodies import NANOSECONDS
+from telemetry.shared.durations import duration_in_words
 
 _CHECKS = "/checks"
-"""In the basis of a record: the checks of every allocation must be read to end it."""
+"""In the evidence of a record: the checks of every allocation must be read to end it."""
 
 
 def over(seconds: float) -> str:
     """Return a duration in words that are still true when the notification is repeated."""
-    return f"more than {duration(seconds)}"
+    return f"more than {duration_in_words(seconds)}"
 
 
-def _is_whole(case: GroupCase, _: Record | None = None) -> bool:
+def _is_whole(case: GroupCase, _: AlertRecord | None = None) -> bool:
     counts = case.timeline.counts
     return counts.serving >= counts.asked
 
 
-def _slots_of(allocations: Iterable[ObservedAllocation], record: Record | None) -> Basis:
+def _slots_of(allocations: Iterable[ObservedAllocation], record: AlertRecord | None) -> AlertEvidence:
     """Return every slot that has had the fault. More than `NAMES_MAX` names mean that the list is incomplete."""
     slots = {allocation.slot for allocation in allocations}
     if record is not None:
-        slots.update(record.basis.names)
-    return Basis(tuple(sorted(slots)[: NAMES_MAX + 1]))
+        slots.update(record.evidence.names)
+    return AlertEvidence(tuple(sorted(slots)[: NAMES_MAX + 1]))
 
 
-def _slots_serve(case: GroupCase, record: Record) -> bool:
-    slots = set(record.basis.names)
+def _slots_serve(case: GroupCase, record: AlertRecord) -> bool:
+    slots = set(record.evidence.names)
     serving = {allocation.slot for allocation in case.timeline.serving}
     waiting = {allocation.slot for allocation in shortfall.unstarted(case.timeline, case.failures)}
     return 0 < len(slots) <= NAMES_MAX and slots <= serving - waiting
 
 
-def _sidecar_down(case: GroupCase, record: Record | None) -> Finding | None:
+def _sidecar_down(case: GroupCase, record: AlertRecord | None) -> Finding | None:
     dead = shortfall.dead_sidecars(case.timeline)
     if not dead:
         return None
-    limits = case.moment.limits
+    thresholds = case.moment.thresholds
     streak = case.failures.worst_streak
-    is_looping = streak is not None and streak.failed >= limits.number(alerts.SIDECAR_DOWN, "failures")
-    is_reported = is_looping and limits.is_enabled(alerts.CRASH_LOOPING)
+    is_looping = streak is not None and streak.failed >= thresholds.number(alerts.SIDECAR_DOWN, "failures")
+    is_reported = is_looping and thresholds.is_enabled(alerts.CRASH_LOOPING)
     affected = (each for each in case.timeline.allocations if each.runs and each.tasks.dead_sidecars)
     task = min(dead)
     text = f"Sidecar {task} is not running. Allocations affected: {dead[task]}."
-    return case.found(text, case.failure, argument=task, basis=_slots_of(affected, record), may_open=not is_reported)
+    return case.found(text, case.failure, argument=task, evidence=_slots_of(affected, record), may_open=not is_reported)
 
 
-def _service_failing(case: GroupCase, _: Record | None) -> Finding | None:
+def _service_failing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     services = sorted(case.timeline.services.never_passed)[:NAMES_MAX]
     if not services:
         return None
     text = f"The health checks for service {services[0]:.300} are failing on every allocation."
-    return case.found(text, argument=case.failed_task, basis=Basis(tuple(services)))
+    return case.found(text, argument=case.failed_task, evidence=AlertEvidence(tuple(services)))
 
 
-def _service_passes(case: GroupCase, record: Record) -> bool:
+def _service_passes(case: GroupCase, record: AlertRecord) -> bool:
     timeline = case.timeline
-    return timeline.counts.serving > 0 and timeline.proves(record.basis.names or timeline.services.checked)
+    return timeline.counts.serving > 0 and timeline.proves(record.evidence.names or timeline.services.checked)
 
 
-def _disconnected(case: GroupCase, _: Record | None) -> Finding | None:
+def _disconnected(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     if not case.timeline.counts.disconnected:
         return None
     names = sorted(allocation.id for allocation in case.timeline.allocations if allocation.is_disconnected)
@@ -77,45 +80,45 @@ def _disconnected(case: GroupCase, _: Record | None) -> Finding | None:
     return case.found(
         no_replacement,
         f"Allocations on disconnected clients: {len(names)}.",
-        basis=Basis(tuple(names[:NAMES_MAX])),
+        evidence=AlertEvidence(tuple(names[:NAMES_MAX])),
         # The message of the client's incident only lists the job, and would hide that it needs a person.
         shares=not no_replacement,
     )
 
 
-def _is_reconnected(case: GroupCase, record: Record) -> bool:
+def _is_reconnected(case: GroupCase, record: AlertRecord) -> bool:
     reported = {allocation.id for allocation in case.timeline.allocations if allocation.is_reported_by_client}
-    return bool(record.basis.names) and reported.issuperset(record.basis.names)
+    return bool(record.evidence.names) and reported.issuperset(record.evidence.names)
 
 
-def _crash_looping(case: GroupCase, record: Record | None) -> Finding | None:
-    least = case.moment.limits.number(alerts.CRASH_LOOPING, "failures")
+def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | None:
+    least = case.moment.thresholds.number(alerts.CRASH_LOOPING, "failures")
     looping = {slot: streak for slot, streak in case.failures.streaks.items() if streak.failed >= least}
     if looping:
         most = max(streak.failed for streak in looping.values())
         last_at = max(streak.last.seconds for streak in looping.values())
-        basis = Basis(tuple(sorted(looping)[:NAMES_MAX]), at=last_at)
+        evidence = AlertEvidence(tuple(sorted(looping)[:NAMES_MAX]), at=last_at)
         text = f"An allocation failed at least {most} times in a row."
-        return case.found(text, case.failure, case.reverted, argument=case.failed_task, basis=basis)
+        return case.found(text, case.failure, case.reverted, argument=case.failed_task, evidence=evidence)
     loop = case.failures.loop
     if loop is None:
         return None
     is_long = loop.last_at - loop.first_at >= TEMPLATE_LOOP_SECONDS
-    is_reported_by_page = loop.last_at < case.group.verdict.recovered_at
+    is_reported_by_page = loop.last_at < case.group.status.recovered_at
     if record or (is_long and not is_reported_by_page):
         text = f"Template {templates_of(case.timeline.spec, loop.task)} keeps restarting task {loop.task}."
         return case.found(text, argument=loop.task)
     return None
 
 
-def _runs_steadily(case: GroupCase, record: Record) -> bool:
+def _runs_steadily(case: GroupCase, record: AlertRecord) -> bool:
     """Return whether the slots that kept failing have recovered. Nomad may have forgotten their failures."""
-    slots = set(record.basis.names)
+    slots = set(record.evidence.names)
     if not slots:
         return not case.failures.streaks and _is_whole(case)
     if not slots.isdisjoint(case.failures.streaks):
         return False
-    if case.group.verdict.recovered_at > record.basis.at and _is_whole(case):
+    if case.group.status.recovered_at > record.evidence.at and _is_whole(case):
         return True  # The page has ended, and has reported these failures.
     wanted = [allocation for allocation in case.timeline.wanted if allocation.slot in slots]
     are_well = all(each.serves and case.moment.now - each.started_at >= WELL_SECONDS for each in wanted)
@@ -127,25 +130,25 @@ def _is_memory_fixed(case: GroupCase, killed_at: float) -> bool:
     return killed_at < case.job.submitted / NANOSECONDS and shortfall.is_renewed(case.timeline, case.moment.now)
 
 
-def _out_of_memory(case: GroupCase, record: Record | None) -> Finding | None:
+def _out_of_memory(case: GroupCase, record: AlertRecord | None) -> Finding | None:
     kills = case.failures.oom_kills
     if not kills or _is_memory_fixed(case, max(kills)):
         return None
     if record is None and max(kills) <= case.group.reported_at:
         return None
     text = f"Tasks killed at their memory limit within an hour: {len(kills)}."
-    return case.found(text, argument=case.failed_task, basis=Basis(at=max(kills)), shares=False)
+    return case.found(text, argument=case.failed_task, evidence=AlertEvidence(at=max(kills)), shares=False)
 
 
-def _has_enough_memory(case: GroupCase, record: Record) -> bool:
-    killed_at = record.basis.at or record.opened_at
+def _has_enough_memory(case: GroupCase, record: AlertRecord) -> bool:
+    killed_at = record.evidence.at or record.opened_at
     has_outlasted = case.moment.now - killed_at >= OOM_SECONDS and case.timeline.counts.serving > 0
     return has_outlasted or _is_memory_fixed(case, killed_at)
 
 
-def _not_starting(case: GroupCase, record: Record | None) -> Finding | None:
+def _not_starting(case: GroupCase, record: AlertRecord | None) -> Finding | None:
     seconds = case.pending_seconds
-    if seconds <= case.moment.limits.number(alerts.NOT_STARTING, "patience"):
+    if seconds <= case.moment.thresholds.number(alerts.NOT_STARTING, "patience"):
         return None
     sentences = [
         f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started.",
@@ -153,19 +156,19 @@ def _not_starting(case: GroupCase, record: Record | None) -> Finding | None:
     ]
     if case.job.lacks_secrets:
         sentences.append("One of the job's tasks cannot get its secrets from Vault.")
-    basis = _slots_of(shortfall.unstarted(case.timeline, case.failures), record)
-    return case.found(*sentences, argument=case.failed_task, basis=basis)
+    evidence = _slots_of(shortfall.unstarted(case.timeline, case.failures), record)
+    return case.found(*sentences, argument=case.failed_task, evidence=evidence)
 
 
-def _has_started(case: GroupCase, _: Record) -> bool:
+def _has_started(case: GroupCase, _: AlertRecord) -> bool:
     return _is_whole(case) and not case.pending_seconds
 
 
-def _service_job_missing(case: GroupCase, _: Record | None) -> Finding | None:
+def _service_job_missing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     return None if case.timeline.is_system else _missing(case)
 
 
-def _system_job_missing(case: GroupCase, _: Record | None) -> Finding | None:
+def _system_job_missing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     return _missing(case) if case.timeline.is_system else None
 
 
@@ -188,7 +191,7 @@ def _missing(case: GroupCase) -> Finding | None:
         case.unplaced,
         case.failure,
         argument=case.failed_task,
-        basis=Basis(tuple(sorted(names))),
+        evidence=AlertEvidence(tuple(sorted(names))),
         may_open=case.moment.schedules and not _is_reported_with_clients(case),
     )
 
@@ -197,27 +200,27 @@ def _is_reported_with_clients(case: GroupCase) -> bool:
     if case.timeline.is_system or not case.moment.reports_clients:
         return False
     lost = shortfall.lost_clients(case.timeline)
-    return bool(lost) and all(client in case.moment.signs.missing for client in lost)
+    return bool(lost) and all(client in case.moment.evidence.missing for client in lost)
 
 
-def _is_complete(case: GroupCase, record: Record) -> bool:
+def _is_complete(case: GroupCase, record: AlertRecord) -> bool:
     timeline = case.timeline
     services = timeline.services
-    if CATALOG in record.basis.names and not timeline.is_in_catalog:
+    if CATALOG in record.evidence.names and not timeline.is_in_catalog:
         return False
-    if _CHECKS in record.basis.names and services.is_watched and len(services.results) < timeline.counts.serving:
+    if _CHECKS in record.evidence.names and services.is_watched and len(services.results) < timeline.counts.serving:
         return False
     return timeline.counts.shortfall <= 0 and not timeline.blocked
 
 
-def _at_maximum(case: GroupCase, _: Record | None) -> Finding | None:
+def _at_maximum(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     since = case.timeline.at_maximum_since
-    if since is None or case.moment.now - since <= case.moment.limits.number(alerts.AT_MAXIMUM, "patience"):
+    if since is None or case.moment.now - since <= case.moment.thresholds.number(alerts.AT_MAXIMUM, "patience"):
         return None
     return case.found(f"The group has been at its maximum count for {over(case.moment.now - since)}.", shares=False)
 
 
-def _is_below_maximum(case: GroupCase, _: Record) -> bool:
+def _is_below_maximum(case: GroupCase, _: AlertRecord) -> bool:
     return case.timeline.at_maximum_since is None
 
 
@@ -225,31 +228,31 @@ def _variables_of(case: GroupCase) -> list[Variable]:
     return [Variable(case.key[0], path) for template in case.group.spec.templates for path in template.variables]
 
 
-def _cannot_restart(case: GroupCase, _: Record | None) -> Finding | None:
+def _cannot_restart(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     """Other alerts report a group that is already trying to start."""
-    missing = [each for each in _variables_of(case) if each in case.moment.signs.required_variables.missing]
+    missing = [each for each in _variables_of(case) if each in case.moment.evidence.required_variables.missing]
     if not missing:
         return None
     namespace, path = min(missing)
     text = f"A template needs the variable {path}, which does not exist."
     is_running = case.job.is_deployed and case.timeline.counts.serving > 0 and not case.timeline.counts.pending
     finding = case.found(text, shares=False, may_open=is_running)
-    return replace(finding, origin=Cause(CauseKind.NO_VARIABLE, path, namespace=namespace))
+    return replace(finding, cause=Cause(CauseKind.NO_VARIABLE, path, namespace=namespace))
 
 
-def _has_its_variables(case: GroupCase, _: Record) -> bool:
-    return all(each in case.moment.signs.required_variables.existing for each in _variables_of(case))
+def _has_its_variables(case: GroupCase, _: AlertRecord) -> bool:
+    return all(each in case.moment.evidence.required_variables.existing for each in _variables_of(case))
 
 
-OF_GROUPS: tuple[Rule[GroupCase], ...] = (
-    Rule(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole, _slots_serve),
-    Rule(alerts.SERVICE_FAILING, _service_failing, _service_passes),
-    Rule(alerts.ALLOCATIONS_UNKNOWN, _disconnected, _is_whole, _is_reconnected),
-    Rule(alerts.CRASH_LOOPING, _crash_looping, _runs_steadily),
-    Rule(alerts.OUT_OF_MEMORY, _out_of_memory, _has_enough_memory),
-    Rule(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
-    Rule(alerts.ALLOCATIONS_MISSING, _service_job_missing, _is_complete),
-    Rule(alerts.SYSTEM_MISSING, _system_job_missing, _is_complete),
-    Rule(alerts.CANNOT_RESTART, _cannot_restart, _has_its_variables),
-    Rule(alerts.AT_MAXIMUM, _at_maximum, _is_below_maximum),
+OF_GROUPS: tuple[WarningEvaluator[GroupCase], ...] = (
+    WarningEvaluator(alerts.SIDECAR_DOWN, _sidecar_down, _is_whole, _slots_serve),
+    WarningEvaluator(alerts.SERVICE_FAILING, _service_failing, _service_passes),
+    WarningEvaluator(alerts.ALLOCATIONS_UNKNOWN, _disconnected, _is_whole, _is_reconnected),
+    WarningEvaluator(alerts.CRASH_LOOPING, _crash_looping, _runs_steadily),
+    WarningEvaluator(alerts.OUT_OF_MEMORY, _out_of_memory, _has_enough_memory),
+    WarningEvaluator(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
+    WarningEvaluator(alerts.ALLOCATIONS_MISSING, _service_job_missing, _is_complete),
+    WarningEvaluator(alerts.SYSTEM_MISSING, _system_job_missing, _is_complete),
+    WarningEvaluator(alerts.CANNOT_RESTART, _cannot_restart, _has_its_variables),
+    WarningEvaluator(alerts.AT_MAXIMUM, _at_maximum, _is_below_maximum),
 )

@@ -1,12 +1,12 @@
-"""Recognises a reboot of a client and a restart of Docker. Nomad has no event for either. Pure."""
+"""Recognises a restart of Docker. Nomad has no event for that. Pure."""
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from telemetry.jobs.policies.durations import BOOT_SECONDS, DOCKER_STOP_SECONDS, SKEW_SECONDS
+from telemetry.alerting.causes import DOCKER, JobKey
+from telemetry.jobs.policies.durations import DOCKER_STOP_SECONDS, SKEW_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import ObservedAllocation
-from telemetry.judging.causes import DOCKER, JobKey
 from telemetry.nomad.job_bodies import TaskGroup
 
 _STOPPED_JOBS = 2
@@ -23,15 +23,6 @@ class Container(NamedTuple):
 def needs_docker(spec: TaskGroup) -> bool:
     """Return whether a main task of the group is a Docker container."""
     return any(task.Driver == DOCKER and task.Lifecycle is None for task in spec.Tasks or ())
-
-
-def is_broken_by_boot(allocations: Sequence[ObservedAllocation], booted_at: float, broken_at: float) -> bool:
-    """Return whether a group's *allocations* on one client predate its boot, and have not worked after it."""
-    if broken_at - booted_at > BOOT_SECONDS or any(each.was_stopped_at(broken_at) for each in allocations):
-        return False
-    later_runs = (run for allocation in allocations for run in allocation.ran if run.start >= booted_at)
-    has_worked = any(is_steady(min(run.end, broken_at) - run.start) for run in later_runs)
-    return not has_worked and any(allocation.created_at < booted_at for allocation in allocations)
 
 
 def is_broken_by_docker(stopped_at: float, broken_at: float) -> bool:

@@ -1,12 +1,14 @@
 """When each warning about a batch job is bad, and when it is good again. Pure."""
 
-from telemetry.jobs.alerts.cases import JobCase, Rule
+from telemetry.alerting import alerts
+from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.records import FLAPPING, AlertEvidence, AlertRecord, Ending
+from telemetry.alerting.results import Finding
+from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.attempts import FailedRun
 from telemetry.jobs.runs import STEADY_RUNS, Runs
-from telemetry.judging import alerts
-from telemetry.judging.alerts import MEMORY_SECONDS
-from telemetry.judging.records import FLAPPING, Basis, Ending, Finding, Record, duration
+from telemetry.shared.durations import duration_in_words
 
 
 def _runs(case: JobCase) -> Runs:
@@ -14,30 +16,30 @@ def _runs(case: JobCase) -> Runs:
     return case.job.runs
 
 
-def _has_succeeded(case: JobCase, record: Record) -> bool:
-    return _runs(case).succeeded_at > (record.basis.at or record.opened_at)
+def _has_succeeded(case: JobCase, record: AlertRecord) -> bool:
+    return _runs(case).succeeded_at > (record.evidence.at or record.opened_at)
 
 
-def _until_success(case: JobCase, record: Record | None) -> Finding | None:
+def _until_success(case: JobCase, record: AlertRecord | None) -> Finding | None:
     """Confirm the record of a periodic job until a run succeeds, however much Nomad has forgotten."""
     if record is None or not _runs(case).is_scheduled or _has_succeeded(case, record):
         return None
-    return case.found(basis=Basis(at=record.basis.at or record.opened_at), shares=False)
+    return case.found(evidence=AlertEvidence(at=record.evidence.at or record.opened_at), shares=False)
 
 
 def _failure(case: JobCase, text: str, run: FailedRun, at: float) -> Finding:
-    expires_at = 0.0 if _runs(case).is_scheduled else at + MEMORY_SECONDS
-    return case.found(text, argument=run.job, basis=Basis(at=at, expires_at=expires_at), shares=False)
+    expires_at = 0.0 if _runs(case).is_scheduled else at + RETENTION_SECONDS
+    return case.found(text, argument=run.job, evidence=AlertEvidence(at=at, expires_at=expires_at), shares=False)
 
 
-def _failed(case: JobCase, record: Record | None) -> Finding | None:
+def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     runs = _runs(case)
     count, run = runs.retries()
-    if count > case.moment.limits.number(alerts.RUN_FAILED, "failures"):
+    if count > case.moment.thresholds.number(alerts.RUN_FAILED, "failures"):
         text = (
             f"Run {run.job} has failed at least {count} times in group {run.group}: {run.reason}. Nomad keeps trying."
         )
-        # Whole minutes, because each change of the basis is saved.
+        # Whole minutes, because each change of the evidence is saved.
         return _failure(case, text, run, case.moment.now // 60 * 60)
     is_flapping = runs.is_scheduled and runs.is_flapping
     if runs.last_failed or (runs.is_dispatched and runs.failed) or (is_flapping and record):
@@ -53,65 +55,67 @@ def _waiting(runs: Runs) -> str:
     return f"Nomad has not started {wait.job}: {wait.reason}." if (wait := runs.timing.wait) else ""
 
 
-def _missed(case: JobCase, record: Record | None) -> Finding | None:
+def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     runs, now = _runs(case), case.moment.now
-    if runs.timing.late <= case.moment.limits.number(alerts.RUN_MISSED, "patience"):
+    if runs.timing.late <= case.moment.thresholds.number(alerts.RUN_MISSED, "patience"):
         return _until_success(case, record)
     text = f"The job should have started {over(runs.timing.late)} ago."
-    return case.found(text, _waiting(runs), basis=Basis(at=round(now - runs.timing.late)), shares=False)
+    return case.found(text, _waiting(runs), evidence=AlertEvidence(at=round(now - runs.timing.late)), shares=False)
 
 
-def _is_on_time(case: JobCase, record: Record) -> bool | Ending:
+def _is_on_time(case: JobCase, record: AlertRecord) -> bool | Ending:
     return _has_succeeded(case, record) if _runs(case).is_scheduled else Ending.TURNED_OFF
 
 
-def _not_starting(case: JobCase, _: Record | None) -> Finding | None:
+def _not_starting(case: JobCase, _: AlertRecord | None) -> Finding | None:
     runs = _runs(case)
     wait, now = runs.timing.wait, case.moment.now
-    if wait is None or now - wait.since <= case.moment.limits.number(alerts.RUN_NOT_STARTING, "patience"):
+    if wait is None or now - wait.since <= case.moment.thresholds.number(alerts.RUN_NOT_STARTING, "patience"):
         return None
     text = f"The run has waited for {over(now - wait.since)}."
     return case.found(text, _waiting(runs), argument=wait.job, shares=False)
 
 
-def _has_started(case: JobCase, record: Record) -> bool:
+def _has_started(case: JobCase, record: AlertRecord) -> bool:
     wait = _runs(case).timing.wait
     return wait is None or wait.since > record.opened_at
 
 
-def _slow(case: JobCase, _: Record | None) -> Finding | None:
+def _slow(case: JobCase, _: AlertRecord | None) -> Finding | None:
     runs, allowed = _runs(case), case.job.owner.max_runtime_seconds
     if not runs.timing.running:
         return None
     if allowed:
-        text = f"Its outrider_max_runtime is {duration(allowed)}."
+        text = f"Its outrider_max_runtime is {duration_in_words(allowed)}."
     elif (usual := runs.usual_seconds) is not None:
-        least, times = (case.moment.limits.number(alerts.RUN_SLOW, name) for name in ("least", "times"))
+        least, times = (case.moment.thresholds.number(alerts.RUN_SLOW, name) for name in ("least", "times"))
         allowed = max(least, times * usual)
-        text = f"A usual run takes {duration(usual)}, and the limit is {duration(allowed)}."
+        text = f"A usual run takes {duration_in_words(usual)}, and the limit is {duration_in_words(allowed)}."
     else:
         return None
     is_slow = runs.timing.running > allowed
     return case.found(f"This run has taken {over(runs.timing.running)}.", text, shares=False) if is_slow else None
 
 
-def _blocking(case: JobCase, record: Record | None) -> Finding | None:
+def _blocking(case: JobCase, record: AlertRecord | None) -> Finding | None:
     runs = _runs(case)
     # Once a limit for its duration is known, NomadBatchJobSlow reports the run.
     has_limit = runs.usual_seconds is not None or case.job.owner.max_runtime_seconds
-    if runs.timing.blocked <= case.moment.limits.number(alerts.RUN_BLOCKING, "patience") or (has_limit and not record):
+    if runs.timing.blocked <= case.moment.thresholds.number(alerts.RUN_BLOCKING, "patience") or (
+        has_limit and not record
+    ):
         return None
     return case.found(f"Nomad has skipped every scheduled run for {over(runs.timing.blocked)}.", shares=False)
 
 
-def _has_finished(case: JobCase, record: Record) -> bool:
+def _has_finished(case: JobCase, record: AlertRecord) -> bool:
     return not _runs(case).is_busy_since(record.opened_at)
 
 
-OF_RUNS: tuple[Rule[JobCase], ...] = (
-    Rule(alerts.RUN_FAILED, _failed, _has_succeeded),
-    Rule(alerts.RUN_MISSED, _missed, _is_on_time),
-    Rule(alerts.RUN_SLOW, _slow, _has_finished),
-    Rule(alerts.RUN_NOT_STARTING, _not_starting, _has_started),
-    Rule(alerts.RUN_BLOCKING, _blocking, _has_finished),
+OF_RUNS: tuple[WarningEvaluator[JobCase], ...] = (
+    WarningEvaluator(alerts.RUN_FAILED, _failed, _has_succeeded),
+    WarningEvaluator(alerts.RUN_MISSED, _missed, _is_on_time),
+    WarningEvaluator(alerts.RUN_SLOW, _slow, _has_finished),
+    WarningEvaluator(alerts.RUN_NOT_STARTING, _not_starting, _has_started),
+    WarningEvaluator(alerts.RUN_BLOCKING, _blocking, _has_finished),
 )

@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from typing import NamedTuple
 
+from telemetry.alerting.alerts import STALE_INSTANCE
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending
+from telemetry.alerting.results import Clear, Finding, Result
+from telemetry.alerting.store import AlertStore
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.residents import Home, Residents
-from telemetry.judging.alerts import STALE_INSTANCE
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Basis, Clear, Ending, Finding, Judgement, Record
 
 NOMAD = "nomad"
 CONSUL = "consul"
@@ -26,7 +27,7 @@ ID_LETTERS_MAX = 500
 ASK_AGAIN_SECONDS = 60.0
 
 
-class Instance(NamedTuple):
+class CatalogEntry(NamedTuple):
     """An entry of a catalog."""
 
     id: str
@@ -47,19 +48,19 @@ class _Fate(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Service:
-    instances: Sequence[Instance] = ()
+class _CatalogService:
+    instances: Sequence[CatalogEntry] = ()
     read_at: float = 0.0
     tried_at: float = 0.0
     is_hinted: bool = False
 
 
 class StaleInstances:
-    """The judge of NomadServiceInstanceStale. It also chooses what to read, because few requests are allowed."""
+    """The evaluator of NomadServiceInstanceStale. It also chooses what to read, because few requests are allowed."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
-        self._services: dict[Offer, _Service] = {}
+    def __init__(self, alert_store: AlertStore) -> None:
+        self._alert_store = alert_store
+        self._services: dict[Offer, _CatalogService] = {}
         self._residents = Residents()
         self._departed: dict[str, Home] = {}
         self._fates: dict[str, _Fate] = {}
@@ -87,7 +88,7 @@ class StaleInstances:
 
     def listed(self, provider: str, offers: Iterable[Offer]) -> None:
         """Take the complete list of a provider's services."""
-        own = {offer: self._services.get(offer) or _Service() for offer in offers}
+        own = {offer: self._services.get(offer) or _CatalogService() for offer in offers}
         self._services = {offer: known for offer, known in self._services.items() if offer.provider != provider} | own
         self._listed.add(provider)
 
@@ -98,7 +99,7 @@ class StaleInstances:
 
     def warned(self, provider: str) -> set[Offer]:
         """Return the services of *provider* that have an open record."""
-        offers = map(_service_of, self._ledger.open(STALE_INSTANCE).values())
+        offers = map(_service_of, self._alert_store.open(STALE_INSTANCE).values())
         return {offer for offer in offers if offer and offer.provider == provider}
 
     def due(self, provider: str, count: int) -> list[Offer]:
@@ -117,14 +118,14 @@ class StaleInstances:
         in_turns = (offer for turn in zip_longest(*kinds) for offer in turn if offer)
         return list(dict.fromkeys(in_turns))[:count]
 
-    def read(self, offer: Offer, instances: Sequence[Instance] | None) -> None:
+    def read(self, offer: Offer, instances: Sequence[CatalogEntry] | None) -> None:
         """Take the instances of a service, or None if the read failed."""
         if instances is None:
             self._services[offer].tried_at = self._began_at
         else:
-            self._services[offer] = _Service(instances, read_at=self._began_at, tried_at=self._began_at)
+            self._services[offer] = _CatalogService(instances, read_at=self._began_at, tried_at=self._began_at)
 
-    def doubtful(self) -> list[Instance]:
+    def doubtful(self) -> list[CatalogEntry]:
         """Return an instance of each allocation that Nomad must be asked about, those of this region first."""
         waiting = {}
         for offer, instance in self._strays():
@@ -135,7 +136,7 @@ class StaleInstances:
                 waiting[instance.allocation] = (fate.at, may_be_foreign), instance
         return [instance for _, instance in sorted(waiting.values(), key=lambda entry: entry[0])]
 
-    def answered(self, instance: Instance, home: Home | None, *, is_gone: bool) -> None:
+    def answered(self, instance: CatalogEntry, home: Home | None, *, is_gone: bool) -> None:
         """Take Nomad's answer about the allocation of *instance*. *home* is None if Nomad does not know it."""
         before = self._fates.get(instance.allocation)
         home = home or instance.home or self._departed.get(instance.allocation) or (before.home if before else None)
@@ -143,20 +144,20 @@ class StaleInstances:
         is_hidden = home is not None and home.job[0] not in self._watched
         self._fates[instance.allocation] = _Fate(self._began_at, is_gone and not is_hidden, home)
 
-    def judge(self, lost_clients: Collection[str]) -> list[Judgement]:
+    def evaluate(self, lost_clients: Collection[str]) -> list[Result]:
         """Return what is known about each stale instance, and about each record."""
-        records = self._ledger.open(STALE_INSTANCE)
-        said = [verdict for record in records.values() if (verdict := self._follow(record))]
+        records = self._alert_store.open(STALE_INSTANCE)
+        results = [status for record in records.values() if (status := self._follow(record))]
         new = [finding for finding in self._findings(lost_clients) if finding.subject not in records]
-        return [*said, *new[: max(0, INSTANCES_MAX - len(records))]]
+        return [*results, *new[: max(0, INSTANCES_MAX - len(records))]]
 
-    def _strays(self) -> Iterator[tuple[Offer, Instance]]:
+    def _strays(self) -> Iterator[tuple[Offer, CatalogEntry]]:
         for offer, service in self._services.items():
             for instance in service.instances:
                 if instance.allocation not in self._residents.live and len(instance.id) <= ID_LETTERS_MAX:
                     yield offer, instance
 
-    def _home_if_gone(self, instance: Instance) -> Home | None:
+    def _home_if_gone(self, instance: CatalogEntry) -> Home | None:
         fate = self._fates.get(instance.allocation)
         return fate.home if fate and fate.is_gone and instance.gets_traffic else None
 
@@ -177,10 +178,10 @@ class StaleInstances:
                 f" {instance.allocation:.8} of job {job:.100} is gone.",
                 argument=offer.name if offer.provider == NOMAD else "",
                 may_open=is_confirmed,
-                basis=Basis(names=tuple(offer)),
+                evidence=AlertEvidence(names=tuple(offer)),
             )
 
-    def _follow(self, record: Record) -> Judgement | None:
+    def _follow(self, record: AlertRecord) -> Result | None:
         """A record ends when a read after its start no longer lists the instance."""
         namespace, instance_id = record.subject
         offer = _service_of(record)
@@ -192,11 +193,11 @@ class StaleInstances:
         for instance in (instance for service in services for instance in service.instances):
             if instance.id == instance_id:
                 is_back = instance.allocation in self._residents.live
-                return Clear(record.subject) if is_back else Finding(record.subject, basis=record.basis)
+                return Clear(record.subject) if is_back else Finding(record.subject, evidence=record.evidence)
         is_read = all(service.read_at > record.opened_at for service in services)
         return Clear(record.subject, Ending.REMOVED) if is_read else None
 
 
-def _service_of(record: Record) -> Offer | None:
+def _service_of(record: AlertRecord) -> Offer | None:
     """Return None for a record that was taken over from Alertmanager."""
-    return Offer(*record.basis.names) if len(record.basis.names) == len(Offer._fields) else None
+    return Offer(*record.evidence.names) if len(record.evidence.names) == len(Offer._fields) else None

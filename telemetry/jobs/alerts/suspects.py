@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from telemetry.jobs.jobs import Known
+from telemetry.jobs.jobs import JobState
 from telemetry.jobs.policies.durations import SUSPECT_SECONDS
 from telemetry.nomad.job_bodies import NANOSECONDS
 
@@ -19,7 +19,7 @@ class Suspect(NamedTuple):
     """For each serving allocation, the services that fail on all of them."""
 
 
-def suspect_of(job: Known, now: float) -> Suspect | None:
+def suspect_of(job: JobState, now: float) -> Suspect | None:
     """Return None unless the job fails, and was changed within `SUSPECT_SECONDS`."""
     if job.modified == job.created or now - job.submitted / NANOSECONDS > SUSPECT_SECONDS or not job.owner.alerts:
         return None

@@ -3,20 +3,21 @@
 from collections import defaultdict
 from collections.abc import Mapping
 
-from telemetry.jobs.alerts.origins import last_break, origin_of
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.jobs.alerts.causes import last_break, shared_cause_of
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import JobKey, Known
+from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.durations import SKEW_SECONDS
-from telemetry.judging.causes import Cause, CauseKind, Signs
-from telemetry.judging.incidents import CAUSE_SECONDS
 
 
-def shared_symptoms(troubled: Mapping[JobKey, Known], signs: Signs) -> dict[GroupKey, Cause]:
+def shared_symptoms(unhealthy: Mapping[JobKey, JobState], evidence: ClusterEvidence) -> dict[GroupKey, Cause]:
     """Return the symptom of each group that has no proven cause, and shares its symptom with another job."""
     symptoms = {}
-    for job, known in troubled.items():
+    for job, known in unhealthy.items():
         for name, group in known.groups.items():
-            if (symptom := symptom_of(group)) and origin_of(job, group, signs) is None:
+            if (symptom := symptom_of(group)) and shared_cause_of(job, group, evidence) is None:
                 symptoms[*job, name] = symptom
     waves = defaultdict[str, list[list[GroupKey]]](list)
     for key, symptom in sorted(symptoms.items(), key=lambda each: each[1].since):
@@ -32,7 +33,7 @@ def symptom_of(group: Group) -> Cause | None:
     """Return what Nomad says about the group's present failure."""
     timeline = group.timeline
     reported = [allocation.faults.symptom for allocation in timeline.allocations if allocation.faults.symptom]
-    blocked = timeline.blocked if group.verdict.state.is_outage else None
+    blocked = timeline.blocked if group.status.state.is_outage else None
     broken = last_break(group) if reported or blocked else None
     if broken is None:
         return None

@@ -1,4 +1,4 @@
-"""Judges the warnings about jobs, and reports each fault once. Pure.
+"""Evaluates the warnings about jobs, and reports each fault once. Pure.
 
 No warning opens about a group that is down. A warning also reports the other faults that its group has when it opens,
 such as the deployment that a crash loop is going to fail. A fault that begins later gets its own warning.
@@ -10,16 +10,17 @@ from typing import Any
 
 import msgspec
 
-from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, Rule, groups_of
+from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject, listed
+from telemetry.alerting.results import Clear, Finding, Result
+from telemetry.alerting.store import AlertStore
+from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, WarningEvaluator, groups_of
 from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.group_warnings import OF_GROUPS
 from telemetry.jobs.alerts.run_warnings import OF_RUNS
-from telemetry.judging import alerts
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.definition import Alert
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Basis, Clear, Ending, Finding, Judgement, Record, Subject, listed
 
 _PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
 GENERAL = (
@@ -33,53 +34,53 @@ GENERAL = (
 )
 """The warnings whose fault another warning can report, in the order of preference."""
 _RANKED = (*_PRECISE, *GENERAL)
-_ALL: tuple[Rule[Any], ...] = (*OF_GROUPS, *OF_DEPLOYMENTS, *OF_RUNS)
+_ALL: tuple[WarningEvaluator[Any], ...] = (*OF_GROUPS, *OF_DEPLOYMENTS, *OF_RUNS)
 _RULES = {each.alert: each for each in _ALL}
 WARNINGS = (*_RANKED, *(alert for alert in _RULES if alert not in _RANKED))
 
 
-def judge_warnings(
-    troubled: Sequence[JobCase],
+def evaluate_warnings(
+    unhealthy: Sequence[JobCase],
     register: Register,
     moment: Moment,
-    ledger: Ledger,
+    alert_store: AlertStore,
     *,
     down: Container[Subject],
     lost: Iterable[Finding] = (),
     is_complete: bool = True,
 ) -> None:
-    """Judge every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
-    cases = _cases_by_alert(troubled)
+    """Evaluate every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
+    cases = _cases_by_alert(unhealthy)
     cases[alerts.CANNOT_RESTART] = _lacking_variables(register, moment)
-    records = {alert: ledger.open(alert) for alert in WARNINGS}
-    judgements = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
-    judgements[alerts.RUN_MISSED] += lost
+    records = {alert: alert_store.open(alert) for alert in WARNINGS}
+    results = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
+    results[alerts.RUN_MISSED] += lost
 
-    reported = _reported(judgements, ledger)
+    reported = _reported(results, alert_store)
     for alert in WARNINGS:
-        decided = {judgement.subject for judgement in judgements[alert]}
+        decided = {result.subject for result in results[alert]}
         undecided = [records[alert][subject] for subject in sorted((records[alert].keys() & reported) - decided)]
-        judgements[alert] += _repaired(_RULES[alert], undecided, register, moment)
+        results[alert] += _repaired(_RULES[alert], undecided, register, moment)
 
     covered: set[tuple[Subject, str]] = set()
-    for alert in filter(ledger.thresholds.is_enabled, _RANKED):
-        covered.update(_covered_by_open(records[alert], judgements[alert]))
+    for alert in filter(alert_store.thresholds.is_enabled, _RANKED):
+        covered.update(_covered_by_open(records[alert], results[alert]))
     for alert in WARNINGS:
         # Omitting a finding restarts its `for` timer, so it does not fire as soon as the other alert resolves.
         new = [*_new_findings(alert, cases[alert], records[alert], down, covered)]
-        ledger.judge({alert: [*judgements[alert], *new]}, moment.now, is_complete=is_complete)
+        alert_store.evaluate({alert: [*results[alert], *new]}, moment.now, is_complete=is_complete)
         if new:
-            notified = ledger.notified(alert)
-            covered.update(_covered({each.subject: each.basis for each in new if each.subject in notified}))
+            notified = alert_store.notified(alert)
+            covered.update(_covered({each.subject: each.evidence for each in new if each.subject in notified}))
 
-    secrets = [*_secrets(troubled, register, ledger)]
-    ledger.judge({alerts.SECRETS_UNAVAILABLE: secrets}, moment.now, is_complete=is_complete)
+    secrets = [*_secrets(unhealthy, register, alert_store)]
+    alert_store.evaluate({alerts.SECRETS_UNAVAILABLE: secrets}, moment.now, is_complete=is_complete)
 
 
-def _cases_by_alert(troubled: Sequence[JobCase]) -> dict[Alert, Sequence[JobCase]]:
-    services = [case for case in troubled if any(group.spec.Count for group in case.job.groups.values())]
+def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Sequence[JobCase]]:
+    services = [case for case in unhealthy if any(group.spec.Count for group in case.job.groups.values())]
     groups = [case for service in services for case in groups_of(service) if case.group.spec.Count]
-    batches = [case for case in troubled if case.job.runs is not None]
+    batches = [case for case in unhealthy if case.job.runs is not None]
     return {
         **{rule.alert: services for rule in OF_DEPLOYMENTS},
         **{rule.alert: groups for rule in OF_GROUPS},
@@ -89,28 +90,28 @@ def _cases_by_alert(troubled: Sequence[JobCase]) -> dict[Alert, Sequence[JobCase
 
 def _lacking_variables(register: Register, moment: Moment) -> list[GroupCase]:
     """These jobs are calm, and so not among the troubled ones."""
-    keys = (key for key in moment.signs.required_variables.jobs if key in register.jobs and register.is_seen(key))
+    keys = (key for key in moment.evidence.required_variables.jobs if key in register.jobs and register.is_seen(key))
     jobs = (JobCase(key, register.jobs[key], moment) for key in keys)
     return [case for job in jobs if job.job.owner.alerts for case in groups_of(job) if case.group.spec.Count]
 
 
 def _covered_by_open(
-    records: Mapping[Subject, Record], judgements: Sequence[Judgement]
+    records: Mapping[Subject, AlertRecord], results: Sequence[Result]
 ) -> Iterator[tuple[Subject, str]]:
-    bases = {subject: record.basis for subject, record in records.items()}
-    bases |= {each.subject: each.basis for each in judgements if isinstance(each, Finding)}
-    return _covered(bases)
+    evidence = {subject: record.evidence for subject, record in records.items()}
+    evidence |= {each.subject: each.evidence for each in results if isinstance(each, Finding)}
+    return _covered(evidence)
 
 
-def _covered(bases: Mapping[Subject, Basis]) -> Iterator[tuple[Subject, str]]:
+def _covered(by_subject: Mapping[Subject, AlertEvidence]) -> Iterator[tuple[Subject, str]]:
     """Yield each job with a fault that one of these alerts reports."""
-    for subject, basis in bases.items():
+    for subject, evidence in by_subject.items():
         job = subject[:2]
-        yield from ((job, fault) for fault in basis.covers)
+        yield from ((job, fault) for fault in evidence.covers)
 
 
 def _new_findings(
-    alert: Alert,
+    alert: AlertDefinition,
     cases: Sequence[JobCase],
     records: Container[Subject],
     down: Container[Subject],
@@ -134,8 +135,10 @@ def note_reported(case: JobCase) -> None:
         case.group.reported_at = max([case.group.reported_at, *case.failures.oom_kills])
 
 
-def _follow(rule: Rule[Any], records: Iterable[Record], register: Register, moment: Moment) -> Iterator[Judgement]:
-    """Judge the subjects of open records."""
+def _follow(
+    rule: WarningEvaluator[Any], records: Iterable[AlertRecord], register: Register, moment: Moment
+) -> Iterator[Result]:
+    """Evaluate the subjects of open records."""
     for record in records:
         case = register.fate(record, moment)
         if not isinstance(case, JobCase):
@@ -147,33 +150,35 @@ def _follow(rule: Rule[Any], records: Iterable[Record], register: Register, mome
             if rule.alert is alerts.OUT_OF_MEMORY:
                 note_reported(case)
             # A record of release 0.3.0 has no index, and no list of the faults that it reports.
-            yield _covering(rule.alert, case, replace(found, may_open=True), record if record.basis.index else None)
+            yield _covering(rule.alert, case, replace(found, may_open=True), record if record.evidence.index else None)
         elif ending := rule.good(case, record):
             yield Clear(record.subject, Ending.RECOVERED if ending is True else ending)
 
 
-def _reported(said: Mapping[Alert, Sequence[Judgement]], ledger: Ledger) -> set[Subject]:
+def _reported(results: Mapping[AlertDefinition, Sequence[Result]], alert_store: AlertStore) -> set[Subject]:
     """Return the subjects with an open page, or with an open warning whose fault goes on."""
-    enabled = filter(ledger.thresholds.is_enabled, _RANKED)
-    warned = {each.subject for alert in enabled for each in said[alert] if isinstance(each, Finding)}
-    return warned.union(ledger.notified(alerts.JOB_DOWN))
+    enabled = filter(alert_store.thresholds.is_enabled, _RANKED)
+    warned = {each.subject for alert in enabled for each in results[alert] if isinstance(each, Finding)}
+    return warned.union(alert_store.notified(alerts.JOB_DOWN))
 
 
-def _repaired(rule: Rule[Any], records: Iterable[Record], register: Register, moment: Moment) -> Iterator[Clear]:
+def _repaired(
+    rule: WarningEvaluator[Any], records: Iterable[AlertRecord], register: Register, moment: Moment
+) -> Iterator[Clear]:
     """End the *records* whose own fault is over. Another alert must report why their group is not whole."""
     for record in records:
         if rule.repaired and isinstance(case := register.fate(record, moment), JobCase) and rule.repaired(case, record):
             yield Clear(record.subject)
 
 
-def _take_failed_clients(case: GroupCase, record: Record) -> None:
+def _take_failed_clients(case: GroupCase, record: AlertRecord) -> None:
     """Learn from a peer's record on which clients a system job has failed. Nomad may have collected the allocations."""
-    if record.basis.index == case.index:
-        clients = (name for name in record.basis.names if not name.startswith("/"))
-        case.group.observed.record_failed_clients(clients, case.moment.signs.expected)
+    if record.evidence.index == case.index:
+        clients = (name for name in record.evidence.names if not name.startswith("/"))
+        case.group.observed.record_failed_clients(clients, case.moment.evidence.expected)
 
 
-def _new(alert: Alert, case: JobCase, covered: Container[tuple[Subject, str]]) -> Finding | None:
+def _new(alert: AlertDefinition, case: JobCase, covered: Container[tuple[Subject, str]]) -> Finding | None:
     """Return the finding about a subject without a record, unless another alert reports the fault."""
     found = _RULES[alert].bad(case, None)
     if found is None or not found.may_open:
@@ -187,15 +192,15 @@ def _new(alert: Alert, case: JobCase, covered: Container[tuple[Subject, str]]) -
     return _covering(alert, case, found, None)
 
 
-def _covering(alert: Alert, case: JobCase, found: Finding, record: Record | None) -> Finding:
+def _covering(alert: AlertDefinition, case: JobCase, found: Finding, record: AlertRecord | None) -> Finding:
     """Return *found* with the faults that it reports. An open *record* reports a fault only until that fault ends."""
     if alert not in _RANKED:
         return found
     parts = [case] if isinstance(case, GroupCase) else [case, *groups_of(case)]
     faults = {fault for each in parts for fault in _faults(each).values()}
     faults.update(filter(None, map(_shortfall, parts)))
-    covers = tuple(sorted(faults if record is None else faults.intersection(record.basis.covers)))
-    return replace(found, basis=msgspec.structs.replace(found.basis, covers=covers))
+    covers = tuple(sorted(faults if record is None else faults.intersection(record.evidence.covers)))
+    return replace(found, evidence=msgspec.structs.replace(found.evidence, covers=covers))
 
 
 def _shortfall(case: JobCase) -> str:
@@ -206,9 +211,9 @@ def _shortfall(case: JobCase) -> str:
     return f"{case.name} is short of {short}" if short > 0 else ""
 
 
-def _faults(case: JobCase) -> dict[Alert, str]:
+def _faults(case: JobCase) -> dict[AlertDefinition, str]:
     """Name the faults that have begun, however slight, by the warning that would report each."""
-    faults: dict[Alert, str] = {}
+    faults: dict[AlertDefinition, str] = {}
     if progress := case.job.unsettled:
         faults |= dict.fromkeys((alerts.DEPLOYMENT_FAILED, alerts.DEPLOYMENT_STUCK), progress.deployment.ID)
     if not isinstance(case, GroupCase):
@@ -236,15 +241,15 @@ def _short_without_failure(case: GroupCase) -> int:
     return max(timeline.counts.shortfall, unplaced) - timeline.counts.disconnected - len(failing_slots)
 
 
-def _secrets(troubled: Sequence[JobCase], register: Register, ledger: Ledger) -> Iterator[Judgement]:
-    """Judge NomadVaultSecretsUnavailable. A job that lacked secrets counts until it is seen to work."""
+def _secrets(unhealthy: Sequence[JobCase], register: Register, alert_store: AlertStore) -> Iterator[Result]:
+    """Evaluate NomadVaultSecretsUnavailable. A job that lacked secrets counts until it is seen to work."""
     alert = alerts.SECRETS_UNAVAILABLE
-    least, record = ledger.thresholds.number(alert, "jobs"), ledger.open(alert).get(())
-    names = {"/".join(each.key) for each in troubled if each.job.lacks_secrets}
-    unknown = {each for each in (record.basis.names if record else ()) if not _has_secrets(each, register)}
+    least, record = alert_store.thresholds.number(alert, "jobs"), alert_store.open(alert).get(())
+    names = {"/".join(each.key) for each in unhealthy if each.job.lacks_secrets}
+    unknown = {each for each in (record.evidence.names if record else ()) if not _has_secrets(each, register)}
     if len(names) >= least:
-        basis = Basis(tuple(sorted(names | unknown)))
-        yield Finding((), f"Affected jobs: {listed(names)}.", origin=Cause(CauseKind.VAULT), basis=basis)
+        evidence = AlertEvidence(tuple(sorted(names | unknown)))
+        yield Finding((), f"Affected jobs: {listed(names)}.", cause=Cause(CauseKind.VAULT), evidence=evidence)
     elif len(names | unknown) < least:
         yield Clear()
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from telemetry.jobs.intervals import OPEN, Interval, without
 from telemetry.jobs.observations.tasks import NO_FAULTS, Faults
-from telemetry.jobs.spans import OPEN, Span, without
 
 ENDED = frozenset({"complete", "failed", "lost"})
 """The client statuses of an allocation that will not run again."""
@@ -26,7 +26,7 @@ class Reach(NamedTuple):
     """Whether users can reach an allocation."""
 
     barrier: Barrier | None = None
-    barred: tuple[Span, ...] = ()
+    barred: tuple[Interval, ...] = ()
     """The periods with a barrier."""
     promoted_at: float = 0.0
     reconnected_at: float = 0.0
@@ -40,7 +40,7 @@ class Tasks(NamedTuple):
 
     status: str = ""
     """Nomad's client status, or "paused". It is "running" only if all main tasks run."""
-    runs: Mapping[str, tuple[Span, ...]] = {}
+    runs: Mapping[str, tuple[Interval, ...]] = {}
     """When each main task ran."""
     are_set_up: bool = False
     """Whether the client has begun to set up a task. It first fetches the data of the previous allocation."""
@@ -98,7 +98,7 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_canary: bool = False
     healthy_at: float = OPEN
     unhealthy_at: float = OPEN
-    ran: tuple[Span, ...] = ()
+    ran: tuple[Interval, ...] = ()
     """The periods in which all main tasks ran."""
     tasks: Tasks = Tasks()
     faults: Faults = NO_FAULTS
@@ -131,7 +131,7 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self.runs and self.reach.barrier is None
 
     @property
-    def served(self) -> Sequence[Span]:
+    def served(self) -> Sequence[Interval]:
         """The periods in which it ran without a barrier."""
         return without(self.ran, self.reach.barred) if self.reach.barred else self.ran
 

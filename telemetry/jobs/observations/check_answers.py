@@ -5,11 +5,11 @@
 
 from collections.abc import Collection, Mapping
 
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import Instance, Passes, Results, Source
+from telemetry.jobs.observations.checks import CheckSource, Instance, Passes, Results
 from telemetry.jobs.observations.delays import READ_SECONDS, STARTUP_SECONDS
 from telemetry.jobs.observations.group import Observations
-from telemetry.jobs.spans import OPEN
 from telemetry.nomad.job_bodies import Strategy, TaskGroup
 
 
@@ -24,9 +24,9 @@ def record_checks(
     has_changed = False
     for name, passes in known.items():
         if observed.allocations[name].serves:
-            has_changed |= _record_one(observed, Source(name, provider), passes, now, serving_from)
+            has_changed |= _record_one(observed, CheckSource(name, provider), passes, now, serving_from)
     has_failure = any(passes and False in passes.values() for passes in known.values())
-    if has_failure and observed.spec.is_judged_by_checks:
+    if has_failure and observed.spec.is_decided_by_checks:
         tested = [each.id for each in observed.allocations.values() if _has_passed_current_checks(observed, each)]
         has_changed |= observed.checks.infer_passes(tested, observed.allocations, now)
         # After a drain, the `migrate` block decides the health, and may ignore the checks.
@@ -35,7 +35,7 @@ def record_checks(
                 has_changed |= observed.checks.infer_break(observed.allocations[name], now)
     for name, passes in known.items():
         if passes and None not in passes.values():
-            has_changed |= _note_unusable(observed, Source(name, provider), passes)
+            has_changed |= _note_unusable(observed, CheckSource(name, provider), passes)
     return has_changed
 
 
@@ -60,7 +60,9 @@ def record_consul(
     return record_checks(observed, "consul", answers, now, serving_from)
 
 
-def _record_one(observed: Observations, source: Source, passes: Passes | None, now: float, serving_from: float) -> bool:
+def _record_one(
+    observed: Observations, source: CheckSource, passes: Passes | None, now: float, serving_from: float
+) -> bool:
     allocation = observed.allocations[source.allocation]
     results = observed.checks.results_from(source)
     if not passes and _expects_results(observed, allocation, source.provider, results):
@@ -101,7 +103,7 @@ def _is_starting(observed: Observations, allocation: ObservedAllocation, now: fl
     is_being_deployed = (
         observed.rollout.progress is not None and allocation.created_index > observed.versions.current.index
     )
-    if is_being_deployed and observed.spec.is_judged_by_checks:
+    if is_being_deployed and observed.spec.is_decided_by_checks:
         return age < max(STARTUP_SECONDS, observed.versions.current.update_deadline_seconds)
     return age < STARTUP_SECONDS
 
@@ -119,7 +121,7 @@ def _has_passed_current_checks(observed: Observations, allocation: ObservedAlloc
     return observed.checks.last_added_at < allocation.healthy_at < OPEN
 
 
-def _note_unusable(observed: Observations, source: Source, passes: Passes) -> bool:
+def _note_unusable(observed: Observations, source: CheckSource, passes: Passes) -> bool:
     checks = observed.checks
     allocation = observed.allocations[source.allocation]
     failing = (service for service in checks.passed if passes.get(service) is False)
@@ -135,8 +137,8 @@ def _must_pass(observed: Observations, allocation: ObservedAllocation, service: 
 
     If it does, the check cannot be failing by design, as on a replica: the group could not have been deployed.
     """
-    is_judged = observed.spec.is_judged_by_checks and observed.checks.decides_health(service)
-    return is_judged and (observed.spec.is_deployed or allocation.was_healthy)
+    is_evaluated = observed.spec.is_decided_by_checks and observed.checks.decides_health(service)
+    return is_evaluated and (observed.spec.is_deployed or allocation.was_healthy)
 
 
 def _with_absent_services(
@@ -146,7 +148,7 @@ def _with_absent_services(
 
     The first such answer counts as unreadable, because Nomad's event about a stop may still be under way.
     """
-    results = observed.checks.results_from(Source(allocation.id, "consul"))
+    results = observed.checks.results_from(CheckSource(allocation.id, "consul"))
     unlisted = observed.checks.passed - passes.keys()
     absent = [service for service in unlisted if _is_expected_in_consul(observed, allocation, service)]
     if not absent:
@@ -162,7 +164,7 @@ def _with_absent_services(
 def _is_expected_in_consul(observed: Observations, allocation: ObservedAllocation, service: str) -> bool:
     checks = observed.checks
     current = _checked_in_consul(observed.spec)
-    results = checks.results_from(Source(allocation.id, "consul"))
+    results = checks.results_from(CheckSource(allocation.id, "consul"))
     was_listed = service in results.passes or Instance(allocation.id, service) in checks.saved_failures
     if was_listed:
         return service in current or any("${" in name for name in current)

@@ -8,10 +8,10 @@ from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN, Interval, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.observations.delays import PAUSE_SECONDS, READ_SECONDS, RESULT_SECONDS, STARTUP_SECONDS
 from telemetry.jobs.observations.tasks import HISTORY_MAX
-from telemetry.jobs.spans import OPEN, Span, without
 from telemetry.nomad.job_bodies import Service
 
 PROVIDERS = ("nomad", "consul")
@@ -21,7 +21,7 @@ Passes = Mapping[str, bool | None]
 Allocations = Mapping[str, ObservedAllocation]
 
 
-class Source(NamedTuple):
+class CheckSource(NamedTuple):
     """An allocation, and the provider that runs its checks."""
 
     allocation: str
@@ -37,10 +37,10 @@ class Instance(NamedTuple):
 
 @dataclass(slots=True)
 class Results:
-    """The results of one `Source`."""
+    """The results of one `CheckSource`."""
 
     passes: Mapping[str, bool] = field(default_factory=dict)
-    failing: dict[str, list[Span]] = field(default_factory=dict)
+    failing: dict[str, list[Interval]] = field(default_factory=dict)
     """When each service failed."""
     unchecked: Collection[str] = ()
     """The services that have no check in the allocation's own job version."""
@@ -51,27 +51,27 @@ class Results:
 
     def fails(self, service: str) -> bool:
         """Return whether the last failure of *service* goes on."""
-        spans = self.failing.get(service)
-        return spans[-1].end == OPEN if spans else False
+        intervals = self.failing.get(service)
+        return intervals[-1].end == OPEN if intervals else False
 
     def first_pass(self, service: str, *, since: float) -> float:
         """Return the first time from *since* on at which *service* is known to have passed, or `OPEN`."""
         known_until = self.asked_at + RESULT_SECONDS
         if known_until <= since or not (service in self.passes or service in self.unchecked):
             return OPEN
-        passing = without([Span(since, known_until)], self.failing.get(service, ()))
+        passing = without([Interval(since, known_until)], self.failing.get(service, ()))
         return passing[0].start if passing else OPEN
 
     def keep_services(self, services: Container[str]) -> None:
         """Drop the last results of all other services. Their failures end with the last read."""
         for service in self.passes:
             if service not in services and self.fails(service):
-                self.failing[service][-1] = Span(self.failing[service][-1].start, self.asked_at)
+                self.failing[service][-1] = Interval(self.failing[service][-1].start, self.asked_at)
         self.passes = {service: is_passing for service, is_passing in self.passes.items() if service in services}
 
     def forget_failures(self, service: str, until: float) -> None:
         """Forget that *service* failed before *until*."""
-        self.failing[service] = without(self.failing.get(service, ()), [Span(-OPEN, until)])
+        self.failing[service] = without(self.failing.get(service, ()), [Interval(-OPEN, until)])
 
 
 @dataclass(slots=True)
@@ -82,14 +82,14 @@ class Checks:
     providers: tuple[str, ...] = ()
     """Those of *services*. They are stored, because the readers ask every group for them each second."""
     read_providers: Collection[str] = PROVIDERS
-    results: dict[Source, Results] = field(default_factory=dict)
+    results: dict[CheckSource, Results] = field(default_factory=dict)
     passed: frozenset[str] = frozenset()
     """The services that are known to have passed. Only these can cause an outage."""
     saved_failures: dict[Instance, float] = field(default_factory=dict)
     """When failures began, according to an earlier process. A time is used if the first read also fails."""
     was_saved_in_outage: bool = False
     """If not, the saved failures belong to a slow start, which usually ends by itself."""
-    unusable: dict[Source, str] = field(default_factory=dict)
+    unusable: dict[CheckSource, str] = field(default_factory=dict)
     """The allocations that fail a check that Nomad requires, each with a sentence that names the service."""
     first_read_at: float = OPEN
     resumed_at: float = 0.0
@@ -133,14 +133,14 @@ class Checks:
 
     def of(self, allocation: str) -> list[Results]:
         """Return the results of an allocation from each provider that was asked."""
-        found = (self.results.get(Source(allocation, provider)) for provider in PROVIDERS)
+        found = (self.results.get(CheckSource(allocation, provider)) for provider in PROVIDERS)
         return [results for results in found if results is not None]
 
     def passing(self) -> set[str]:
         """Return the allocations on which a service passed at the last read."""
         return {source.allocation for source, results in self.results.items() if any(results.passes.values())}
 
-    def results_from(self, source: Source) -> Results:
+    def results_from(self, source: CheckSource) -> Results:
         """Return the results of *source*, which are empty before its first read."""
         if source not in self.results:
             self.results[source] = Results()
@@ -187,12 +187,12 @@ class Checks:
             if is_failing and not results.fails(service):
                 has_never_passed = is_starting and service not in results.passes
                 failed_at = allocation.started_at if has_never_passed else now
-                failures.append(Span(saved_at or failed_at, OPEN))
+                failures.append(Interval(saved_at or failed_at, OPEN))
                 del failures[:-HISTORY_MAX]
                 if results.passes.get(service):
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
             elif results.fails(service) and not is_failing:
-                failures[-1] = Span(failures[-1].start, self._recovered_at(results, service, now))
+                failures[-1] = Interval(failures[-1].start, self._recovered_at(results, service, now))
             if passes.get(service) and service not in self.passed:
                 # Failures before a service's first pass count as startup, not as an outage.
                 self.passed |= {service}
@@ -278,7 +278,7 @@ class Checks:
         Otherwise the passing allocations are read every time, and the others in rotation.
         """
         serving = {
-            name: self.results.get(Source(name, "nomad"), _NEVER_ASKED)
+            name: self.results.get(CheckSource(name, "nomad"), _NEVER_ASKED)
             for name, allocation in allocations.items()
             if allocation.serves
         }

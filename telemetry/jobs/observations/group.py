@@ -9,13 +9,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.observations import updates
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.catalog import UNREAD_CATALOG, Catalog, catalog_after
 from telemetry.jobs.observations.checks import Checks
 from telemetry.jobs.observations.versions import Lifetime, Version, Versions, checked_in_any, checks_added_at
-from telemetry.jobs.spans import OPEN
-from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -214,17 +214,19 @@ class Observations:
         """Record that Nomad has garbage-collected an allocation."""
         self._put(updates.collected(self.allocations[allocation], now))
 
-    def correlate(self, signs: Signs, now: float, *, needs_probe: bool = False) -> None:
+    def correlate(self, evidence: ClusterEvidence, now: float, *, needs_probe: bool = False) -> None:
         """Apply to each allocation what is known about its client, the catalog, its job and its replacement.
 
         With *needs_probe*, the client of a serving allocation counts as silent until it has been probed.
         """
         for known in list(self.allocations.values()):
-            allocation = self._with_barrier(known, signs, now)
-            is_unprobed = needs_probe and known.serves and signs.probed is not None and known.node not in signs.probed
-            allocation = updates.probed(allocation, is_silent=is_unprobed or known.node in signs.silent)
-            if known.node in signs.gone and not self.spec.may_disconnect:
-                allocation = updates.client_gone(allocation, noticed_at=signs.gone[known.node] or now)
+            allocation = self._with_barrier(known, evidence, now)
+            is_unprobed = (
+                needs_probe and known.serves and evidence.probed is not None and known.node not in evidence.probed
+            )
+            allocation = updates.probed(allocation, is_silent=is_unprobed or known.node in evidence.silent)
+            if known.node in evidence.gone and not self.spec.may_disconnect:
+                allocation = updates.client_gone(allocation, noticed_at=evidence.gone[known.node] or now)
             if self.is_stopped_by_revert:
                 allocation = updates.reverted(allocation)
             if known.replacement in self.allocations:
@@ -237,7 +239,7 @@ class Observations:
         if self.versions.earlier:
             self.specify_checks()
         if self.kind == "system":
-            self.record_failed_clients(self._newly_failed_clients(), signs.expected)
+            self.record_failed_clients(self._newly_failed_clients(), evidence.expected)
 
     def forget(self, allocations: Collection[str]) -> None:
         """Forget garbage-collected allocations."""
@@ -282,14 +284,16 @@ class Observations:
             return previous.version if previous else version.number - 1
         return version.number
 
-    def _with_barrier(self, allocation: ObservedAllocation, signs: Signs, now: float) -> ObservedAllocation:
+    def _with_barrier(
+        self, allocation: ObservedAllocation, evidence: ClusterEvidence, now: float
+    ) -> ObservedAllocation:
         if allocation.is_canary and not self.rollout.is_promoted:
             version = self.versions.find(allocation.version) or self.versions.current
             if _hides_canaries(version.spec):
                 return updates.barred(allocation, Barrier.CANARY, -OPEN, now)
-        if allocation.node in signs.unreachable:
+        if allocation.node in evidence.unreachable:
             barrier = Barrier.DISCONNECTED if self.spec.may_disconnect else Barrier.CLIENT
-            return updates.barred(allocation, barrier, signs.unreachable[allocation.node], now)
+            return updates.barred(allocation, barrier, evidence.unreachable[allocation.node], now)
         absence = self.catalog.absent.get(allocation.id)
         if absence is not None and absence.is_confirmed:
             return updates.barred(allocation, Barrier.CATALOG, absence.since or now, now)

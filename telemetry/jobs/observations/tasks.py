@@ -7,8 +7,8 @@ client keeps ten events per task, so each function also takes what earlier state
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from telemetry.jobs.spans import OPEN, Span, union
-from telemetry.judging.causes import Cause, cause_in, symptom_in
+from telemetry.alerting.causes import Cause, cause_in, symptom_in
+from telemetry.jobs.intervals import OPEN, Interval, union
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
 from telemetry.nomad.quoting import root_error
@@ -41,7 +41,7 @@ class Faults(NamedTuple):
     restarts: tuple[Restart, ...] = ()
     ended_by: str = ""
     """Why the whole allocation ended, as a sentence."""
-    origin: Cause | None = None
+    cause: Cause | None = None
     """The last cause in its events that other jobs can share."""
     symptom: Cause | None = None
     """What Nomad says about its last failure."""
@@ -71,7 +71,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         return known
     failures = {(failure.at, failure.task): failure for failure in known.failures}
     restarts = set(known.restarts)
-    origin = known.origin
+    cause = known.cause
     ended_by = ""
     last = next((fault for fault in reversed(diagnosed) if fault.task), None)
     error = known.root_error
@@ -86,12 +86,12 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
             restarts.add(Restart(fault.at, fault.task, fault.reason, is_of_main_task=fault.task not in roles))
         if not fault.task:
             ended_by = fault.reason
-        origin = cause_in(fault) or origin
+        cause = cause_in(fault) or cause
     return Faults(
         failures=tuple(sorted(failures.values())[-HISTORY_MAX:]),
         restarts=tuple(sorted(restarts)[-HISTORY_MAX:]),
         ended_by=ended_by,
-        origin=origin,
+        cause=cause,
         symptom=symptom_in(last) if last else known.symptom,
         root_error=error,
     )
@@ -117,23 +117,25 @@ def dropped_until(state: TaskState) -> float:
     return 0.0
 
 
-def runs_after(known: Sequence[Span], state: TaskState, *, created_at: float, changed_at: float) -> tuple[Span, ...]:
+def runs_after(
+    known: Sequence[Interval], state: TaskState, *, created_at: float, changed_at: float
+) -> tuple[Interval, ...]:
     """Return when a task ran, by the *known* runs and a newer *state*. The times are those of its allocation."""
-    runs: list[Span] = []
+    runs: list[Interval] = []
     for edge in sorted(_edges(known, state, created_at)):
         is_running = bool(runs) and runs[-1].end == OPEN
         if edge.is_start and not is_running:
-            runs.append(Span(edge.at, OPEN))
+            runs.append(Interval(edge.at, OPEN))
         elif is_running and not edge.is_start:
-            runs[-1] = Span(runs[-1].start, edge.at)
+            runs[-1] = Interval(runs[-1].start, edge.at)
         elif not runs:
-            runs.append(Span(edge.at, edge.at))  # Nomad has dropped this run's start event.
+            runs.append(Interval(edge.at, edge.at))  # Nomad has dropped this run's start event.
     if runs:
         runs[-1] = _corrected(runs[-1], state, changed_at)
     return _thinned(runs)
 
 
-def with_pauses(runs: Sequence[Span], state: TaskState, changed_at: float) -> Sequence[Span]:
+def with_pauses(runs: Sequence[Interval], state: TaskState, changed_at: float) -> Sequence[Interval]:
     """Count pauses as runs, not outages. Source: nomad/structs/task_sched.go; not tested on Enterprise."""
     events = state.Events or ()
     pauses = []
@@ -142,14 +144,14 @@ def with_pauses(runs: Sequence[Span], state: TaskState, changed_at: float) -> Se
         end = min(resumes, default=OPEN) / NANOSECONDS
         if end == OPEN and not state.is_paused:
             end = changed_at
-        pauses.append(Span(pause.Time / NANOSECONDS, end))
+        pauses.append(Interval(pause.Time / NANOSECONDS, end))
     if state.is_paused:
         last_end = runs[-1].end if runs else OPEN
-        pauses.append(Span(min(changed_at, last_end), OPEN))
+        pauses.append(Interval(min(changed_at, last_end), OPEN))
     return union([*runs, *pauses]) if pauses else runs
 
 
-def _edges(known: Sequence[Span], state: TaskState, created_at: float) -> list[_Edge]:
+def _edges(known: Sequence[Interval], state: TaskState, created_at: float) -> list[_Edge]:
     edges = []
     for run in known:
         if run.start < run.end:
@@ -169,18 +171,18 @@ def _edges(known: Sequence[Span], state: TaskState, created_at: float) -> list[_
     return edges
 
 
-def _corrected(last_run: Span, state: TaskState, changed_at: float) -> Span:
+def _corrected(last_run: Interval, state: TaskState, changed_at: float) -> Interval:
     """Where the events and the state disagree, the state is right."""
     if state.State == "running":
-        return Span(last_run.start, OPEN)
+        return Interval(last_run.start, OPEN)
     if last_run.end != OPEN:
         return last_run
     last_event_at = max((event.Time for event in state.Events or ()), default=0) / NANOSECONDS
     end = seconds_of(state.FinishedAt) or last_event_at or changed_at
-    return Span(last_run.start, max(last_run.start, end))
+    return Interval(last_run.start, max(last_run.start, end))
 
 
-def _thinned(runs: list[Span]) -> tuple[Span, ...]:
+def _thinned(runs: list[Interval]) -> tuple[Interval, ...]:
     """Keep the recent runs, and each older run that lasted more whole seconds than every later one.
 
     The last run of any given length is therefore known, however many shorter ones follow.

@@ -9,6 +9,7 @@ from sys import intern
 
 from msgspec.structs import replace
 
+from telemetry.jobs.intervals import OPEN, Interval, overlap, union
 from telemetry.jobs.observations.allocation import ENDED, Barrier, ObservedAllocation, Tasks
 from telemetry.jobs.observations.delays import LOST_SECONDS
 from telemetry.jobs.observations.tasks import (
@@ -19,7 +20,6 @@ from telemetry.jobs.observations.tasks import (
     runs_after,
     with_pauses,
 )
-from telemetry.jobs.spans import OPEN, Span, overlap, union
 from telemetry.nomad.diagnosis import waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
 
@@ -65,11 +65,11 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
         # Such tasks go on without their client. As after Nomad's status "unknown", their events say when they ran.
         reach = reach._replace(barred=reach.barred[:-1], reconnected_at=now)
     elif reach.barrier is not None:
-        lifted = Span(reach.barred[-1].start, now)
+        lifted = Interval(reach.barred[-1].start, now)
         reconnected_at = now if reach.barrier is Barrier.CLIENT else reach.reconnected_at
         reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted), reconnected_at=reconnected_at)
     if barrier is not None:
-        reach = reach._replace(barred=tuple(union([*reach.barred, Span(since, OPEN)])))
+        reach = reach._replace(barred=tuple(union([*reach.barred, Interval(since, OPEN)])))
     return replace(known, reach=reach._replace(barrier=barrier))
 
 
@@ -157,11 +157,11 @@ def _with_health(known: ObservedAllocation, body: Allocation) -> ObservedAllocat
     health = body.DeploymentStatus
     if health is None or health.Healthy is None:
         return known
-    judged_at = seconds_of(health.Timestamp) or known.changed_at
+    evaluated_at = seconds_of(health.Timestamp) or known.changed_at
     if health.Healthy:
-        return replace(known, healthy_at=min(known.healthy_at, judged_at), unhealthy_at=OPEN)
+        return replace(known, healthy_at=min(known.healthy_at, evaluated_at), unhealthy_at=OPEN)
     # Nomad also marks an allocation unhealthy if it is stopped while it starts.
-    return replace(known, unhealthy_at=judged_at) if known.desired == "run" else known
+    return replace(known, unhealthy_at=evaluated_at) if known.desired == "run" else known
 
 
 def _tasks(
@@ -205,25 +205,25 @@ def _status(client_status: str, main_tasks: Mapping[str, TaskState]) -> str:
 
 def _ran(
     known: ObservedAllocation, body: Allocation, main_tasks: Mapping[str, TaskState], ended_at: float
-) -> tuple[Span, ...]:
+) -> tuple[Interval, ...]:
     """Return when all main tasks ran. Unless the allocation goes on, a run with no reported end stops at *ended_at*.
 
     That includes a stopped allocation: a dead client never reports its end, and Nomad does not mark it lost.
     """
-    ran: Sequence[Span] = known.ran
+    ran: Sequence[Interval] = known.ran
     if main_tasks:
         modified_at = body.ModifyTime / NANOSECONDS
         of_tasks = [with_pauses(known.tasks.runs[task], state, modified_at) for task, state in main_tasks.items()]
         ran = reduce(overlap, of_tasks)
     elif known.client_status == "running":
-        ran = [Span(body.CreateTime / NANOSECONDS, OPEN)]
+        ran = [Interval(body.CreateTime / NANOSECONDS, OPEN)]
     goes_on = known.is_paused or (known.desired == "run" and known.client_status == "running")
     if ran and ran[-1].end == OPEN and not goes_on:
         start = ran[-1].start
-        ran = [*ran[:-1], Span(start, max(start, ended_at))]
+        ran = [*ran[:-1], Interval(start, max(start, ended_at))]
     return tuple(ran) if known.end.lost_at == OPEN else _cut(ran, known.end.lost_at)
 
 
-def _cut(runs: Sequence[Span], moment: float) -> tuple[Span, ...]:
+def _cut(runs: Sequence[Interval], moment: float) -> tuple[Interval, ...]:
     """Return *runs* without the time after *moment*."""
-    return tuple(Span(run.start, min(run.end, moment)) for run in runs if run.start <= moment)
+    return tuple(Interval(run.start, min(run.end, moment)) for run in runs if run.start <= moment)

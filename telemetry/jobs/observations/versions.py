@@ -22,7 +22,7 @@ class Version:
     @property
     def health_services(self) -> set[str]:
         """The services that must pass before Nomad calls an allocation healthy."""
-        if not self.spec.is_judged_by_checks:
+        if not self.spec.is_decided_by_checks:
             return set()
         return {service.Name for service in self.spec.checked_services if service.decides_health}
 

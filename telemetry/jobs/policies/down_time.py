@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN, Interval, overlap, union
 from telemetry.jobs.policies.grace import grace_after
-from telemetry.jobs.policies.page import GroupState, Situation, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation, without_boot_wait
 from telemetry.jobs.policies.shortfall import unreadable_providers
 from telemetry.jobs.policies.steadiness import has_served, is_steady, steady_at
-from telemetry.jobs.spans import OPEN, Span, overlap, union
 from telemetry.jobs.timeline.model import Timeline
 
 
@@ -44,16 +44,17 @@ class Account(NamedTuple):
     settled: tuple[Gap, ...] = ()
 
 
-def account_of(last: Gap | None, verdict: Verdict, situation: Situation) -> Account:
+def account_of(last: Gap | None, status: GroupStatus, situation: Situation) -> Account:
     """Return the gaps of a group that has served. They replace *last*, the current gap of the previous account."""
-    unknown_since = _unknown_since(verdict, situation)
+    status = without_boot_wait(status)  # The wait delays only the page.
+    unknown_since = _unknown_since(status, situation)
     if last is not None and last.rating is Rating.UNKNOWN:
         if unknown_since != OPEN:
             return Account(last)
-        after = _known_gaps(None, verdict, situation, settled_at=situation.now)
+        after = _known_gaps(None, status, situation, settled_at=situation.now)
         return Account(after.current, (last._replace(end=situation.now),))
     if unknown_since == OPEN:
-        account = _known_gaps(last, verdict, situation, settled_at=last.settled_at if last else 0.0)
+        account = _known_gaps(last, status, situation, settled_at=last.settled_at if last else 0.0)
         was_forgiven = last is not None and last.rating is Rating.FORGIVEN
         return _with_unwatched_start(account, situation) if was_forgiven else account
     unknown = Gap(Rating.UNKNOWN, unknown_since)
@@ -72,34 +73,34 @@ def abandoned(gap: Gap, now: float) -> Gap:
     return gap._replace(end=min(gap.end, now))
 
 
-def _known_gaps(last: Gap | None, verdict: Verdict, situation: Situation, *, settled_at: float) -> Account:
+def _known_gaps(last: Gap | None, status: GroupStatus, situation: Situation, *, settled_at: float) -> Account:
     """There can be several gaps, because the group may have recovered and failed again while it was not watched."""
     timeline = situation.timeline
     last = last and _before_promotion(last, timeline)
     start = last.start if last else OPEN
     is_confirmed = last is not None and last.confirmed_until > 0
-    if verdict.state is not GroupState.SERVING and not is_confirmed:
-        start = max(settled_at, min(start, verdict.stopped_at))
+    if status.state is not GroupState.SERVING and not is_confirmed:
+        start = max(settled_at, min(start, status.stopped_at))
     settled = []
     end = OPEN
     for run in _runs_after(last, timeline):
         if run.start <= start:
             start = max(start, run.end)  # A client has reported that the run went on.
             continue
-        if run.end == OPEN and verdict.state is not GroupState.SERVING:
+        if run.end == OPEN and status.state is not GroupState.SERVING:
             end = run.start
             break
-        rating = _rating(Span(start, run.start), last, verdict, situation)
+        rating = _rating(Interval(start, run.start), last, status, situation)
         is_successful_replacement = rating is not Rating.DOWN and has_served(timeline, run, situation.now)
-        if is_successful_replacement or _is_recovery(run, verdict, timeline):
+        if is_successful_replacement or _is_recovery(run, status, timeline):
             settled.append(Gap(rating, start, run.start))
             settled_at = run.start
             start = run.end
     if start == OPEN:
         return Account(None, tuple(settled))
-    rating = _rating(Span(start, end), last, verdict, situation)
+    rating = _rating(Interval(start, end), last, status, situation)
     confirmed_until = last.confirmed_until if last and not settled else 0.0
-    if verdict.state is GroupState.DOWN and rating is Rating.DOWN and end == OPEN:
+    if status.state is GroupState.DOWN and rating is Rating.DOWN and end == OPEN:
         confirmed_until = situation.now
     return Account(Gap(rating, start, end, settled_at, confirmed_until), tuple(settled))
 
@@ -125,17 +126,17 @@ def _before_promotion(gap: Gap, timeline: Timeline) -> Gap:
     return gap._replace(confirmed_until=max(gap.confirmed_until, min(gap.end, promoted_at)))
 
 
-def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Span]:
+def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Interval]:
     """Yield the runs. The timeline can forget old results of checks, and that must not erase a confirmed outage."""
     for run in timeline.runs:
         if last is None or not last.confirmed_until or run.start > last.start:
             yield run
         elif run.end > last.confirmed_until:
-            yield Span(last.confirmed_until, run.end)
+            yield Interval(last.confirmed_until, run.end)
 
 
-def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:
-    if run.end in {OPEN, verdict.stopped_at}:
+def _is_recovery(run: Interval, status: GroupStatus, timeline: Timeline) -> bool:
+    if run.end in {OPEN, status.stopped_at}:
         return True  # The page has counted it as service.
     if any(allocation.reach.reconnected_at == run.start for allocation in timeline.allocations):
         return True  # It is dated by the read that found the client again, so it may have begun much earlier.
@@ -144,19 +145,19 @@ def _is_recovery(run: Span, verdict: Verdict, timeline: Timeline) -> bool:
     return any(is_steady(part.seconds) for part in overlap([run], _confirmed_runs(timeline)))
 
 
-def _confirmed_runs(timeline: Timeline) -> list[Span]:
+def _confirmed_runs(timeline: Timeline) -> list[Interval]:
     """Leave out the time after Nomad stopped an allocation, because a returning client reports its end too late."""
     runs = []
     for allocation in timeline.allocations:
         limit = OPEN if allocation.client_status == "failed" else allocation.end.stopped_at
-        runs += [Span(run.start, min(run.end, limit)) for run in allocation.served if run.start < limit]
+        runs += [Interval(run.start, min(run.end, limit)) for run in allocation.served if run.start < limit]
     return union(runs)
 
 
-def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation) -> Rating:
+def _rating(gap: Interval, last: Gap | None, status: GroupStatus, situation: Situation) -> Rating:
     """Prefer what was decided about the gap, because Nomad may have forgotten how it began."""
-    if verdict.state is not GroupState.SERVING and gap.start <= verdict.stopped_at < gap.end:
-        return Rating.DOWN if verdict.state.is_outage else Rating.FORGIVEN
+    if status.state is not GroupState.SERVING and gap.start <= status.stopped_at < gap.end:
+        return Rating.DOWN if status.state.is_outage else Rating.FORGIVEN
     grace = grace_after(situation.timeline, gap.start, situation.now)
     if grace.until == gap.start or grace.until < min(gap.end, situation.now):
         return Rating.DOWN
@@ -164,22 +165,22 @@ def _rating(gap: Span, last: Gap | None, verdict: Verdict, situation: Situation)
         return last.rating
     # Checks have no history, so a new process cannot tell whether a paged group had recovered before its replacement.
     known_from = situation.timeline.services.known_from
-    if verdict.state.is_paged and verdict.since < known_from and gap.start < steady_at(known_from):
+    if status.state.is_paged and status.since < known_from and gap.start < steady_at(known_from):
         return Rating.DOUBTFUL
     return Rating.FORGIVEN
 
 
-def _unknown_since(verdict: Verdict, situation: Situation) -> float:
+def _unknown_since(status: GroupStatus, situation: Situation) -> float:
     """Return since when it is unknown whether the group serves, or `OPEN`."""
     timeline = situation.timeline
-    if verdict.state is GroupState.UNKNOWN:
-        return max(verdict.since, timeline.disconnected_at, timeline.present.start)
-    if verdict.state is GroupState.SERVING and timeline.services.all_fail and not timeline.services.broken:
+    if status.state is GroupState.UNKNOWN:
+        return max(status.since, timeline.disconnected_at, timeline.present.start)
+    if status.state is GroupState.SERVING and timeline.services.all_fail and not timeline.services.broken:
         # Either the job or its checks have never worked. A later version may have added the checks.
-        return situation.now if timeline.version.number else verdict.served_from or situation.now
-    if verdict.state is GroupState.DOWN and (replaced_at := _replaced_unread_at(situation)) != OPEN:
+        return situation.now if timeline.version.number else status.served_from or situation.now
+    if status.state is GroupState.DOWN and (replaced_at := _replaced_unread_at(situation)) != OPEN:
         return replaced_at
-    is_confirmed_by_other_checks = verdict.state.is_paged and situation.now <= timeline.services.known_until < OPEN
+    is_confirmed_by_other_checks = status.state.is_paged and situation.now <= timeline.services.known_until < OPEN
     if is_confirmed_by_other_checks:
         return OPEN
     return min(unreadable_providers(timeline, situation.now).values(), default=OPEN)
@@ -196,5 +197,5 @@ def _replaced_unread_at(situation: Situation) -> float:
     stopped_at = timeline.after_unread_stop[0].start
     if any(run.end > stopped_at for run in timeline.runs):
         return OPEN
-    grace = grace_after(timeline._replace(spans=timeline.after_unread_stop), stopped_at, situation.now)
+    grace = grace_after(timeline._replace(intervals=timeline.after_unread_stop), stopped_at, situation.now)
     return stopped_at if stopped_at <= situation.now < grace.until else OPEN

@@ -1,6 +1,6 @@
 """Every duration of the policies about task groups, each with its reason.
 
-The thresholds that an operator can set under `rules` are in `telemetry/judging/alerts.py`.
+The thresholds that an operator can set under `rules` are in `telemetry/alerting/alerts.py`.
 """
 
 from telemetry.nomad.job_bodies import STEADY_SECONDS as DEFAULT_MIN_HEALTHY_TIME

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import Interval, without
 from telemetry.jobs.policies.durations import LOOP_GAP_SECONDS, OOM_SECONDS, WELL_SECONDS
-from telemetry.jobs.spans import Span, without
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 from telemetry.nomad.diagnosis import Failure
 
@@ -88,10 +88,10 @@ def _is_filled(slot: Sequence[ObservedAllocation]) -> bool:
 
 def _last_well_at(slot: Sequence[ObservedAllocation], now: float) -> float:
     """Return when the slot had last run long enough to reset its count, or 0."""
-    runs = [Span(run.start, min(run.end, now)) for allocation in slot for run in allocation.ran]
+    runs = [Interval(run.start, min(run.end, now)) for allocation in slot for run in allocation.ran]
     # A sidecar may fail while the main tasks keep running, so every failure interrupts a run.
     failure_times = sorted(failure.seconds for allocation in slot for failure in allocation.faults.failures)
-    unbroken = without(runs, [Span(at, at) for at in failure_times])
+    unbroken = without(runs, [Interval(at, at) for at in failure_times])
     return max((run.start + WELL_SECONDS for run in unbroken if run.seconds >= WELL_SECONDS), default=0.0)
 
 

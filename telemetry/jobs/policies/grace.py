@@ -44,17 +44,19 @@ def grace_after(timeline: Timeline, stopped_at: float, now: float) -> Grace:
 def _end_of_grace(timeline: Timeline, stopped_at: float, since: float) -> float:
     """Return until when a replacement may still work, in the gap from *since* of the outage from *stopped_at*."""
     until = since
-    for span in timeline.spans_from(since):
-        is_placed_soon = span.reason is Reason.NOT_PLACED and span.end - span.start <= UNPLACED_SECONDS
-        if span.reason in _REPLACING:
-            until = span.end
-        elif span.reason is not Reason.NO_RECORD and not is_placed_soon:
+    for interval in timeline.intervals_from(since):
+        is_placed_soon = interval.reason is Reason.NOT_PLACED and interval.end - interval.start <= UNPLACED_SECONDS
+        if interval.reason in _REPLACING:
+            until = interval.end
+        elif interval.reason is not Reason.NO_RECORD and not is_placed_soon:
             break
     return max(since, min(until, _deadline(timeline, stopped_at)))
 
 
 def _deadline(timeline: Timeline, stopped_at: float) -> float:
     """Return the deadline of an outage. Its first replacement decides whether `update` or `migrate` applies."""
-    spans = [span for span in timeline.spans_from(stopped_at) if span.reason is not Reason.NO_RECORD]
-    reason = next((span.reason for span in spans if span.reason in _REPLACING), None)
-    return spans[0].start + timeline.version.deadline_seconds(is_drain=reason is Reason.DRAIN)
+    intervals = [
+        interval for interval in timeline.intervals_from(stopped_at) if interval.reason is not Reason.NO_RECORD
+    ]
+    reason = next((interval.reason for interval in intervals if interval.reason in _REPLACING), None)
+    return intervals[0].start + timeline.version.deadline_seconds(is_drain=reason is Reason.DRAIN)

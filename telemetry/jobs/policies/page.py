@@ -1,19 +1,23 @@
 """Decides when a group pages, and when its page ends. Pure.
 
     STARTING ─▶ SERVING ◀─▶ REPLACING, UNKNOWN or INTERRUPTED ─▶ DOWN ◀─▶ RECOVERING ─▶ SERVING
+                                                  ╰─▶ BOOTING ─▶ DOWN or SERVING
 
-The verdict is stored, because Nomad forgets old allocations. Its times come from the timeline, so it catches up after a
+The status is stored, because Nomad forgets old allocations. Its times come from the timeline, so it catches up after a
 restart or a gap in the data. A group that a person stops, purges or scales to zero begins again in STARTING.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN
+from telemetry.jobs.policies.durations import REBOOT_SECONDS
 from telemetry.jobs.policies.grace import grace_after
+from telemetry.jobs.policies.reboots import reboot_behind, start_of_outage
 from telemetry.jobs.policies.recovery import recovered_from
 from telemetry.jobs.policies.steadiness import has_served, is_steady, latest_steady_start
-from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.model import Reason, Timeline
 
 
@@ -29,6 +33,8 @@ class GroupState(Enum):
     """Only an allocation on a disconnected client may be serving."""
     INTERRUPTED = "interrupted"
     """It has an outage that is too short to page."""
+    BOOTING = "booting"
+    """Its outage would page, but its client has just booted, so its tasks get time to start."""
     DOWN = "down"
     RECOVERING = "recovering"
     """It serves again, but too briefly to end its page."""
@@ -39,13 +45,18 @@ class GroupState(Enum):
         return self is GroupState.DOWN or self is GroupState.RECOVERING
 
     @property
+    def is_overdue(self) -> bool:
+        """Whether its outage has lasted long enough for a page. Only a proven recovery ends such an outage."""
+        return self is GroupState.BOOTING or self.is_paged
+
+    @property
     def is_outage(self) -> bool:
         """Whether the group has an outage, with or without a page."""
-        return self is GroupState.INTERRUPTED or self.is_paged
+        return self is GroupState.INTERRUPTED or self.is_overdue
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class GroupStatus:
     """A state and its times, in Unix seconds."""
 
     state: GroupState
@@ -67,101 +78,121 @@ class Verdict:
 
 
 class Situation(NamedTuple):
-    """What a verdict depends on, besides the last verdict."""
+    """What the next status depends on, besides the last one."""
 
     timeline: Timeline
     now: float
     down_after_seconds: float
     watched_from: float = 0.0
     """When this process took over a page whose outage it had not seen."""
+    last_page_at: float = 0.0
+    """When the last page that the group knows of opened."""
+    boot_times: Mapping[str, float] | None = {}
+    """When the machine of each client last booted. None while a new process reads that for the first time."""
 
 
-def advance(verdict: Verdict, situation: Situation) -> Verdict:
-    """Return the next verdict. After a gap in the data, that can take several transitions."""
+def advance(status: GroupStatus, situation: Situation) -> GroupStatus:
+    """Return the next status."""
+    status = _follow_timeline(without_boot_wait(status), situation)
+    if status.state.is_paged and _awaits_boot(status, situation):
+        return replace(status, state=GroupState.BOOTING)
+    return status
+
+
+def without_boot_wait(status: GroupStatus) -> GroupStatus:
+    """Return *status* as it is stored. Each `advance` decides again whether the group is booting."""
+    return replace(status, state=GroupState.DOWN) if status.state is GroupState.BOOTING else status
+
+
+def _follow_timeline(status: GroupStatus, situation: Situation) -> GroupStatus:
+    """After a gap in the data, the next status can take several transitions."""
     timeline = situation.timeline
-    can_begin_to_page = verdict.state is not GroupState.STARTING and not verdict.state.is_paged
+    can_begin_to_page = status.state is not GroupState.STARTING and not status.state.is_paged
     if can_begin_to_page and _awaits_first_results(timeline):
-        return verdict  # Unread checks count as passing, which would end the grace period of a slow start.
-    situation = _as_far_as_known(verdict, situation)
-    if not verdict.since:
-        verdict = replace(verdict, since=min(situation.now, timeline.began_at))
+        return status  # Unread checks count as passing, which would end the grace period of a slow start.
+    situation = _as_far_as_known(status, situation)
+    if not status.since:
+        status = replace(status, since=min(situation.now, timeline.began_at))
     for _ in GroupState:
-        state = verdict.state
+        state = status.state
         if state is GroupState.STARTING:
-            verdict = _while_starting(verdict, situation)
+            status = _while_starting(status, situation)
         elif state.is_paged:
-            verdict = _while_paged(verdict, situation)
+            status = _while_paged(status, situation)
         else:
-            verdict = _while_unpaged(verdict, situation)
-        if verdict.state is state:
+            status = _while_unpaged(status, situation)
+        if status.state is state:
             break
-    return verdict
+    return status
 
 
-def may_open_page(verdict: Verdict, situation: Situation) -> bool:
+def may_open_page(status: GroupStatus, situation: Situation) -> bool:
     """Return whether a new page may open.
 
     A group stays DOWN if it recovered and failed again during a gap in the data, so that an open page does not resolve.
     In that case a new page opens only once the second outage alone has lasted long enough.
     """
-    if verdict.state is not GroupState.DOWN:
+    is_running = situation.timeline.running_since(situation.now) != OPEN
+    if status.state is GroupState.BOOTING and not is_running:
+        status = without_boot_wait(status)
+    if status.state is not GroupState.DOWN:
         return False
-    if not any(run.start > verdict.since and is_steady(run.seconds) for run in situation.timeline.runs):
+    if not any(run.start > status.since and is_steady(run.seconds) for run in situation.timeline.runs):
         return True
-    second = _while_unpaged(replace(verdict, state=GroupState.INTERRUPTED), _as_far_as_known(verdict, situation))
+    second = _while_unpaged(replace(status, state=GroupState.INTERRUPTED), _as_far_as_known(status, situation))
     return second.state is GroupState.DOWN
 
 
-def has_seen_page(verdict: Verdict, opened_at: float) -> bool:
-    """Return whether *verdict* waits for the recovery from a page, or has seen that recovery."""
-    return verdict.state.is_paged or verdict.recovered_at > latest_steady_start(opened_at)
+def has_seen_page(status: GroupStatus, opened_at: float) -> bool:
+    """Return whether *status* waits for the recovery from a page, or has seen that recovery."""
+    return status.state.is_overdue or status.recovered_at > latest_steady_start(opened_at)
 
 
-def with_recovery(verdict: Verdict, opened_at: float, ended_at: float) -> Verdict:
-    """Return *verdict* with a recovery that only another process has seen."""
-    if has_seen_page(verdict, opened_at):
-        return verdict
-    return replace(verdict, recovered_at=latest_steady_start(ended_at))
+def with_recovery(status: GroupStatus, opened_at: float, ended_at: float) -> GroupStatus:
+    """Return *status* with a recovery that only another process has seen."""
+    if has_seen_page(status, opened_at):
+        return status
+    return replace(status, recovered_at=latest_steady_start(ended_at))
 
 
-def without_page(verdict: Verdict, situation: Situation, ended_at: float) -> Verdict:
-    """Return *verdict* after a peer has resolved its page, because the peer had watched the present run for longer."""
+def without_page(status: GroupStatus, situation: Situation, ended_at: float) -> GroupStatus:
+    """Return *status* after a peer has resolved its page, because the peer had watched the present run for longer."""
     running_since = situation.timeline.running_since(situation.now)
-    if verdict.state is not GroupState.RECOVERING or running_since > ended_at:
-        return verdict
-    return replace(verdict, state=GroupState.SERVING, served_from=running_since, recovered_at=running_since)
+    if status.state is not GroupState.RECOVERING or running_since > ended_at:
+        return status
+    return replace(status, state=GroupState.SERVING, served_from=running_since, recovered_at=running_since)
 
 
-def is_emptied_on_purpose(verdict: Verdict, timeline: Timeline) -> bool:
+def is_emptied_on_purpose(status: GroupStatus, timeline: Timeline) -> bool:
     """Return whether a drain, `alloc stop` or an autoscaler removed the last allocation of a system job."""
     if not timeline.is_system or timeline.counts.placed_or_queued:
         return False
-    if verdict.state.is_paged or not timeline.allocations:
+    if status.state.is_overdue or not timeline.allocations:
         return False
     last = max(timeline.allocations, key=lambda allocation: allocation.ran[-1].end if allocation.ran else 0.0)
     return timeline.placement.is_elastic or last.is_migrated
 
 
-def _while_starting(verdict: Verdict, situation: Situation) -> Verdict:
+def _while_starting(status: GroupStatus, situation: Situation) -> GroupStatus:
     timeline = situation.timeline
     for run in timeline.runs:
         if has_served(timeline, run, situation.now):
-            return replace(verdict, state=GroupState.SERVING, served_from=run.start)
+            return replace(status, state=GroupState.SERVING, served_from=run.start)
     if timeline.has_served_unrecorded:
-        return replace(verdict, state=GroupState.SERVING)
-    return verdict
+        return replace(status, state=GroupState.SERVING)
+    return status
 
 
-def _while_unpaged(verdict: Verdict, situation: Situation) -> Verdict:
+def _while_unpaged(status: GroupStatus, situation: Situation) -> GroupStatus:
     timeline = situation.timeline
     now = situation.now
     running_since = timeline.running_since(now)
-    if verdict.state is GroupState.SERVING and _still_serves(verdict, timeline, now):
-        return verdict
+    if status.state is GroupState.SERVING and _still_serves(status, timeline, now):
+        return status
     if is_steady(now - running_since):
-        return replace(verdict, state=GroupState.SERVING, served_from=running_since)
+        return replace(status, state=GroupState.SERVING, served_from=running_since)
 
-    outage = _with_outage_times(verdict, situation)
+    outage = _with_outage_times(status, situation)
     unknown_since = _disconnected_since(timeline)
     surely_down_until = min(now, running_since, unknown_since)
     if outage.due_at <= surely_down_until:
@@ -173,61 +204,74 @@ def _while_unpaged(verdict: Verdict, situation: Situation) -> Verdict:
     return replace(outage, state=GroupState.INTERRUPTED)
 
 
-def _while_paged(verdict: Verdict, situation: Situation) -> Verdict:
+def _while_paged(status: GroupStatus, situation: Situation) -> GroupStatus:
     timeline = situation.timeline
-    start = recovered_from(timeline, down_since=verdict.since, watched_from=situation.watched_from, now=situation.now)
+    start = recovered_from(timeline, down_since=status.since, watched_from=situation.watched_from, now=situation.now)
     if start is not None:
-        return replace(verdict, state=GroupState.SERVING, served_from=start, recovered_at=start)
+        return replace(status, state=GroupState.SERVING, served_from=start, recovered_at=start)
     if timeline.running_since(situation.now) != OPEN:
-        return replace(verdict, state=GroupState.RECOVERING)
-    return replace(verdict, state=GroupState.DOWN)
+        return replace(status, state=GroupState.RECOVERING)
+    return replace(status, state=GroupState.DOWN)
 
 
-def _still_serves(verdict: Verdict, timeline: Timeline, now: float) -> bool:
+def _awaits_boot(status: GroupStatus, situation: Situation) -> bool:
+    """Return whether the page waits, because the outage began with a reboot. A page that is open never waits."""
+    if situation.last_page_at >= status.since:
+        return False
+    if situation.boot_times is None:
+        return True  # This process may have rebooted with the client.
+    timeline = situation.timeline
+    reboot = reboot_behind(timeline, start_of_outage(timeline, status.since), situation.boot_times)
+    if reboot is None:
+        return False
+    return situation.now < max(status.due_at, reboot.at + situation.down_after_seconds) + REBOOT_SECONDS
+
+
+def _still_serves(status: GroupStatus, timeline: Timeline, now: float) -> bool:
     """Return whether the run that began at `served_from` goes on."""
     if timeline.running_since(now) == OPEN:
         return False
-    return not any(verdict.served_from <= run.end <= now for run in timeline.runs)
+    return not any(status.served_from <= run.end <= now for run in timeline.runs)
 
 
-def _with_outage_times(verdict: Verdict, situation: Situation) -> Verdict:
-    """Return *verdict* with the times of the present outage.
+def _with_outage_times(status: GroupStatus, situation: Situation) -> GroupStatus:
+    """Return *status* with the times of the present outage.
 
     They are computed again until the page opens, because a client can report the end of a task late.
     """
     timeline = situation.timeline
-    stopped_at = _end_of_service(verdict, timeline, situation.now)
+    stopped_at = _end_of_service(status, timeline, situation.now)
     if stopped_at is None:  # Nomad has forgotten the run that served.
-        if verdict.state is GroupState.SERVING:
-            stopped_at = max(verdict.served_from, min(situation.now, timeline.began_at))
-        elif verdict.state is GroupState.REPLACING:
-            stopped_at = verdict.stopped_at
+        if status.state is GroupState.SERVING:
+            stopped_at = max(status.served_from, min(situation.now, timeline.began_at))
+        elif status.state is GroupState.REPLACING:
+            stopped_at = status.stopped_at
         else:
-            return verdict
+            return status
     grace = grace_after(timeline, stopped_at, situation.now)
     counted_from = max(grace.until, _disconnected_until(timeline, grace.since))
     return replace(
-        verdict,
+        status,
         since=grace.since,
         replaced_at=grace.stopped_at if grace.stopped_at < grace.since else 0.0,
         due_at=counted_from + situation.down_after_seconds,
     )
 
 
-def _end_of_service(verdict: Verdict, timeline: Timeline, now: float) -> float | None:
+def _end_of_service(status: GroupStatus, timeline: Timeline, now: float) -> float | None:
     """Return the end of the last run that counts as service. A short run during an outage does not."""
     for run in reversed(timeline.runs):
-        has_ended = verdict.served_from <= run.end <= now
+        has_ended = status.served_from <= run.end <= now
         # After a restart, Nomad may have dropped the events that showed how long the replaced group had served.
-        was_replaced = verdict.state is GroupState.REPLACING and run.end == verdict.stopped_at
-        if has_ended and (run.start <= verdict.served_from or is_steady(run.seconds) or was_replaced):
+        was_replaced = status.state is GroupState.REPLACING and run.end == status.stopped_at
+        if has_ended and (run.start <= status.served_from or is_steady(run.seconds) or was_replaced):
             return run.end
     return None
 
 
 def _disconnected_since(timeline: Timeline) -> float:
     """Return since when a disconnected client may have been serving in every gap, or `OPEN`."""
-    failures = (span.end for span in timeline.spans_from(timeline.disconnected_at) if span.is_failure)
+    failures = (interval.end for interval in timeline.intervals_from(timeline.disconnected_at) if interval.is_failure)
     return max(failures, default=timeline.disconnected_at)
 
 
@@ -235,17 +279,17 @@ def _disconnected_until(timeline: Timeline, since: float) -> float:
     """Return when an outage became certain that began at *since* with a disconnection; otherwise *since*."""
     until = since
     still_unknown_from = _disconnected_since(timeline)
-    for span in timeline.spans_from(since):
-        is_over = span.reason is Reason.DISCONNECTED and span.start < still_unknown_from
-        if is_over and (span.start <= since or is_steady(span.end - span.start)):
-            until = span.end
+    for interval in timeline.intervals_from(since):
+        is_over = interval.reason is Reason.DISCONNECTED and interval.start < still_unknown_from
+        if is_over and (interval.start <= since or is_steady(interval.end - interval.start)):
+            until = interval.end
     return until
 
 
-def _as_far_as_known(verdict: Verdict, situation: Situation) -> Situation:
+def _as_far_as_known(status: GroupStatus, situation: Situation) -> Situation:
     """Stop the clock when the results of the checks expire. Old results neither open a page nor end one."""
     services = situation.timeline.services
-    if verdict.state.is_paged or services.is_failing_everywhere:
+    if status.state.is_paged or services.is_failing_everywhere:
         return situation._replace(now=min(situation.now, services.known_until))
     return situation
 

@@ -1,8 +1,8 @@
 """The evidence that ends a group's page. It is stricter than a steady run, because a false "resolved" does harm. Pure."""
 
+from telemetry.jobs.intervals import OPEN, union
 from telemetry.jobs.policies.durations import SIDECAR_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
-from telemetry.jobs.spans import OPEN, union
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 
 

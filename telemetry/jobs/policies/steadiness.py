@@ -1,7 +1,7 @@
 """When a run is long enough to count. Pure."""
 
+from telemetry.jobs.intervals import Interval
 from telemetry.jobs.policies.durations import RECOVERED_SECONDS, SERVED_SECONDS
-from telemetry.jobs.spans import Span
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 
 RUNNING_AGAIN = f"The group has been running again for less than {RECOVERED_SECONDS:.0f} s."
@@ -32,7 +32,7 @@ def has_come_up(allocation: ObservedAllocation, now: float) -> bool:
     return allocation.serves and now - allocation.started_at >= SERVED_SECONDS
 
 
-def has_served(timeline: Timeline, run: Span, now: float) -> bool:
+def has_served(timeline: Timeline, run: Interval, now: float) -> bool:
     """Return whether *run* shows that a new group, or a replacement, has started successfully.
 
     A shorter run counts if Nomad marked an allocation healthy in it, as it does with a short `min_healthy_time`.

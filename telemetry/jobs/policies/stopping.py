@@ -6,9 +6,9 @@ from enum import Enum
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from telemetry.jobs.policies.page import GroupState, Verdict
+from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.policies.steadiness import has_come_up, is_steady, serves_steadily
-from telemetry.jobs.timeline.model import ObservedAllocation, Reason, Status, Timeline
+from telemetry.jobs.timeline.model import ObservedAllocation, Reason, ServingStatus, Timeline
 
 _VARIABLE = re.compile(r"\$\{[^}]*\}")
 _TASKS = "/tasks"
@@ -43,10 +43,10 @@ class Stop(NamedTuple):
     """Whether only the agents restart."""
 
 
-def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Collection[str], now: float) -> Effect:
+def effect_of(stop: Stop, timeline: Timeline, status: GroupStatus, *, reachable: Collection[str], now: float) -> Effect:
     """Return the effect of *stop*. *reachable* are the allocations that users will surely still reach afterwards."""
     leaving = [allocation for allocation in timeline.allocations if allocation.node in stop.clients]
-    has_never_worked = _has_never_worked(timeline, verdict, leaving)
+    has_never_worked = _has_never_worked(timeline, status, leaving)
     if not has_never_worked and (move := _unfinished_move(stop, timeline, leaving, now)):
         return move
     leaving = [allocation for allocation in leaving if allocation.is_wanted]
@@ -61,7 +61,7 @@ def effect_of(stop: Stop, timeline: Timeline, verdict: Verdict, *, reachable: Co
     staying = [each for each in timeline.serving if each.id in reachable and not _is_about_to_stop(timeline, each)]
     if before:
         return _compared(timeline, before, leaving, staying, now)
-    return _without_service(timeline, verdict, leaving, staying, now)
+    return _without_service(timeline, status, leaving, staying, now)
 
 
 def _compared(
@@ -84,9 +84,9 @@ def _compared(
     return Effect.NEVER_PASSED if before == {_TASKS} and timeline.services.never_passed else Effect.GOES_DOWN
 
 
-def _has_never_worked(timeline: Timeline, verdict: Verdict, leaving: Sequence[ObservedAllocation]) -> bool:
+def _has_never_worked(timeline: Timeline, status: GroupStatus, leaving: Sequence[ObservedAllocation]) -> bool:
     """Return whether the group crashes at every start, or fails all checks in its first deployment."""
-    if verdict.state is GroupState.STARTING and any(allocation.faults.failures for allocation in leaving):
+    if status.state is GroupState.STARTING and any(allocation.faults.failures for allocation in leaving):
         return True
     services = timeline.services
     fails_all_checks = bool(services.failing) and not services.passed and not services.unread
@@ -138,7 +138,7 @@ def _may_have_users(timeline: Timeline, allocation: ObservedAllocation) -> bool:
     services = (timeline.version_numbered(allocation.version) or timeline.version).spec.main_services
     if allocation.id in timeline.unregistered:
         return len(services) > 1
-    group_may_serve = timeline.present.status in {Status.SERVING, Status.UNKNOWN}
+    group_may_serve = timeline.present.status in {ServingStatus.SERVING, ServingStatus.UNKNOWN}
     return allocation.serves and (group_may_serve or any(not service.Checks for service in services))
 
 
@@ -152,7 +152,7 @@ def _is_known(timeline: Timeline, leaving: Sequence[ObservedAllocation], proven:
 
 def _without_service(
     timeline: Timeline,
-    verdict: Verdict,
+    status: GroupStatus,
     leaving: Sequence[ObservedAllocation],
     staying: Sequence[ObservedAllocation],
     now: float,
@@ -164,7 +164,7 @@ def _without_service(
         if not is_starting_here or _offered(timeline, usable):
             return Effect.NONE
         return Effect.UNKNOWN if usable else Effect.STARTING
-    if verdict.state is GroupState.REPLACING or (is_starting_here and verdict.state is GroupState.INTERRUPTED):
+    if status.state is GroupState.REPLACING or (is_starting_here and status.state is GroupState.INTERRUPTED):
         return Effect.STARTING
     return Effect.ALREADY_DOWN
 

@@ -6,11 +6,11 @@ its checks passes them on some allocation.
 
 from collections.abc import Collection, Sequence
 
+from telemetry.jobs.intervals import OPEN, Interval, overlap, union, without
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.group import Observations
-from telemetry.jobs.spans import OPEN, Span, overlap, union, without
 from telemetry.jobs.timeline.gaps import Gaps, labelled
-from telemetry.jobs.timeline.model import Blocked, Counts, Reason, Services, StatusSpan, Timeline
+from telemetry.jobs.timeline.model import Blocked, Counts, Reason, Services, StatusInterval, Timeline
 from telemetry.jobs.timeline.replacements import Replacements
 from telemetry.jobs.timeline.services import check_outages, outages_despite_disconnection, services_of
 
@@ -30,9 +30,9 @@ def timeline_of(observed: Observations) -> Timeline:
     replacements = Replacements(allocations, observed.versions, observed.checks.passing())
     gaps = Gaps(allocations, observed.checks.broken_at, replacements)
     after_unread_stop = gaps.after_last_stop(services.presumed_failing)
-    spans = _spans(observed, gaps, runs, began_at)
-    spans = _with_disconnection(spans, observed, disconnected_at)
-    spans = _with_unreadable_checks(spans, services)
+    intervals = _intervals(observed, gaps, runs, began_at)
+    intervals = _with_disconnection(intervals, observed, disconnected_at)
+    intervals = _with_unreadable_checks(intervals, services)
 
     running = {allocation.id for allocation in allocations if allocation.runs}
     unregistered = tuple(name for name in observed.catalog.absent if name in running)
@@ -42,7 +42,7 @@ def timeline_of(observed: Observations) -> Timeline:
     unusable |= dict.fromkeys(unregistered, Barrier.CATALOG.value)
     counts = _counts(observed, unusable)
     return Timeline(
-        spans=tuple(spans),
+        intervals=tuple(intervals),
         runs=tuple(runs),
         failed_replacements=gaps.failed_replacements,
         after_unread_stop=tuple(after_unread_stop),
@@ -66,45 +66,49 @@ def timeline_of(observed: Observations) -> Timeline:
     )
 
 
-def _spans(observed: Observations, gaps: Gaps, runs: Sequence[Span], began_at: float) -> list[StatusSpan]:
+def _intervals(observed: Observations, gaps: Gaps, runs: Sequence[Interval], began_at: float) -> list[StatusInterval]:
     if not observed.spec.Count:
-        return [StatusSpan(-OPEN, OPEN, Reason.SCALED_TO_ZERO)]
+        return [StatusInterval(-OPEN, OPEN, Reason.SCALED_TO_ZERO)]
     if began_at == OPEN and not observed.counted():
-        return [StatusSpan(-OPEN, OPEN, Reason.NOT_PLACED)]
+        return [StatusInterval(-OPEN, OPEN, Reason.NOT_PLACED)]
     first_run_at = runs[0].start if runs else OPEN
-    spans = labelled([Span(-OPEN, min(began_at, first_run_at))], Reason.NO_RECORD)
+    intervals = labelled([Interval(-OPEN, min(began_at, first_run_at))], Reason.NO_RECORD)
     if began_at < first_run_at:
-        spans += gaps.after_unknown_end(Span(began_at, first_run_at))
-    spans += labelled(runs, Reason.RUNS)
-    for gap in without([Span(first_run_at, OPEN)], runs):
-        spans += gaps.after_run(gap)
-    return sorted(spans)
+        intervals += gaps.after_unknown_end(Interval(began_at, first_run_at))
+    intervals += labelled(runs, Reason.RUNS)
+    for gap in without([Interval(first_run_at, OPEN)], runs):
+        intervals += gaps.after_run(gap)
+    return sorted(intervals)
 
 
-def _with_disconnection(spans: list[StatusSpan], observed: Observations, disconnected_at: float) -> list[StatusSpan]:
+def _with_disconnection(
+    intervals: list[StatusInterval], observed: Observations, disconnected_at: float
+) -> list[StatusInterval]:
     """Mark failures as unknown while an allocation on a disconnected client may have served."""
     if disconnected_at == OPEN:
-        return spans
-    unknown = without([Span(disconnected_at, OPEN)], outages_despite_disconnection(observed.checks, observed.counted()))
+        return intervals
+    unknown = without(
+        [Interval(disconnected_at, OPEN)], outages_despite_disconnection(observed.checks, observed.counted())
+    )
     found = []
-    for span in spans:
-        period = [Span(span.start, span.end)]
-        if not span.is_failure and span.reason is not Reason.NO_RECORD:
-            found.append(span)
+    for interval in intervals:
+        period = [Interval(interval.start, interval.end)]
+        if not interval.is_failure and interval.reason is not Reason.NO_RECORD:
+            found.append(interval)
         else:
-            found += labelled(without(period, unknown), span.reason)
+            found += labelled(without(period, unknown), interval.reason)
             found += labelled(overlap(period, unknown), Reason.DISCONNECTED)
     return sorted(found)
 
 
-def _with_unreadable_checks(spans: list[StatusSpan], services: Services) -> list[StatusSpan]:
+def _with_unreadable_checks(intervals: list[StatusInterval], services: Services) -> list[StatusInterval]:
     """Mark the present as unknown if it depends on checks that cannot be read."""
-    *past, present = spans
+    *past, present = intervals
     if not services.unreadable_since or present.reason not in {Reason.RUNS, Reason.CHECKS_FAIL}:
-        return spans
+        return intervals
     since = max(present.start, min(services.unreadable_since.values()))
-    known = labelled([Span(present.start, since)], present.reason)
-    return [*past, *known, StatusSpan(since, OPEN, Reason.CHECKS_UNREADABLE)]
+    known = labelled([Interval(present.start, since)], present.reason)
+    return [*past, *known, StatusInterval(since, OPEN, Reason.CHECKS_UNREADABLE)]
 
 
 def _recorded_from(allocation: ObservedAllocation) -> float:

@@ -4,16 +4,16 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN, Interval, overlap, union, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.spans import OPEN, Span, overlap, union, without
-from telemetry.jobs.timeline.model import Reason, StatusSpan
+from telemetry.jobs.timeline.model import Reason, StatusInterval
 from telemetry.jobs.timeline.replacements import FailedReplacement, Replacements
 from telemetry.nomad.job_bodies import STEADY_SECONDS
 
 
-def labelled(periods: Iterable[Span], reason: Reason) -> list[StatusSpan]:
-    """Return a span for each period that is not empty."""
-    return [StatusSpan(start, end, reason) for start, end in periods if start < end]
+def labelled(periods: Iterable[Interval], reason: Reason) -> list[StatusInterval]:
+    """Return an interval for each period that is not empty."""
+    return [StatusInterval(start, end, reason) for start, end in periods if start < end]
 
 
 class _Stop(NamedTuple):
@@ -40,14 +40,14 @@ class Gaps:
             for run in allocation.served:
                 self._served_until[run.end].append(allocation)
 
-    def after_unknown_end(self, gap: Span) -> list[StatusSpan]:
+    def after_unknown_end(self, gap: Interval) -> list[StatusInterval]:
         """Explain the time before the first run, or after a run whose end Nomad has forgotten."""
         # Nomad reschedules only an allocation that has failed.
         if any(each.is_rescheduled and not each.end.has_vanished for each in self._allocations):
             return labelled([gap], Reason.TASK_FAILED)
         return self._until_failure(gap, Reason.STARTING, self._served_until[gap.start])
 
-    def after_run(self, gap: Span) -> list[StatusSpan]:
+    def after_run(self, gap: Interval) -> list[StatusInterval]:
         """Explain a gap by what ended the run before it."""
         ended = self._served_until[gap.start]
         if any(each.end.has_vanished and each.changed_at == gap.start for each in ended):
@@ -57,19 +57,23 @@ class Gaps:
             self._last_stop = _Stop(gap.start, stopped)
             return self._after_stop(gap, stopped)
         if self._last_stop and self._is_old_crash_loop(self._last_stop, gap.start):
-            spans = self._after_stop(Span(self._last_stop.at, gap.end), self._last_stop.allocations)
-            return [span._replace(start=max(span.start, gap.start)) for span in spans if span.end > gap.start]
+            intervals = self._after_stop(Interval(self._last_stop.at, gap.end), self._last_stop.allocations)
+            return [
+                interval._replace(start=max(interval.start, gap.start))
+                for interval in intervals
+                if interval.end > gap.start
+            ]
         self._last_stop = None
         return labelled([gap], _failure_reason(ended, gap))
 
-    def after_last_stop(self, among: Collection[str]) -> list[StatusSpan]:
+    def after_last_stop(self, among: Collection[str]) -> list[StatusInterval]:
         """Explain the time since Nomad last stopped one of these allocations on purpose, as if it had served."""
         ran = [each for each in self._allocations if each.id in among and each.ran]
         stopped = [each for each in ran if each.was_stopped_at(each.ran[-1].end)]
         if not stopped:
             return []
         last = max(stopped, key=lambda each: each.ran[-1].end)
-        return sorted(self._after_stop(Span(last.ran[-1].end, OPEN), [last]))
+        return sorted(self._after_stop(Interval(last.ran[-1].end, OPEN), [last]))
 
     def _is_old_crash_loop(self, stop: _Stop, until: float) -> bool:
         """Return whether the run that ended at *until* was only a short attempt in a slot that was broken at *stop*."""
@@ -77,25 +81,27 @@ class Gaps:
         runs = [(each.slot, run) for each in self._allocations for run in each.served if run.start < until <= run.end]
         return bool(runs) and all(slot in ignored and run.seconds < STEADY_SECONDS for slot, run in runs)
 
-    def _after_stop(self, gap: Span, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
+    def _after_stop(self, gap: Interval, stopped: Sequence[ObservedAllocation]) -> list[StatusInterval]:
         is_migrated = any(allocation.is_migrated for allocation in stopped)
         return self._until_failure(gap, Reason.DRAIN if is_migrated else Reason.UPDATE, stopped)
 
-    def _until_failure(self, gap: Span, reason: Reason, stopped: Sequence[ObservedAllocation]) -> list[StatusSpan]:
+    def _until_failure(
+        self, gap: Interval, reason: Reason, stopped: Sequence[ObservedAllocation]
+    ) -> list[StatusInterval]:
         """Give *reason* to the time in which a new allocation was placed and may still have worked."""
         slots = {allocation.slot for allocation in stopped}
         new = [allocation for allocation in self._allocations if _is_new(allocation, gap.start, slots)]
         failed_at = min(self._replacement_failed_at(gap, stopped), self._group_failed_at(gap, new, slots))
         failed_at = min(max(gap.start, failed_at), gap.end)
-        until_failure = [Span(gap.start, failed_at)]
+        until_failure = [Interval(gap.start, failed_at)]
         placed = union(map(_time_placed, new))
         return [
             *labelled(overlap(until_failure, placed), reason),
             *labelled(without(until_failure, placed), Reason.NOT_PLACED),
-            *labelled([Span(failed_at, gap.end)], Reason.START_FAILED),
+            *labelled([Interval(failed_at, gap.end)], Reason.START_FAILED),
         ]
 
-    def _replacement_failed_at(self, gap: Span, stopped: Sequence[ObservedAllocation]) -> float:
+    def _replacement_failed_at(self, gap: Interval, stopped: Sequence[ObservedAllocation]) -> float:
         """Return when a replacement of the present rollout or drain first failed. That can be before the gap."""
         failure = self._replacements.first_failure(stopped, gap.start)
         if failure is None:
@@ -103,7 +109,7 @@ class Gaps:
         self.failed_replacements[gap.start] = failure
         return failure.at
 
-    def _group_failed_at(self, gap: Span, new: Sequence[ObservedAllocation], freed_slots: set[str]) -> float:
+    def _group_failed_at(self, gap: Interval, new: Sequence[ObservedAllocation], freed_slots: set[str]) -> float:
         """Return when anything else broke during the gap. A slot that was broken before it does not count."""
         ignored = _broken_slots(self._allocations, gap.start) - freed_slots if freed_slots else set()
         times = list(self._broken_at)
@@ -139,14 +145,14 @@ def _is_new(allocation: ObservedAllocation, moment: float, freed_slots: set[str]
     return is_starting and allocation.slot in freed_slots and allocation.ran[-1].end > moment
 
 
-def _time_placed(allocation: ObservedAllocation) -> Span:
+def _time_placed(allocation: ObservedAllocation) -> Interval:
     if allocation.is_wanted:
-        return Span(allocation.created_at, OPEN)
+        return Interval(allocation.created_at, OPEN)
     ends = [allocation.created_at, allocation.changed_at, *(run.end for run in allocation.ran)]
-    return Span(allocation.created_at, max(ends))
+    return Interval(allocation.created_at, max(ends))
 
 
-def _failure_reason(ended: Sequence[ObservedAllocation], gap: Span) -> Reason:
+def _failure_reason(ended: Sequence[ObservedAllocation], gap: Interval) -> Reason:
     """Return why a run ended that Nomad did not stop on purpose. The *ended* allocations served until then."""
     if not ended:
         return Reason.CHECKS_FAIL

@@ -5,10 +5,10 @@ from collections.abc import Collection, Mapping
 from enum import Enum
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.group import Placement, Rollout
 from telemetry.jobs.observations.versions import Version
-from telemetry.jobs.spans import OPEN, Span
 from telemetry.jobs.timeline.replacements import FailedReplacement
 from telemetry.nomad.job_bodies import TaskGroup
 
@@ -20,8 +20,8 @@ __all__ = [
     "ObservedAllocation",
     "Reason",
     "Services",
-    "Status",
-    "StatusSpan",
+    "ServingStatus",
+    "StatusInterval",
     "Timeline",
 ]
 
@@ -29,7 +29,7 @@ CATALOG = "/catalog"
 """Stands for Nomad's catalog among the names of services. No service has a slash in its name."""
 
 
-class Status(Enum):
+class ServingStatus(Enum):
     """Whether a group serves."""
 
     SERVING = "serving"
@@ -39,34 +39,34 @@ class Status(Enum):
 
 
 class Reason(Enum):
-    """Why a span has its status."""
+    """Why an interval has its status."""
 
-    RUNS = Status.SERVING, "an allocation serves"
+    RUNS = ServingStatus.SERVING, "an allocation serves"
 
-    TASK_FAILED = Status.DOWN, "a task failed"
-    TASK_ENDED = Status.DOWN, "a task was ended or restarted"
-    CHECKS_FAIL = Status.DOWN, "a service passes its checks on no allocation"
-    UNREACHABLE = Status.DOWN, "users cannot reach its allocations"
-    CLIENT_LOST = Status.DOWN, "its client was lost"
-    REVERTED = Status.DOWN, "a revert stopped the job"
-    NOT_PLACED = Status.DOWN, "no allocation is placed"
-    STARTING = Status.DOWN, "its allocations are starting"
-    START_FAILED = Status.DOWN, "an allocation failed while the group was starting"
+    TASK_FAILED = ServingStatus.DOWN, "a task failed"
+    TASK_ENDED = ServingStatus.DOWN, "a task was ended or restarted"
+    CHECKS_FAIL = ServingStatus.DOWN, "a service passes its checks on no allocation"
+    UNREACHABLE = ServingStatus.DOWN, "users cannot reach its allocations"
+    CLIENT_LOST = ServingStatus.DOWN, "its client was lost"
+    REVERTED = ServingStatus.DOWN, "a revert stopped the job"
+    NOT_PLACED = ServingStatus.DOWN, "no allocation is placed"
+    STARTING = ServingStatus.DOWN, "its allocations are starting"
+    START_FAILED = ServingStatus.DOWN, "an allocation failed while the group was starting"
 
-    UPDATE = Status.STOPPED, "Nomad stopped it for an update"
-    DRAIN = Status.STOPPED, "Nomad stopped it for a drain or on request"
-    SCALED_TO_ZERO = Status.STOPPED, "it is scaled to zero"
+    UPDATE = ServingStatus.STOPPED, "Nomad stopped it for an update"
+    DRAIN = ServingStatus.STOPPED, "Nomad stopped it for a drain or on request"
+    SCALED_TO_ZERO = ServingStatus.STOPPED, "it is scaled to zero"
 
-    NO_RECORD = Status.UNKNOWN, "Nomad has no record of an allocation"
-    DISCONNECTED = Status.UNKNOWN, "its client is disconnected"
-    CHECKS_UNREADABLE = Status.UNKNOWN, "its checks cannot be read"
+    NO_RECORD = ServingStatus.UNKNOWN, "Nomad has no record of an allocation"
+    DISCONNECTED = ServingStatus.UNKNOWN, "its client is disconnected"
+    CHECKS_UNREADABLE = ServingStatus.UNKNOWN, "its checks cannot be read"
 
-    def __init__(self, status: Status, text: str) -> None:
+    def __init__(self, status: ServingStatus, text: str) -> None:
         self.status = status
         self.text = text
 
 
-class StatusSpan(NamedTuple):
+class StatusInterval(NamedTuple):
     """A period with one status and reason."""
 
     start: float
@@ -74,14 +74,14 @@ class StatusSpan(NamedTuple):
     reason: Reason
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ServingStatus:
         """Whether the group served."""
         return self.reason.status
 
     @property
     def is_failure(self) -> bool:
         """Whether the group was down, and was not merely starting."""
-        return self.status is Status.DOWN and self.reason is not Reason.STARTING
+        return self.status is ServingStatus.DOWN and self.reason is not Reason.STARTING
 
 
 class Blocked(NamedTuple):
@@ -124,7 +124,7 @@ class Services(NamedTuple):
     failing: Mapping[str, int] = {}
     """The services that pass on no serving allocation, each with its number of failing allocations."""
     is_failing_everywhere: bool = False
-    """Whether the last span rests on a failing check."""
+    """Whether the last interval rests on a failing check."""
     requested: frozenset[str] = frozenset()
     """The serving allocations whose checks were requested."""
     unread: frozenset[str] = frozenset()
@@ -177,14 +177,14 @@ class Services(NamedTuple):
 class Timeline(NamedTuple):
     """What is true of a group. `timeline_of` builds it."""
 
-    spans: tuple[StatusSpan, ...]
+    intervals: tuple[StatusInterval, ...]
     """They cover all time, in order and without gaps."""
-    runs: tuple[Span, ...]
+    runs: tuple[Interval, ...]
     """The periods in which the group served. While checks cannot be read, their last results count."""
     failed_replacements: Mapping[float, FailedReplacement]
     """For the start of each gap that began on purpose, the first replacement of its rollout or drain that failed."""
-    after_unread_stop: tuple[StatusSpan, ...]
-    """The spans after the stop of an allocation whose checks are unread, on the assumption that it had recovered."""
+    after_unread_stop: tuple[StatusInterval, ...]
+    """The intervals after the stop of an allocation whose checks are unread, on the assumption that it had recovered."""
     began_at: float
     """From when the allocations that Nomad still has can show an outage; `OPEN` if they cannot."""
     disconnected_at: float
@@ -210,9 +210,9 @@ class Timeline(NamedTuple):
     at_maximum_since: float | None
 
     @property
-    def present(self) -> StatusSpan:
-        """The span that goes on."""
-        return self.spans[-1]
+    def present(self) -> StatusInterval:
+        """The interval that goes on."""
+        return self.intervals[-1]
 
     @property
     def spec(self) -> TaskGroup:
@@ -252,9 +252,9 @@ class Timeline(NamedTuple):
         """Return a job version of the group, if it is known."""
         return next((version for version in (self.version, *self.earlier_versions) if version.number == number), None)
 
-    def spans_from(self, moment: float) -> tuple[StatusSpan, ...]:
-        """Return the span that contains *moment*, and all later ones."""
-        return self.spans[bisect_right(self.spans, moment, key=lambda span: span.end) :]
+    def intervals_from(self, moment: float) -> tuple[StatusInterval, ...]:
+        """Return the interval that contains *moment*, and all later ones."""
+        return self.intervals[bisect_right(self.intervals, moment, key=lambda interval: interval.end) :]
 
     def running_since(self, moment: float) -> float:
         """Return the start of the run that contains *moment*, or `OPEN` if the group did not serve then."""

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.observations.delays import NEXT_MIGRATION_SECONDS
 from telemetry.jobs.observations.versions import Versions
-from telemetry.jobs.spans import OPEN
 
 
 class FailedReplacement(NamedTuple):
@@ -84,7 +84,7 @@ class Replacements:
         yield allocation.failed_at
         yield allocation.unhealthy_at
         yield from (failure.seconds for failure in allocation.faults.failures)
-        # Nomad does not judge the health of every job, so a passing check also shows that the allocation came up.
+        # Nomad does not evaluate the health of every job, so a passing check also shows that the allocation came up.
         has_come_up = allocation.was_healthy or allocation.id in self._passing
         deadline = self._deadline(allocation)
         if not has_come_up and deadline <= min(stopped_at, allocation.end.stopped_at):

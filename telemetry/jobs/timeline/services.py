@@ -6,31 +6,31 @@ allocation whose checks were not read counts as passing.
 
 from collections.abc import Sequence
 
+from telemetry.jobs.intervals import OPEN, Interval, union, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import Checks, Instance, Results, Source
+from telemetry.jobs.observations.checks import Checks, CheckSource, Instance, Results
 from telemetry.jobs.observations.delays import RESULT_SECONDS
 from telemetry.jobs.observations.group import Observations
-from telemetry.jobs.spans import OPEN, Span, union, without
 from telemetry.jobs.timeline.model import Services
 
 _NO_SERVICES = Services()
 
 
-def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Span]:
+def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Interval]:
     """Return when a service that has passed before failed on all running allocations."""
-    outages: list[Span] = []
+    outages: list[Interval] = []
     for service in checks.passed:
         failing = []
         for allocation in allocations:
             ended_at = allocation.ran[-1].end if allocation.ran else allocation.created_at
             failures = _failures(checks, allocation, service)
-            failing += [Span(failure.start, min(failure.end, ended_at)) for failure in failures]
+            failing += [Interval(failure.start, min(failure.end, ended_at)) for failure in failures]
         if failing:
             outages += without(union(failing), _passing(checks, allocations, service))
     return union(outages)
 
 
-def outages_despite_disconnection(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Span]:
+def outages_despite_disconnection(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Interval]:
     """Return when a service was down that no allocation on a disconnected client offers.
 
     A disconnected primary last failed the replica's service and passed its own, so it does not offer the replica's.
@@ -43,12 +43,12 @@ def outages_despite_disconnection(checks: Checks, allocations: Sequence[Observed
         passing = _passing(checks, allocations, service)
         if not is_elsewhere or not passing:
             continue
-        gaps = without([Span(passing[0].start, OPEN)], passing)
+        gaps = without([Interval(passing[0].start, OPEN)], passing)
         outages += [gap for gap in gaps if not any(each.was_stopped_at(gap.start) for each in allocations)]
     return union(outages)
 
 
-def services_of(observed: Observations, outages: Sequence[Span]) -> Services:
+def services_of(observed: Observations, outages: Sequence[Interval]) -> Services:
     """Return the present state of the services. *outages* is the result of `check_outages`."""
     checks = observed.checks
     if not checks.services:
@@ -98,22 +98,22 @@ def _merged(of_providers: Sequence[Results]) -> dict[str, bool]:
 def _unreadable_since(checks: Checks, serving: Sequence[ObservedAllocation]) -> dict[str, float]:
     found = {}
     for provider in checks.providers:
-        asked = (checks.results.get(Source(allocation.id, provider)) for allocation in serving)
+        asked = (checks.results.get(CheckSource(allocation.id, provider)) for allocation in serving)
         since = max((results.unreadable_since for results in asked if results is not None), default=OPEN)
         if since != OPEN:
             found[provider] = since
     return found
 
 
-def _failures(checks: Checks, allocation: ObservedAllocation, service: str) -> list[Span]:
+def _failures(checks: Checks, allocation: ObservedAllocation, service: str) -> list[Interval]:
     saved_at = checks.saved_failures.get(Instance(allocation.id, service))
     if saved_at is not None and checks.was_saved_in_outage and not allocation.is_wanted:
-        return [Span(saved_at, OPEN)]  # It ended before this process could read it, so nobody saw a recovery.
+        return [Interval(saved_at, OPEN)]  # It ended before this process could read it, so nobody saw a recovery.
     return [failure for results in checks.of(allocation.id) for failure in results.failing.get(service, ())]
 
 
-def _passing(checks: Checks, allocations: Sequence[ObservedAllocation], service: str) -> list[Span]:
-    passing: list[Span] = []
+def _passing(checks: Checks, allocations: Sequence[ObservedAllocation], service: str) -> list[Interval]:
+    passing: list[Interval] = []
     for allocation in allocations:
         own = checks.of(allocation.id)
         has_checks = any(results.passes for results in own)

@@ -2,7 +2,7 @@
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
 from tests.alert_rules.case_table import GAP, given, row, since, table, until, window
 from tests.alert_rules.cases.records import edges, judges, record
 

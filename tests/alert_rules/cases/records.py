@@ -6,7 +6,7 @@ from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, labels_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
 from tests.alert_rules.case import Case, fires
 from tests.alert_rules.case_series import NOT_NEW, led, up
 

@@ -11,7 +11,7 @@ from compose.inspection.check.facts import Expected, JobFacts, LoadedRule
 from compose.inspection.check.region import SIZES, typical
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import raft
-from telemetry.judging.quorum import Quorum
+from telemetry.cluster.quorum import Quorum
 from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Sample, read_exposition
@@ -382,9 +382,9 @@ def test_rules_that_are_not_loaded_or_fail_are_errors(facts):
 
 def test_without_settings_two_rules_stand_for_all(facts):
     """Which alerts are switched off is in the settings alone."""
-    signs = tuple(LoadedRule(name=name) for name in ("outrider:servers_expected", "Watchdog"))
+    evidence = tuple(LoadedRule(name=name) for name in ("outrider:servers_expected", "Watchdog"))
     none = replace(with_prometheus(facts, rules=(LoadedRule(name="other"),)), settings=None)
-    some = replace(with_prometheus(facts, rules=signs), settings=None)
+    some = replace(with_prometheus(facts, rules=evidence), settings=None)
 
     assert ["rules"] == [each[0] for each in found(none)]
     assert [] == found(some)

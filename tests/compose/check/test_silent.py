@@ -4,7 +4,7 @@ import pytest
 
 from alert_rules.alerts import SPECS
 from compose.inspection.check.silent import silent_alerts
-from telemetry.judging.figures import FIGURES
+from telemetry.cluster.figures import FIGURES
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
 OF_READS = {"NomadClientFlapping", "NomadServiceInstanceStale"}

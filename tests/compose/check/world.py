@@ -22,7 +22,7 @@ from compose.inspection.check.needed import (
     shortest_window_seconds,
     written_rules,
 )
-from telemetry.judging.quorum import Quorum
+from telemetry.cluster.quorum import Quorum
 from telemetry.shared.scraped import read_exposition
 from tests.compose.check.fakes import GOLDEN, golden
 

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from telemetry.judging.causes import Cause, CauseKind
+from telemetry.alerting.causes import Cause, CauseKind
 from tests.compose.delivery.world import GROUP_INTERVAL, START, World
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "1"))
@@ -39,12 +39,12 @@ def test_each_receiver_knows_which_jobs_are_down(seed):
     world = World(serves=chance.choice([1, 2]), alertmanagers=chance.choice([1, 2]))
     down_at, outages = {}, 0
     for _ in range(25):
-        origin = chance.choice([None, Cause(CauseKind.CLIENTS, "c1", world.now)])
+        cause = chance.choice([None, Cause(CauseKind.CLIENTS, "c1", world.now)])
         for job in chance.sample(JOBS, chance.choice([1, 1, 4])):
             if down_at.pop(job, None) is None:
                 down_at[job] = world.now - START
                 outages += job in OF_TEAM
-                world.down(job, team="shop" if job in OF_TEAM else "", origin=origin)
+                world.down(job, team="shop" if job in OF_TEAM else "", cause=cause)
             else:
                 world.up(job)
         read = len(world.alertmanager.notifications)

@@ -7,10 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, PostedAlert
-from compose.serve.delivery.stamps import STAMP
-from telemetry.judging.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Basis, Finding
+from compose.serve.outbox.stamps import STAMP
+from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import AlertEvidence
+from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import SETTINGS, START, World
 
 LOST = Cause(CauseKind.CLIENTS, "c1", START)
@@ -67,13 +68,15 @@ def test_an_alertmanager_that_was_cut_off_gets_the_end_much_later():
 
 @pytest.mark.parametrize("jobs", ["a", "abc"])
 def test_a_serve_without_state_takes_over_the_records(jobs):
-    world = World().down(*jobs, basis=Basis(("http",), 7), revert_to=3).wait(30)
+    world = World().down(*jobs, evidence=AlertEvidence(("http",), 7), revert_to=3).wait(30)
     before = [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
     world.serve.start(keeps_state=False)
     world.serve.can_see = False
     world.up(*jobs).wait(100)
 
-    assert {Basis(("http",), 7)} == {record.basis for record in world.serve.board.ledger.open(JOB_DOWN).values()}
+    assert {AlertEvidence(("http",), 7)} == {
+        record.evidence for record in world.serve.region_state.alert_store.open(JOB_DOWN).values()
+    }
     assert before == [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
     world.serve.can_see = True
     assert [f"{' '.join(jobs)}/", f"/{' '.join(jobs)}"] == world.wait(20).got()
@@ -193,14 +196,14 @@ def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world)
 
 
 def test_the_first_later_job_is_announced_within_a_minute_and_the_end_at_once(world):
-    assert ["a/", "a b/"] == world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(45).got()
-    assert ["a/", "a b/"] == world.down("c", origin=LOST).up("a").wait(200).got()
+    assert ["a/", "a b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(45).got()
+    assert ["a/", "a b/"] == world.down("c", cause=LOST).up("a").wait(200).got()
     assert ["b c/a"] == world.wait(100).got()[2:]
     assert ["/b c"] == world.up("b", "c").wait(20).got()[3:]
 
 
 def test_a_team_waits_for_no_update_and_sees_no_other_job(world):
-    world.down("a", origin=LOST).wait(5).down("b", team="shop", origin=LOST).wait(3)
+    world.down("a", cause=LOST).wait(5).down("b", team="shop", cause=LOST).wait(3)
 
     assert (["a/"], ["b/"]) == (world.got(), world.got("shop"))
     lists = {
@@ -214,12 +217,12 @@ def test_a_team_waits_for_no_update_and_sees_no_other_job(world):
 def test_a_silence_on_the_first_job_holds_no_other_back(world):
     world.alertmanager.silenced.add("a")
 
-    assert ["b/"] == world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(15).got()
+    assert ["b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(15).got()
 
 
 def test_an_incident_is_open_while_its_culprit_is_down(world):
-    origin = Cause(CauseKind.JOB, "db", namespace="default")
-    world.down("db").wait(60).down("a", "b", origin=origin).wait(60).up("a", "b").wait(700)
+    cause = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", cause=cause).wait(60).up("a", "b").wait(700)
 
     assert ["db/", "a b/"] == world.got()
     assert {None, "default/db"} == {each.labels.get("caused_by") for each in world.alertmanager.firing()}
@@ -227,7 +230,7 @@ def test_an_incident_is_open_while_its_culprit_is_down(world):
 
 
 def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
-    world.down("a", "b", origin=LOST).wait(100)
+    world.down("a", "b", cause=LOST).wait(100)
     world.findings[JOB_DOWN]["other group"] = Finding(("default", "a", "other"), "It failed.")
 
     assert ["a b/", "a/"] == world.wait(5).up("a").wait(400).got()
@@ -235,21 +238,21 @@ def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
 
 
 def test_a_job_that_an_update_called_over_is_announced_again_within_a_minute(world):
-    world.down("a", origin=LOST).wait(5).down("b", origin=LOST).up("a").wait(50)
+    world.down("a", cause=LOST).wait(5).down("b", cause=LOST).up("a").wait(50)
 
-    assert ["a/", "b/a", "a b/"] == world.down("a", origin=LOST).wait(45).got()
+    assert ["a/", "b/a", "a b/"] == world.down("a", cause=LOST).wait(45).got()
 
 
 def test_a_silenced_job_does_not_use_up_the_early_update(world):
     world.alertmanager.silenced.add("b")
-    world.down("a", origin=LOST).wait(5).down("b", origin=LOST).wait(40)
+    world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(40)
 
-    assert ["a/", "a c/"] == world.down("c", origin=LOST).wait(45).got()
+    assert ["a/", "a c/"] == world.down("c", cause=LOST).wait(45).got()
 
 
 def test_a_reboot_of_the_monitoring_does_not_resolve_an_incident_whose_culprit_is_down(world):
-    origin = Cause(CauseKind.JOB, "db", namespace="default")
-    world.down("db").wait(60).down("a", "b", origin=origin).wait(60).up("a").wait(260).up("b").wait(10)
+    cause = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", cause=cause).wait(60).up("a").wait(260).up("b").wait(10)
     world.alertmanager.restart()
     for serve in world.serves:
         serve.start()
@@ -259,7 +262,7 @@ def test_a_reboot_of_the_monitoring_does_not_resolve_an_incident_whose_culprit_i
 
 
 def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(world):
-    world.down("a", "b", "c", origin=LOST).wait(60).up("a", "b").wait(20).down("a").wait(20)
+    world.down("a", "b", "c", cause=LOST).wait(60).up("a", "b").wait(20).down("a").wait(20)
     world.alertmanager.restart()
     for serve in world.serves:
         serve.start()
@@ -269,9 +272,9 @@ def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(wo
 
 
 def test_an_update_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_page_yet():
-    world = World().down("a", "b", origin=LOST).wait(60).up("a").wait(60)
+    world = World().down("a", "b", cause=LOST).wait(60).up("a").wait(60)
     interrupted = {("default", "a", "g")}
-    world.serve.board.workload = Mock(is_interrupted=interrupted.__contains__)
+    world.serve.region_state.workload = Mock(is_interrupted=interrupted.__contains__)
 
     assert ["a b/"] == world.wait(300).got()
     interrupted.clear()

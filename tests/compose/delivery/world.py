@@ -6,18 +6,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from alert_rules.messages import Messages
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, AlertStatus, ListedAlert
-from compose.serve.delivery import entries
-from compose.serve.delivery.entries import fingerprint_of
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.sender import Sender, Source
+from compose.serve.alertmanager.sender import Sender
+from compose.serve.outbox import entries
+from compose.serve.outbox.entries import fingerprint_of
+from compose.serve.outbox.feed import OutboxFeed
+from compose.serve.outbox.messages import Messages
+from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
-from telemetry.exporting.state.board import Board
-from telemetry.exporting.state.memory import Memory
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.results import Clear, Finding
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.alerts import JOB_DOWN, Thresholds
-from telemetry.judging.records import Clear, Finding
 
 SETTINGS = """\
 cluster: demo
@@ -143,28 +145,30 @@ class Serve:
         stored = entries.decoded(entries.encoded(self.outbox.entries.values())) if keeps_state else ()
         exporter = ExporterSettings(
             servers=settings.description.regions[0].servers,
-            memory=Memory(self.board.ledger.records() if keeps_state else []),
+            saved_state=SavedState(self.region_state.alert_store.records() if keeps_state else []),
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)}), end_wait_seconds=0),
         )
-        self.board = Board(exporter, world.now, world.now)
+        self.region_state = RegionState(exporter, world.now, world.now)
         self.outbox = Outbox(Messages(settings.rules, "demo", "global", settings.description.external_labels), stored)
         self.outbox.instance, self.outbox.other_instances = self.name, self.others
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]
-        source = Source(outbox=self.outbox, board=self.board, clock=world, host_clock=world, alertmanagers=urls)
-        self.senders = [Sender(source, url, api) for url, api in zip(urls, world.alertmanagers, strict=True)]
+        feed = OutboxFeed(
+            outbox=self.outbox, region_state=self.region_state, clock=world, host_clock=world, alertmanagers=urls
+        )
+        self.senders = [Sender(feed, url, api) for url, api in zip(urls, world.alertmanagers, strict=True)]
         self.is_running = self.can_see = True
 
     def tick(self):
-        world, ledger = self.world, self.board.ledger
+        world, alert_store = self.world, self.region_state.alert_store
         for number, peer in enumerate(world.serves):
             if peer is not self and peer.is_running and not world.is_split:
-                self.board.peers.note(str(number), peer.board.ledger.records(), world.now)
-                ledger.learn(peer.board.ledger.records(), world.now)
-        ledger.judge({}, world.now)
+                self.region_state.peers.note(str(number), peer.region_state.alert_store.records(), world.now)
+                alert_store.learn(peer.region_state.alert_store.records(), world.now)
+        alert_store.evaluate({}, world.now)
         if self.can_see:
             for alert, found in world.findings.items():
-                ledger.judge(
-                    {alert: [*map(Clear, ledger.open(alert)), *(() if self.sees_no_fault else found.values())]},
+                alert_store.evaluate(
+                    {alert: [*map(Clear, alert_store.open(alert)), *(() if self.sees_no_fault else found.values())]},
                     world.now,
                 )
         for sender in self.senders:

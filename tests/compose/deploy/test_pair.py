@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
+from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED
-from alert_rules.promised import PROMISES
 from alert_rules.rule_set import NOMAD_FILE, computed_seconds, rule_files, rule_set
 from compose.commands import deploy as command
 from compose.commands.report import report_command
@@ -59,7 +59,10 @@ def test_an_outage_that_takes_the_first_copy_pages_in_time(alert):
     """The second Alertmanager still waits for the first."""
     rules = replace(SHIPPED, has_serve=True)
 
-    assert PROMISES[alert].seconds >= computed_seconds(rule_set(rules).alert(alert), rules.times) + PEER_WAIT_SECONDS
+    assert (
+        BY_NAME[alert].promise.seconds
+        >= computed_seconds(rule_set(rules).alert(alert), rules.times) + PEER_WAIT_SECONDS
+    )
 
 
 def test_each_copy_links_to_itself():

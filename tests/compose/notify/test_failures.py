@@ -14,12 +14,12 @@ from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerRefused, Alertmanagers
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import Notification, State
-from compose.serve.notify.service import Failure, NotSent
+from compose.serve.notify.notifications import Notification, NotificationState
+from compose.serve.notify.service import NotSent, SendFailure
 from compose.serve.notify.urls import given_urls, services_of
 from tests.certificates import Authority
 
-PAGE = Notification(keys=("k1",), at=0, state=State.CRITICAL, subject="web", lines=("It failed.",))
+PAGE = Notification(keys=("k1",), at=0, state=NotificationState.CRITICAL, subject="web", lines=("It failed.",))
 HANG, DROP = "hang", "drop"
 
 
@@ -124,13 +124,13 @@ def outcome(service, notification=PAGE):
 @pytest.mark.parametrize(
     ("answer", "failure", "words"),
     [
-        (401, Failure.UNAVAILABLE, "refuses the login"),
-        (403, Failure.REFUSED, "password or token"),
-        *((status, Failure.UNAVAILABLE, str(status)) for status in (404, 408, 429, 502, 503)),
-        *((status, Failure.REFUSED, str(status)) for status in (400, 413, 418, 422, 500)),
-        (504, Failure.UNANSWERED, "504"),
-        (HANG, Failure.UNANSWERED, "in time"),
-        (DROP, Failure.UNANSWERED, "closes the connection"),
+        (401, SendFailure.UNAVAILABLE, "refuses the login"),
+        (403, SendFailure.REFUSED, "password or token"),
+        *((status, SendFailure.UNAVAILABLE, str(status)) for status in (404, 408, 429, 502, 503)),
+        *((status, SendFailure.REFUSED, str(status)) for status in (400, 413, 418, 422, 500)),
+        (504, SendFailure.UNANSWERED, "504"),
+        (HANG, SendFailure.UNANSWERED, "in time"),
+        (DROP, SendFailure.UNANSWERED, "closes the connection"),
     ],
 )
 def test_the_failure_of_each_http_answer(listen, answer, failure, words):
@@ -146,15 +146,15 @@ def test_the_failure_of_each_http_answer(listen, answer, failure, words):
     ("replies", "failure", "words"),
     [
         ({}, None, ""),
-        ({"": "421 busy"}, Failure.UNAVAILABLE, "421"),
-        ({"": HANG}, Failure.UNAVAILABLE, "in time"),
-        ({"AUTH": "535 no"}, Failure.UNAVAILABLE, "refuses the login"),
-        ({"MAIL": "530 log in first"}, Failure.UNAVAILABLE, "refuses the login"),
-        ({"RCPT": DROP}, Failure.UNAVAILABLE, "closes the connection"),
-        ({"RCPT": "550 unknown"}, Failure.REFUSED, "refuses the recipient"),
-        ({".": "550 spam: connection timed out"}, Failure.REFUSED, "refuses the message"),
-        ({".": HANG}, Failure.UNANSWERED, "in time"),
-        ({".": DROP}, Failure.UNANSWERED, "closes the connection"),
+        ({"": "421 busy"}, SendFailure.UNAVAILABLE, "421"),
+        ({"": HANG}, SendFailure.UNAVAILABLE, "in time"),
+        ({"AUTH": "535 no"}, SendFailure.UNAVAILABLE, "refuses the login"),
+        ({"MAIL": "530 log in first"}, SendFailure.UNAVAILABLE, "refuses the login"),
+        ({"RCPT": DROP}, SendFailure.UNAVAILABLE, "closes the connection"),
+        ({"RCPT": "550 unknown"}, SendFailure.REFUSED, "refuses the recipient"),
+        ({".": "550 spam: connection timed out"}, SendFailure.REFUSED, "refuses the message"),
+        ({".": HANG}, SendFailure.UNANSWERED, "in time"),
+        ({".": DROP}, SendFailure.UNANSWERED, "closes the connection"),
     ],
 )
 def test_the_failure_of_each_smtp_answer(listen, replies, failure, words):
@@ -177,7 +177,7 @@ def test_a_message_that_never_left_is_not_unanswered(listen, url, listens):
         if listens:
             port.listen()
 
-        assert Failure.UNAVAILABLE is outcome(service_at(url.format(port.getsockname()[1])))[0]
+        assert SendFailure.UNAVAILABLE is outcome(service_at(url.format(port.getsockname()[1])))[0]
 
 
 @pytest.mark.parametrize(
@@ -190,7 +190,7 @@ def test_only_a_redirect_that_keeps_the_message_is_followed(listen, status, path
 
     failure, reason = outcome(service_at(f"json://{proxy.address}/s3cret"))
 
-    assert (None if is_sent else Failure.UNAVAILABLE) is failure
+    assert (None if is_sent else SendFailure.UNAVAILABLE) is failure
     assert is_sent != ("redirects" in reason)
     assert ([("POST", path, proxy.seen[0][2])] if is_sent else []) == target.seen
 
@@ -235,7 +235,7 @@ def test_the_trust_store_counts(listen, secured, monkeypatch, variable, has_prox
         monkeypatch.setenv("https_proxy", f"http://{proxy.address}")
     service = service_at(f"jsons://{server.address}/")
     heartbeat = Heartbeat(f"https://{server.address}/", lambda: True)
-    assert (Failure.UNAVAILABLE, "its TLS certificate is not accepted") == outcome(service)
+    assert (SendFailure.UNAVAILABLE, "its TLS certificate is not accepted") == outcome(service)
 
     monkeypatch.setenv(variable, authority)
     heartbeat.beat()
@@ -250,7 +250,7 @@ def test_a_redirect_never_drops_tls(listen, secured, monkeypatch):
     target = listen(Web, lambda _: 200)
     server.answer = lambda _: (308, f"http://{target.address}/")
 
-    assert Failure.UNAVAILABLE is outcome(service_at(f"jsons://{server.address}/"))[0]
+    assert SendFailure.UNAVAILABLE is outcome(service_at(f"jsons://{server.address}/"))[0]
     assert [] == target.seen
 
 

@@ -8,10 +8,10 @@ import pytest
 from alert_rules.alerts import inhibitions
 from compose.serve.notify import backlog
 from compose.serve.notify.notifications import decoded
-from telemetry.jobs.sight import Blindness
-from telemetry.judging import alerts
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Finding
+from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.results import Finding
+from telemetry.jobs.visibility import StaleReason
 from tests.compose.notify.world import MESSAGES, Recorder, World
 
 DRIVER = Cause(CauseKind.DRIVER, "docker")
@@ -84,12 +84,12 @@ def test_an_outage_that_ends_while_the_service_refuses_wakes_nobody():
     world = World()
     world.phone.refuses = True
     world.down("web").wait(60).up("web").down("db").wait(60).restart().wait(1)
-    assert "Unsent: 3 messages" in next(world.notifier.troubles()).text
+    assert "Unsent: 3 messages" in next(world.notifier.problems()).text
 
     world.phone.refuses = False
     assert ["CRITICAL", "critical", "resolved"] == sorted(world.wait(10).phone.states)
     assert ["critical", "resolved"] == [state for state in world.phone.states if state != "CRITICAL"]
-    assert [] == list(world.notifier.troubles())
+    assert [] == list(world.notifier.problems())
 
 
 def test_a_corrected_url_gets_the_unsent_messages_and_an_added_one_the_open_pages():
@@ -116,7 +116,7 @@ def test_a_full_disk_delays_no_page():
     world.is_disk_full = True
 
     assert ["CRITICAL"] == world.down("web").wait(30).phone.states
-    assert "cannot be saved" in next(world.notifier.troubles()).text
+    assert "cannot be saved" in next(world.notifier.problems()).text
 
 
 def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch, caplog):
@@ -134,7 +134,7 @@ def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch
 
 def test_long_blindness_pages_as_a_new_incident_and_the_end_closes_both():
     world = fire(World(), alerts.JOBS_UNWATCHED)
-    world.board.sight.lose(Blindness.DENIED)
+    world.region_state.visibility.lose(StaleReason.DENIED)
     assert ["warning"] == world.wait(800).phone.states
     world.wait(100).findings[alerts.JOBS_UNWATCHED].clear()
 
@@ -144,7 +144,7 @@ def test_long_blindness_pages_as_a_new_incident_and_the_end_closes_both():
 
 def test_200_jobs_that_recover_over_ten_minutes_wake_once():
     jobs = [f"job-{number}" for number in range(200)]
-    world = World().down(*jobs, origin=DRIVER).wait(30)
+    world = World().down(*jobs, cause=DRIVER).wait(30)
     for job in jobs:
         world.up(job).wait(3, step=3)
 
@@ -178,7 +178,7 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
         jobs = rng.sample("abcdef", rng.randint(1, 4))
         match rng.choice(("down", "down", "up", "up", "refuse", "kill", "kill in request")):
             case "down":
-                world.down(*(job for job in jobs if job not in down_since), origin=rng.choice((None, DRIVER)))
+                world.down(*(job for job in jobs if job not in down_since), cause=rng.choice((None, DRIVER)))
                 down_since = dict.fromkeys(jobs, world.now) | down_since
             case "up":
                 world.up(*jobs)

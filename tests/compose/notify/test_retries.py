@@ -4,12 +4,12 @@ from itertools import pairwise
 
 import pytest
 
-from compose.serve.notify.notifications import Notification, State, Unsent
-from compose.serve.notify.schedule import Schedule
-from compose.serve.notify.service import Failure, NotSent
+from compose.serve.notify.notifications import Notification, NotificationState, Unsent
+from compose.serve.notify.schedule import RetrySchedule
+from compose.serve.notify.service import NotSent, SendFailure
 from compose.serve.notify.texts import DOWN_AGAIN
-from telemetry.jobs.sight import Blindness
-from telemetry.judging import alerts
+from telemetry.alerting import alerts
+from telemetry.jobs.visibility import StaleReason
 from tests.compose.notify.test_notifier import fire
 from tests.compose.notify.world import World
 
@@ -18,7 +18,7 @@ def about(job, failure):
     return lambda notification, _: failure if job in notification.subject else None
 
 
-@pytest.mark.parametrize("failure", Failure)
+@pytest.mark.parametrize("failure", SendFailure)
 def test_a_message_that_always_fails_delays_no_other_incident(failure):
     world = World()
     world.phone.fails = about("web", failure)
@@ -26,13 +26,13 @@ def test_a_message_that_always_fails_delays_no_other_incident(failure):
     world.down("web").wait(600).down("db").wait(4)
 
     assert ["CRITICAL: NomadJobDown default/db in demo/global"] == [each.title for each in world.phone.got]
-    assert "Unsent: 1 message" in next(world.notifier.troubles()).text
+    assert "Unsent: 1 message" in next(world.notifier.problems()).text
 
 
 def test_a_request_that_hangs_leaves_the_other_incidents_due():
-    page = Notification(keys=("a",), at=0.0, state=State.CRITICAL, subject="", lines=())
+    page = Notification(keys=("a",), at=0.0, state=NotificationState.CRITICAL, subject="", lines=())
     waiting = {name: [Unsent(notification=page, services=["phone"])] for name in "ab"}
-    schedule = Schedule()
+    schedule = RetrySchedule()
 
     attempts = [schedule.begin(waiting, [], now) for now in (0.0, 2.0, 4.0)]
 
@@ -40,10 +40,12 @@ def test_a_request_that_hangs_leaves_the_other_incidents_due():
 
 
 def test_a_retry_that_hangs_replaces_the_earlier_reason():
-    page = Notification(keys=("a",), at=0.0, state=State.CRITICAL, subject="", lines=())
+    page = Notification(keys=("a",), at=0.0, state=NotificationState.CRITICAL, subject="", lines=())
     waiting = {"a": [Unsent(notification=page, services=["phone"])]}
-    schedule = Schedule()
-    schedule.failed(schedule.begin(waiting, [], 0.0), NotSent("it redirects", Failure.UNAVAILABLE), 0.0, is_page=True)
+    schedule = RetrySchedule()
+    schedule.failed(
+        schedule.begin(waiting, [], 0.0), NotSent("it redirects", SendFailure.UNAVAILABLE), 0.0, is_page=True
+    )
 
     schedule.begin(waiting, [], 5.0)
 
@@ -52,7 +54,7 @@ def test_a_retry_that_hangs_replaces_the_earlier_reason():
 
 def test_the_short_form_follows_a_refusal_at_once():
     world = World()
-    world.phone.fails = lambda _, is_short: None if is_short else Failure.REFUSED
+    world.phone.fails = lambda _, is_short: None if is_short else SendFailure.REFUSED
 
     world.down("web").wait(4)
 
@@ -61,7 +63,7 @@ def test_the_short_form_follows_a_refusal_at_once():
 
 def test_the_pause_after_a_time_out_doubles_up_to_five_minutes():
     world = World()
-    world.phone.fails = lambda *_: Failure.UNANSWERED
+    world.phone.fails = lambda *_: SendFailure.UNANSWERED
 
     world.down("web").wait(1_200)
 
@@ -79,19 +81,19 @@ def test_a_service_that_is_down_gets_one_retry_at_a_time():
     assert 10 == len(world.wait(50).phone.attempts)
 
 
-@pytest.mark.parametrize("failure", [Failure.REFUSED, Failure.UNANSWERED])
+@pytest.mark.parametrize("failure", [SendFailure.REFUSED, SendFailure.UNANSWERED])
 def test_a_warning_that_always_fails_does_not_hold_up_the_page_of_its_incident(failure):
     world = fire(World(), alerts.JOBS_UNWATCHED)
-    world.phone.fails = lambda notification, _: failure if notification.state is State.WARNING else None
-    world.board.sight.lose(Blindness.DENIED)
+    world.phone.fails = lambda notification, _: failure if notification.state is NotificationState.WARNING else None
+    world.region_state.visibility.lose(StaleReason.DENIED)
 
     assert ["CRITICAL"] == world.wait(900).phone.states
-    assert [] == list(world.notifier.troubles())
+    assert [] == list(world.notifier.problems())
 
 
 def test_an_end_that_arrives_after_the_next_page_says_so():
     world = World().down("web").wait(60)
-    world.phone.fails = lambda notification, _: None if notification.state.is_firing else Failure.UNAVAILABLE
+    world.phone.fails = lambda notification, _: None if notification.state.is_firing else SendFailure.UNAVAILABLE
     world.up("web").wait(60).down("web").wait(60)
     world.phone.fails = lambda *_: None
 

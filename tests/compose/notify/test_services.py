@@ -20,8 +20,8 @@ from compose.commands.alert import alert_group
 from compose.lab.drill.randomized.firewall import own_network
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import ListedAlert, Notification, State
-from compose.serve.notify.service import Failure, NotSent, deliver
+from compose.serve.notify.notifications import ListedAlert, Notification, NotificationState
+from compose.serve.notify.service import NotSent, SendFailure, deliver
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError
 
@@ -34,8 +34,10 @@ OPSGENIE = "opsgenie://s3cret"
 JIRA = "jira://s3cret"
 PUSHOVER = "pover://user@s3cret"
 GOTIFY = "gotifys://gotify.invalid/s3cret"
-PAGE = Notification(keys=("k1",), at=0, state=State.CRITICAL, subject="web", lines=("It failed.",), is_loud=True)
-WARNING = replace(PAGE, state=State.WARNING, is_loud=False)
+PAGE = Notification(
+    keys=("k1",), at=0, state=NotificationState.CRITICAL, subject="web", lines=("It failed.",), is_loud=True
+)
+WARNING = replace(PAGE, state=NotificationState.WARNING, is_loud=False)
 HOSTILE = "<b>x</b> *y* [l](http://e) <!channel> <@123> @everyone"
 
 
@@ -109,7 +111,7 @@ def test_pages_are_loud_and_warnings_are_quiet(wire, url, field, loud, quiet):
 @pytest.mark.parametrize("url", [PAGERDUTY, f"{PAGERDUTY}?action=trigger&dedup=one"])
 def test_pagerduty_closes_each_incident_that_it_has_opened(wire, url):
     raised = replace(PAGE, keys=("k1", "k2"))
-    send(url, WARNING, raised, replace(raised, is_outdated=True), replace(raised, state=State.RESOLVED))
+    send(url, WARNING, raised, replace(raised, is_outdated=True), replace(raised, state=NotificationState.RESOLVED))
 
     assert ["trigger"] * 3 + ["resolve"] * 2 == wire.fields("event_action")
     assert ["k1", "k2", "k2", "k1", "k2"] == wire.fields("dedup_key")
@@ -119,7 +121,7 @@ def test_pagerduty_closes_each_incident_that_it_has_opened(wire, url):
 @pytest.mark.parametrize("url", [OPSGENIE, f"{OPSGENIE}?region=eu", JIRA])
 def test_opsgenie_and_jira_close_by_alias_after_a_restart(wire, url):
     send(url, replace(PAGE, keys=("k1", "k/2")))
-    send(url, replace(PAGE, keys=("k1", "k/2"), state=State.RESOLVED))
+    send(url, replace(PAGE, keys=("k1", "k/2"), state=NotificationState.RESOLVED))
 
     opened, *closed = wire.requests
     assert "k/2" == json.loads(opened.body)["alias"]
@@ -130,14 +132,14 @@ def test_opsgenie_and_jira_close_by_alias_after_a_restart(wire, url):
 
 
 @pytest.mark.parametrize("url", [NTFY, TELEGRAM, DISCORD, SLACK, PAGERDUTY, PUSHOVER, GOTIFY, OPSGENIE])
-@pytest.mark.parametrize("state", [State.CRITICAL, State.RESOLVED])
+@pytest.mark.parametrize("state", [NotificationState.CRITICAL, NotificationState.RESOLVED])
 def test_a_redirect_fails_with_every_plugin(wire, url, state):
     wire.answers = [302]
 
     with pytest.raises(NotSent, match=r"redirects the request .* use the final address") as raised:
         send(url, replace(PAGE, state=state))
 
-    assert (Failure.UNAVAILABLE, 1) == (raised.value.failure, len(wire.requests))
+    assert (SendFailure.UNAVAILABLE, 1) == (raised.value.failure, len(wire.requests))
 
 
 def test_two_messages_of_a_matrix_user_never_share_an_id(wire, tmp_path):

@@ -8,8 +8,8 @@ import requests
 
 from compose.serve.notify.region import Standalone
 from compose.serve.plan import Options, plan_of
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock
@@ -22,10 +22,10 @@ def serving(folder, serve, host, standalone):
     [unused] = free_ports(1)
     settings = parse_settings(f"cluster: c\nservers: [{{name: a, address: '127.0.0.1:{unused}'}}]\nserve: {serve}\n")
     plan = plan_of(settings, Options(file=folder / "outrider.yaml", api=ApiSettings()), standalone)
-    with Server(("127.0.0.1", 0)) as server:
+    with ServePort(("127.0.0.1", 0)) as server:
         port = server.server_address[1]
         server.server_address = (host, port)
-        server.service = Service(plan, folder / "state", SystemClock())
+        server.service = WatchedRegions(plan, folder / "state", SystemClock())
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield f"http://127.0.0.1:{port}"

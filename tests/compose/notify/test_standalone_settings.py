@@ -5,19 +5,20 @@ from pathlib import Path
 
 import pytest
 
+from compose.install.builder.serve_files import policy_text
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.moving import carry_state
 from compose.install.standalone.planning import StandalonePlans
 from compose.install.standalone.roster import GROWN_SECONDS, FoundServer, Roster, merged, save_roster
-from compose.serve.files import policy_text
 from compose.serve.notify.region import Standalone
 from compose.serve.plan import Options, plan_of
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.alerts import AT_MAXIMUM, QUORUM_LOST
+from telemetry.alerting.store import AlertStore
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging.alerts import AT_MAXIMUM, QUORUM_LOST, Thresholds
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.servers import Evidence, Servers
+from telemetry.cluster.servers import ServerEvaluator, ServerEvidence
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
 
@@ -132,13 +133,15 @@ def test_the_history_follows_its_own_cluster_into_the_full_installation(tmp_path
     ],
 )
 def test_silence_pages_only_without_prometheus(has_second_opinion, first, clients, paged_at):
-    ledger = Ledger(())
-    ledger.thresholds = Thresholds(has_second_opinion=has_second_opinion)
-    judge = Servers(ledger)
+    alert_store = AlertStore(())
+    alert_store.thresholds = Thresholds(has_second_opinion=has_second_opinion)
+    evaluate = ServerEvaluator(alert_store)
     for now in range(200):
-        judge.judge(Evidence(servers=dict.fromkeys("abc", Answer.SILENT if now else first), clients=clients), now)
+        evaluate.evaluate(
+            ServerEvidence(servers=dict.fromkeys("abc", Answer.SILENT if now else first), clients=clients), now
+        )
 
-    assert paged_at == next((record.opened_at for record in ledger.open(QUORUM_LOST).values()), None)
+    assert paged_at == next((record.opened_at for record in alert_store.open(QUORUM_LOST).values()), None)
 
 
 def test_the_manual_has_the_shipped_policy():

@@ -1,17 +1,18 @@
 """A real ledger, outbox and notifier on a simulated clock, with services that record what they accept."""
 
-from alert_rules.messages import Messages
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.sender import Source
-from compose.serve.notify.notifications import Stored, decoded
+from compose.serve.notify.notifications import StoredNotifications, decoded
 from compose.serve.notify.notifier import Notifier
-from compose.serve.notify.service import Failure, NotSent
+from compose.serve.notify.service import NotSent, SendFailure
+from compose.serve.outbox.feed import OutboxFeed
+from compose.serve.outbox.messages import Messages
+from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
-from telemetry.exporting.state.board import Board
-from telemetry.exporting.state.memory import Memory
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.results import Clear
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.judging.alerts import JOB_DOWN, Thresholds
-from telemetry.judging.records import Clear
 from telemetry.shared.whole_files import NotWritten
 from tests.compose.delivery import world
 
@@ -41,7 +42,7 @@ class Recorder:
         if failure := self.fails(notification, is_short):
             raise NotSent("it did not accept the message", failure)
         if self.refuses:
-            raise NotSent("it answers with HTTP status 429", Failure.UNAVAILABLE)
+            raise NotSent("it answers with HTTP status 429", SendFailure.UNAVAILABLE)
         self.got.append(notification)
         self.times.append(self.clock.now)
         if self.kills:
@@ -69,14 +70,14 @@ class World(world.World):
         """Kill the process: only what it has stored is left."""
         exporter = ExporterSettings(
             servers=SETTINGS.description.regions[0].servers,
-            memory=Memory(self.saved_records),
+            saved_state=SavedState(self.saved_records),
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, end_wait_seconds=0),
         )
-        self.board = Board(exporter, self.now, self.now)
-        stored = decoded(self.file) if self.file else Stored()
+        self.region_state = RegionState(exporter, self.now, self.now)
+        stored = decoded(self.file) if self.file else StoredNotifications()
         outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
         self.notifier = Notifier(
-            Source(outbox=outbox, board=self.board, clock=self, host_clock=self),
+            OutboxFeed(outbox=outbox, region_state=self.region_state, clock=self, host_clock=self),
             stored,
             self._store,
             lambda send: send(),
@@ -92,10 +93,10 @@ class World(world.World):
     def wait(self, seconds, step=1):
         for _ in range(0, seconds, step):
             self.now += step
-            ledger = self.board.ledger
-            self.saved_records = ledger.records()  # The state file is one evaluation behind.
+            alert_store = self.region_state.alert_store
+            self.saved_records = alert_store.records()  # The state file is one evaluation behind.
             for alert, found in self.findings.items():
-                ledger.judge({alert: [*map(Clear, ledger.open(alert)), *found.values()]}, self.now)
+                alert_store.evaluate({alert: [*map(Clear, alert_store.open(alert)), *found.values()]}, self.now)
             self.notifier.write()
             try:
                 for service in self.services:

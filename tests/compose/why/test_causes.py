@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from compose.inspection.why.answer import screen
 from compose.inspection.why.job import explain
 from telemetry.explaining.changes import changes_of
-from telemetry.explaining.evidence import Evidence
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.groups import Group
-from telemetry.jobs.wording import cause_of
+from telemetry.jobs.wording import outage_text
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Check, Evaluation, Reschedules, Service, Task, TaskLifecycle, Transition
@@ -26,7 +26,7 @@ def node(status, eligibility="eligible", *, is_draining=False, **more):
 
 def why(versions, *allocations, diffs=None, **more):
     diffs = diffs or (diff(),) * (len(versions) - 1)
-    evidence = Evidence(
+    evidence = JobEvidence(
         namespace="prod", name="web", now=NOW, versions=tuple(versions), diffs=diffs, allocations=allocations, **more
     )
     return explain(evidence, PLACE, lambda *_: ("", ""))
@@ -246,7 +246,7 @@ def test_any_evidence_gives_one_screen_of_plain_text(seed):
             allocation(rng.randrange(999), events(), each, slot=at, NodeName=text()) for at, each in enumerate(statuses)
         ]
         kind = rng.choice(["service", "system", "batch"])
-        evidence = Evidence(
+        evidence = JobEvidence(
             namespace="prod", name=text(), now=NOW, allocations=tuple(allocations), queued={"g": rng.randrange(2)},
             versions=(version(1, 500, kind=kind, deploys=rng.random() < 0.5), OLD)[: rng.choice((0, 2, 2))],
             diffs=(diff(text(), text(), text()),), evaluations=(unplaced(rng.randrange(999)),) * rng.randrange(2),
@@ -268,7 +268,7 @@ def page(*allocations):
 
 
 def cause_in_page(group):
-    return cause_of(group.timeline, group.verdict)
+    return outage_text(group.timeline, group.status)
 
 
 def restarted(ago, message):
@@ -304,7 +304,7 @@ def test_the_page_and_why_name_the_same_cause(events, status, kind, words):
 
     assert (kind, False, True) == (answer.kind, answer.is_well, "hunter2" in answer.cause)
     assert (True, True, False) == (
-        group.verdict.state.is_paged,
+        group.status.state.is_paged,
         words in cause_in_page(group),
         "hunter2" in cause_in_page(group),
     )

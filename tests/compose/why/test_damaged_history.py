@@ -10,11 +10,11 @@ from random import Random
 
 import pytest
 
-from compose.serve.chronicle import Chronicle
-from compose.serve.state import RegionState
-from telemetry.history.availability import Kind, Outcome, Run
-from telemetry.history.keeper import Keeper
-from telemetry.history.store import Store, StoreError
+from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.state import RegionFiles
+from telemetry.history.availability import IntervalKind, Outcome, StoredRun
+from telemetry.history.job_history import JobHistory
+from telemetry.history.store import HistoryStore, StoreError
 from telemetry.shared.clock import ManualClock
 from tests.compose.why.bodies import NOW, allocation, crash, event
 from tests.compose.why.test_past import DAY, WEB, write
@@ -44,12 +44,16 @@ def damage_root(store, name):
 
 @pytest.fixture(params=[None, *RELEASED], ids=lambda folder: folder.parent.name if folder else "large")
 def store(request, tmp_path):
-    store = Store(tmp_path / "history.sqlite")
+    store = HistoryStore(tmp_path / "history.sqlite")
     if request.param:
         shutil.copy(next(request.param.glob("*.sqlite")), store.path)
         return store
     times = [NOW - 100 * number for number in range(1, 400)]
-    write(store, [(WEB, Kind.DOWN, at, at + 9.5) for at in times], [(WEB, Run(at, at, Outcome.FAILED)) for at in times])
+    write(
+        store,
+        [(WEB, IntervalKind.DOWN, at, at + 9.5) for at in times],
+        [(WEB, StoredRun(at, at, Outcome.FAILED)) for at in times],
+    )
     store.save([allocation(100 + n, [*crash(99, 50), event("Driver", 1, "x" * 700 * n)]) for n in range(15)], NOW)
     return store
 
@@ -58,10 +62,10 @@ def test_a_damaged_index_loses_no_row(store):
     before = rows(store)
     damage_root(store, "by_age")
     damaged = store.path.read_bytes()
-    keeper = Keeper(store, ManualClock(0))
+    job_history = JobHistory(store, ManualClock(0))
 
-    keeper.save()
-    keeper.save()
+    job_history.save()
+    job_history.save()
 
     assert before == rows(store)
     assert damaged == Path(f"{store.path}.damaged-1").read_bytes()
@@ -88,7 +92,7 @@ def test_seeded_damage_leaves_a_sound_file_and_few_copies(store):
         damaged = store.path.read_bytes()
 
         assert damaged == store.repair().kept.read_bytes(), seed
-        Keeper(store, ManualClock(NOW)).availability(0, NOW)
+        JobHistory(store, ManualClock(NOW)).availability(0, NOW)
         for namespace, job in {row[:2] for table, row in rows(store) if table == "records"}:
             store.read(namespace, job, 0)
     assert 4 == len(list(store.path.parent.iterdir()))
@@ -96,8 +100,8 @@ def test_seeded_damage_leaves_a_sound_file_and_few_copies(store):
 
 @pytest.mark.parametrize("table", ["stretches", "jobs"])
 def test_a_lost_outage_does_not_become_uptime(tmp_path, table):
-    store = Store(tmp_path / "history.sqlite")
-    write(store, [(WEB, Kind.DOWN, NOW - DAY, NOW)])
+    store = HistoryStore(tmp_path / "history.sqlite")
+    write(store, [(WEB, IntervalKind.DOWN, NOW - DAY, NOW)])
     damage_root(store, table)
 
     store.repair()
@@ -133,10 +137,10 @@ def test_a_repair_survives_a_full_disk_and_a_crash(store, monkeypatch):
 @pytest.mark.parametrize("is_json", [True, False])
 def test_other_state_files_are_kept_and_their_readable_entries_used(tmp_path, folder, is_json):
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
-    state = RegionState(tmp_path, "production", "global")
+    state = RegionFiles(tmp_path, "production", "global")
 
     def read():
-        return state.memory(), state.agents(), Chronicle(state.incidents_file).incidents([])
+        return state.saved_state(), state.agents(), IncidentHistory(state.incidents_file).incidents([])
 
     before = read()
     damaged = {}

@@ -10,19 +10,19 @@ import msgspec
 import pytest
 import requests
 
-from compose.serve.files import POLICY_FILE, serve_files
-from compose.serve.history import HIDDEN_CULPRIT, REQUESTS_MAX
+from compose.install.builder.serve_files import POLICY_FILE, serve_files
+from compose.serve.history import HIDDEN_CAUSE, REQUESTS_MAX
 from compose.serve.plan import Options, read_plan
-from compose.serve.server import Server
-from compose.serve.service import Service
+from compose.serve.server import ServePort
+from compose.serve.service import WatchedRegions
 from compose.settings.file import parse_settings
+from telemetry.alerting.alerts import CANNOT_RESTART
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.history.keeper import SLOW_SECONDS, Trouble
+from telemetry.history.job_history import SLOW_SECONDS, HistoryProblem
 from telemetry.history.records import KEPT_SECONDS
-from telemetry.history.store import FORMAT, ROWS_EACH_MAX, Store, StoreError
-from telemetry.judging.alerts import CANNOT_RESTART
-from telemetry.judging.causes import Cause, CauseKind
-from telemetry.judging.records import Record
+from telemetry.history.store import FORMAT, ROWS_EACH_MAX, HistoryStore, StoreError
 from telemetry.shared.clock import ManualClock
 from tests.compose.why.bodies import NOW, allocation, crash, event, unplaced
 from tests.harness.waiting import wait_until
@@ -33,7 +33,7 @@ FAILED = allocation(100, crash(99, 50))
 
 @pytest.fixture
 def store(tmp_path):
-    return Store(tmp_path / "history.sqlite")
+    return HistoryStore(tmp_path / "history.sqlite")
 
 
 def test_events_that_nomad_has_overwritten_stay(store):
@@ -43,7 +43,7 @@ def test_events_that_nomad_has_overwritten_stay(store):
 
     store.save([late, early, unplaced(5)], NOW)
 
-    history = Store(store.path).read("prod", "web", NOW + KEPT_SECONDS - 60)
+    history = HistoryStore(store.path).read("prod", "web", NOW + KEPT_SECONDS - 60)
     assert (8, 1) == (len(history.allocations[0].TaskStates["app"].Events), len(history.evaluations))
     assert 0o600 == stat.S_IMODE(store.path.stat().st_mode)
     store.save([early], NOW + KEPT_SECONDS + 1)
@@ -64,7 +64,7 @@ def test_the_file_is_bounded_and_the_oldest_records_go_first(store):
     store.save([allocation(9_000, crash(8_000, 7_000 - at), slot=at) for at in range(ROWS_EACH_MAX + 50)], NOW)
     assert ROWS_EACH_MAX == len(store.read("prod", "web", NOW).allocations)
 
-    small = Store(store.path, bytes_max=100_000)
+    small = HistoryStore(store.path, bytes_max=100_000)
     small.save([allocation(900, crash(899, 800 - at), job=f"j{at}") for at in range(300)], NOW)
 
     assert store.path.stat().st_size <= 100_000
@@ -96,7 +96,7 @@ class Serving:
         ]
         self.nomad.answers["/v1/job/web/allocations"] = 200, b"[]"
         self.nomad.answers[f"/v1/client/fs/logs/{FAILED.ID}"] = 200, b"password=hunter2\n"
-        self.server = Server(("127.0.0.1", 0))
+        self.server = ServePort(("127.0.0.1", 0))
         threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
         stack.callback(self.server.server_close)
         stack.callback(self.server.shutdown)
@@ -108,7 +108,7 @@ class Serving:
         return read_plan(Options(file=self.folder / "o.yaml", api=ApiSettings(token="of-serve", **api)))
 
     def start(self, history="{}", **api):
-        self.server.service = Service(self.plan(history, **api), self.folder, self.clock)
+        self.server.service = WatchedRegions(self.plan(history, **api), self.folder, self.clock)
         self._stack.callback(self.server.service.stop)
 
     def get(self, path="/history?namespace=prod&job=web", caller="mine"):
@@ -143,11 +143,11 @@ def test_a_culprit_is_named_only_to_a_caller_who_may_read_it(serving, namespace)
     serving.start()
     serving.until(FAILED.ID)
     [watched] = serving.server.service.regions.values()
-    watched.exporter.board.workload.culprit = lambda _: Cause(CauseKind.CLIENTS, "c1", through=(namespace, "db"))
+    watched.exporter.region_state.workload.cause = lambda _: Cause(CauseKind.CLIENTS, "c1", through=(namespace, "db"))
 
     history = serving.get().json()
 
-    expected = (HIDDEN_CULPRIT, None) if namespace == "hidden" else (culprit, [namespace, "db"])
+    expected = (HIDDEN_CAUSE, None) if namespace == "hidden" else (culprit, [namespace, "db"])
     assert expected == (history["culprit"], history["needed_job"])
 
 
@@ -156,10 +156,10 @@ def test_a_job_that_would_fail_to_restart_is_not_just_healthy(serving, job, is_n
     serving.start()
     serving.until(FAILED.ID)
     [watched] = serving.server.service.regions.values()
-    ledger = watched.exporter.board.workload.ledger
-    record = Record(alert=CANNOT_RESTART.name, subject=("prod", job, "g"), opened_at=1.0, number=1)
-    really_open = ledger.open
-    ledger.open = lambda alert: {record.subject: record} if alert is CANNOT_RESTART else really_open(alert)
+    alert_store = watched.exporter.region_state.workload.alert_store
+    record = AlertRecord(alert=CANNOT_RESTART.name, subject=("prod", job, "g"), opened_at=1.0, number=1)
+    really_open = alert_store.open
+    alert_store.open = lambda alert: {record.subject: record} if alert is CANNOT_RESTART else really_open(alert)
 
     assert is_noted == any("Do not restart" in note for note in serving.get().json()["notes"])
 
@@ -177,7 +177,7 @@ def test_a_job_that_would_fail_to_restart_is_not_just_healthy(serving, job, is_n
 def test_only_a_success_from_nomad_opens_the_history(serving, answer, status):
     """Also a Nomad that cannot be asked keeps it closed."""
     serving.nomad.answers["/v1/job/web/allocations"] = answer
-    Store(serving.file).save([FAILED], NOW)
+    HistoryStore(serving.file).save([FAILED], NOW)
     serving.start()
 
     got = serving.get()
@@ -238,7 +238,7 @@ def test_the_policy_allows_logs_only_if_they_are_kept():
 @pytest.mark.parametrize("damage", ["header", "pages", "record"])
 def test_a_damaged_file_is_replaced_and_reported(serving, damage):
     """The series and every answer say so, and new failures are kept."""
-    Store(serving.file).save([FAILED], NOW)
+    HistoryStore(serving.file).save([FAILED], NOW)
     good = serving.file.read_bytes()
     bad = {
         "header": b"x" * 9_000,
@@ -251,12 +251,12 @@ def test_a_damaged_file_is_replaced_and_reported(serving, damage):
 
     serving.until('outrider_history_failing{reason="damaged"} 1', "/metrics")
     serving.until(FAILED.ID)
-    assert [Trouble.DAMAGED.text] == serving.get().json()["notes"]
+    assert [HistoryProblem.DAMAGED.text] == serving.get().json()["notes"]
 
 
 def test_a_full_disk_is_reported_and_loses_nothing(serving, monkeypatch):
     """SQLite gives the same error at its own limit of pages. The record waits until there is room."""
-    Store(serving.file).save([], NOW)
+    HistoryStore(serving.file).save([], NOW)
     connect, big = sqlite3.connect, allocation(100, [*crash(99, 50), event("Driver", 1, "x" * 20_000)])
     serving.nomad.events[0]["Events"][0]["Payload"]["Allocation"] = msgspec.to_builtins(big)
 

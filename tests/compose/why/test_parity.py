@@ -17,12 +17,13 @@ from compose.inspection.check.gather import ask_region
 from compose.inspection.check.region import REGION_CHECKS
 from compose.inspection.why.cluster import explain_cluster
 from compose.inspection.why.gather import Gatherer
+from telemetry.alerting import alerts
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.judging import alerts, conditions
+from telemetry.cluster import conditions
 from telemetry.nomad.reader import Reader
 from tests.compose.check.fakes import Answer, serving
 from tests.places import PLACE
-from tests.telemetry.judging.region import Region
+from tests.telemetry.cluster.region import Region
 
 OF_SERVERS = (alerts.QUORUM_LOST, alerts.NO_LEADER, alerts.AT_RISK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 OF_CLIENTS = (alerts.CLIENT_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.DRIVER_UNHEALTHY)
@@ -75,14 +76,16 @@ def test_serve_alerts_exactly_if_why_and_check_find_a_fault(seed):
     for name in "ab":
         region.listed(name, **random.choice(CLIENTS))
     for _ in range(300):
-        region.see(servers).ledger.judge(conditions.of_clients(region.counts, (), region.ledger), region.now)
+        region.see(servers).alert_store.evaluate(
+            conditions.of_clients(region.counts, (), region.alert_store), region.now
+        )
 
     with nomad(servers, [*region.nodes.values()]) as url:
         answer, asked = why(url), ask_region("global", url, ApiSettings())
     findings, _ = looked_at(REGION_CHECKS, Facts(agents=(), regions=(asked,), expected={"global": Expected(size, "f")}))
 
-    assert bool(findings) == bool(region.ledger.notified(*OF_SERVERS)), findings
-    assert (not answer.is_well) == bool(region.ledger.notified(*OF_SERVERS, *OF_CLIENTS)), answer
+    assert bool(findings) == bool(region.alert_store.notified(*OF_SERVERS)), findings
+    assert (not answer.is_well) == bool(region.alert_store.notified(*OF_SERVERS, *OF_CLIENTS)), answer
 
 
 def test_why_reports_every_alert():

@@ -9,15 +9,15 @@ from click.testing import CliRunner
 from markdown_it import MarkdownIt
 
 from compose.commands.report import report_command
-from compose.serve.chronicle import Chronicle
-from compose.serve.state import RegionState
+from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.state import RegionFiles
+from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.alerting.stored import unpacked
 from telemetry.apis.job_login import FILE_VARIABLE
-from telemetry.history.availability import Kind, Outcome, Run, State
-from telemetry.history.keeper import Keeper
-from telemetry.history.logbook import Row
-from telemetry.history.store import Store
-from telemetry.judging.records import Record, Shared
-from telemetry.judging.stored import unpacked
+from telemetry.history.availability import AvailabilityState, IntervalKind, Outcome, StoredRun
+from telemetry.history.buffer import JobRow
+from telemetry.history.job_history import JobHistory
+from telemetry.history.store import HistoryStore
 from tests.compose.why.bodies import NOW
 from tests.compose.why.test_history import Serving
 from tests.compose.why.test_past import DAY, WEB, write
@@ -25,27 +25,32 @@ from tests.compose.why.test_past import DAY, WEB, write
 SECRET, BACKUP = ("hidden", "payroll"), ("prod", "backup")
 ODD = ("=1+1", "+1", "-1", "@SUM(1)", "007", "1e5", "mar-1", "TRUE", " =1", 'a,"b"', "a;=1", "a\n\x1b[2J\x9b\u202e")
 MARKUP = ("a|b", "<img src=x>", "[a](http://b)", "*a*_b_", "`a`", "a\\|b", "&lt;")
-SHARED = Shared("1", "Job payroll broke 2 jobs", "key", NOW - 600, NOW - 600, is_page=True)
+SHARED = SharedIncident("1", "Job payroll broke 2 jobs", "key", NOW - 600, NOW - 600, is_page=True)
 
 
 def down(key, team):
-    fields = {"incident": "1", "about": "Job payroll broke 2 jobs.", "shared": SHARED, "ended_at": NOW - 300}
-    record = Record("NomadJobDown", (*key, "g"), NOW - 600, 1, owner=(team, "", ""), cause="Exit code 1.", **fields)
+    fields = {"incident": "1", "about": "Job payroll broke 2 jobs.", "shared_incident": SHARED, "ended_at": NOW - 300}
+    record = AlertRecord(
+        "NomadJobDown", (*key, "g"), NOW - 600, 1, owner=(team, "", ""), cause="Exit code 1.", **fields
+    )
     return unpacked([record])[0]
 
 
 @pytest.fixture
 def serving(tmp_path, monkeypatch):
     """The token may read the namespaces in `serving.readable`. The file does not change."""
-    monkeypatch.setattr(Keeper, "note", lambda *_: None)
+    monkeypatch.setattr(JobHistory, "note", lambda *_: None)
     monkeypatch.chdir(tmp_path)
-    state = RegionState(tmp_path, "c", "global")
-    jobs = {WEB: Row("shop", "service", State.UP), SECRET: Row("money", "service", State.UP)}
-    jobs |= {("odd", name): Row(name, "service", State.UP) for name in (*ODD, *MARKUP)}
-    jobs[BACKUP] = Row("data", "periodic", State.FAILED)
-    runs = [(BACKUP, Run(NOW - 90, NOW - 80, Outcome.FAILED, "exit code 3"))]
-    write(Store(state.history_file), [(WEB, Kind.DOWN, NOW - 1_000, NOW - 136)], runs, jobs=jobs)
-    Chronicle(state.incidents_file).take([down(WEB, "shop"), down(SECRET, "money")], {}, NOW)
+    state = RegionFiles(tmp_path, "c", "global")
+    jobs = {
+        WEB: JobRow("shop", "service", AvailabilityState.UP),
+        SECRET: JobRow("money", "service", AvailabilityState.UP),
+    }
+    jobs |= {("odd", name): JobRow(name, "service", AvailabilityState.UP) for name in (*ODD, *MARKUP)}
+    jobs[BACKUP] = JobRow("data", "periodic", AvailabilityState.FAILED)
+    runs = [(BACKUP, StoredRun(NOW - 90, NOW - 80, Outcome.FAILED, "exit code 3"))]
+    write(HistoryStore(state.history_file), [(WEB, IntervalKind.DOWN, NOW - 1_000, NOW - 136)], runs, jobs=jobs)
+    IncidentHistory(state.incidents_file).take([down(WEB, "shop"), down(SECRET, "money")], {}, NOW)
     with ExitStack() as stack:
         serving = Serving(tmp_path, stack)
         serving.readable, answer = {"default", "prod", "hidden", "odd"}, serving.nomad.answer

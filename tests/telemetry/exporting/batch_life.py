@@ -110,11 +110,11 @@ class Batch:
         runs.keep_only(self.jobs, self.allocations)
         return runs
 
-    def said(self, at):
+    def results(self, at):
         """Return the series at *at*, after checking that neither a merge nor a restart changes them."""
-        found = said(self.runs, at)
-        assert found == said(self.merge(self.runs, at), at), "after a merge"
-        assert found == said(self.merge(Runs(), at), at), "after a restart"
+        found = results(self.runs, at)
+        assert found == results(self.merge(self.runs, at), at), "after a merge"
+        assert found == results(self.merge(Runs(), at), at), "after a restart"
         return found
 
     def _job(self, name, at, **spec):
@@ -137,7 +137,7 @@ class Batch:
         )
 
 
-def said(runs, at, owner=None):
+def results(runs, at, owner=None):
     """Return each series by the end of its name: its value, or its value and the labels behind the job's."""
     found = {}
     for metric, value, labels in runs.samples(("default", "job"), owner or Owner(), START + at):

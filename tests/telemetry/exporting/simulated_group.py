@@ -48,7 +48,7 @@ class Allocation:
     index: int = 0
     is_migrated: bool = False
     healthy: bool | None = None
-    judged: int | None = None
+    evaluated: int | None = None
     good_seconds: int = 0
     has_failed: bool = False
     replaced_by: str = ""
@@ -110,7 +110,7 @@ class SimulatedGroup:
                 ):
                     self._end(task)
                     self._changed(allocation)
-            self._judge_health(allocation)
+            self._evaluate_health(allocation)
 
     def crash(self, allocation, name):
         task = allocation.tasks.get(name)
@@ -189,7 +189,7 @@ class SimulatedGroup:
             ModifyTime=nanoseconds(allocation.modified),
             NextAllocation=allocation.replaced_by,
             DesiredTransition=bodies.Transition(allocation.is_migrated),
-            DeploymentStatus=bodies.AllocationHealth(allocation.healthy, moment(allocation.judged)),
+            DeploymentStatus=bodies.AllocationHealth(allocation.healthy, moment(allocation.evaluated)),
             RescheduleTracker=bodies.Reschedules() if allocation.is_rescheduled else None,
             TaskStates=states,
         )
@@ -242,11 +242,11 @@ class SimulatedGroup:
             self.allocations.append(new)
             self._changed(new)
 
-    def _judge_health(self, allocation):
+    def _evaluate_health(self, allocation):
         is_good = allocation.runs and (self.check_passes or not self.has_check)
         allocation.good_seconds = allocation.good_seconds + 1 if is_good else 0
         if allocation.healthy is None and (allocation.good_seconds > 12 or self.now >= allocation.created + DEADLINE):
-            allocation.healthy, allocation.judged = allocation.good_seconds > 12, self.now
+            allocation.healthy, allocation.evaluated = allocation.good_seconds > 12, self.now
             self._changed(allocation)
             if allocation.healthy:
                 self.versions[-1] = replace(self.versions[-1], Stable=True)

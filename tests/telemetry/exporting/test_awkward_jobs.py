@@ -6,11 +6,11 @@ from urllib.parse import quote
 
 import pytest
 
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.catalogue import workload
 from telemetry.exporting.polling.check_readers import NomadChecksReader
 from telemetry.exporting.polling.job_reader import JobsReader
 from telemetry.exporting.polling.rota import Rota
-from telemetry.judging.alerts import JOB_DOWN
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.test_job_reader import (
     ALLOCATION,
@@ -19,7 +19,7 @@ from tests.telemetry.exporting.test_job_reader import (
     later,
     nomad,
     reader,
-    said,
+    results,
     with_checks,
     world,
 )
@@ -69,16 +69,18 @@ def test_an_ordinary_job_pages_in_time_beside_awkward_ones(nomad, world, reader,
     crashed = ALLOCATION | {"ClientStatus": "failed", "ModifyIndex": 7, "ModifyTime": 10**12}
     nomad.lists["/v1/allocations"] = [crashed]
     nomad.events.append({"Events": [{"Type": "X", "Index": 99, "Payload": {"Allocation": crashed}}]})
-    wait_until(lambda: not reader.step() and not said(world, workload.RUNNING)["default", "a/b", "g"], 10, "the crash")
+    wait_until(
+        lambda: not reader.step() and not results(world, workload.RUNNING)["default", "a/b", "g"], 10, "the crash"
+    )
 
     for _ in range(6):
         later(world, reader, 5.0)
-        assert {} == said(world, workload.BLIND)
+        assert {} == results(world, workload.BLIND)
 
-    assert [("default", "a/b", "g")] == list(world.board.ledger.open(JOB_DOWN))
-    skipped = {labels[0]: count for labels, count in said(world, workload.SKIPPED).items()}
-    assert {"team": len(names) + 1 - len(world.board.workload.submitted())} == skipped
-    assert max(map(len, world.board.workload.scraped(world.clock.wall(), None).splitlines())) < 2_000
+    assert [("default", "a/b", "g")] == list(world.region_state.alert_store.open(JOB_DOWN))
+    skipped = {labels[0]: count for labels, count in results(world, workload.SKIPPED).items()}
+    assert {"team": len(names) + 1 - len(world.region_state.workload.submitted())} == skipped
+    assert max(map(len, world.region_state.workload.scraped(world.clock.wall(), None).splitlines())) < 2_000
 
 
 def test_a_skipped_job_is_named_and_is_watched_again_with_its_allocations(nomad, world, reader):
@@ -87,13 +89,13 @@ def test_a_skipped_job_is_named_and_is_watched_again_with_its_allocations(nomad,
     submit(nomad, "big", CONTENTS[1], is_streamed=False)
     reader.step()
     assert [("team", "skipped", "Job 'big' is skipped, because it has more than 2,000 groups.")] == list(
-        said(world, workload.SKIPPED)
+        results(world, workload.SKIPPED)
     )
 
     submit(nomad, "big", {}, is_streamed=True)
-    wait_until(lambda: not later(world, reader, 0.1) and not said(world, workload.SKIPPED), 10, "the new version")
+    wait_until(lambda: not later(world, reader, 0.1) and not results(world, workload.SKIPPED), 10, "the new version")
 
-    assert 1 == said(world, workload.RUNNING)["team", "big", "g"]
+    assert 1 == results(world, workload.RUNNING)["team", "big", "g"]
 
 
 def test_a_large_namespace_does_not_delay_the_reads_of_a_small_one():
@@ -112,14 +114,14 @@ def test_checks_that_are_read_too_late_are_reported(nomad, monkeypatch, limit, i
     jobs, checks = JobsReader(world.settings, world.reading), NomadChecksReader(world.settings, world.reading)
     for _ in range(20):
         later(world, jobs, 1.0)
-        said(world, workload.BLIND)
+        results(world, workload.BLIND)
         checks.step()
     for each in (jobs, checks, world):
         each.close()
 
     reads = [path for path in nomad.paths() if path.endswith("/checks")]
     assert ((20, 20) if is_behind else (120, 60)) == (len(reads), len(set(reads)))
-    assert [("default", "behind")] * is_behind == [labels[:2] for labels in said(world, workload.SKIPPED)]
+    assert [("default", "behind")] * is_behind == [labels[:2] for labels in results(world, workload.SKIPPED)]
 
 
 def test_an_allocation_that_arrives_while_the_lists_are_read_is_not_collected(nomad, world, reader, monkeypatch):
@@ -131,4 +133,4 @@ def test_an_allocation_that_arrives_while_the_lists_are_read_is_not_collected(no
 
     later(world, reader, 30.0)
 
-    assert {("default", "a/b", "g"): 2} == said(world, workload.RUNNING)
+    assert {("default", "a/b", "g"): 2} == results(world, workload.RUNNING)

@@ -2,10 +2,10 @@
 
 import pytest
 
+from telemetry.jobs.intervals import Interval
 from telemetry.jobs.observations.allocation import ObservedAllocation
-from telemetry.jobs.observations.checks import Checks, Source
+from telemetry.jobs.observations.checks import Checks, CheckSource
 from telemetry.jobs.observations.delays import RESULT_SECONDS
-from telemetry.jobs.spans import Span
 
 
 @pytest.mark.parametrize(
@@ -26,6 +26,8 @@ def test_a_recovery_is_dated_back_only_while_another_allocation_passed(reads_of_
 
     for at, name, passes in sorted(reads):
         allocation = ObservedAllocation(id=name, slot=name, created_at=0)
-        checks.record(checks.results_from(Source(name, "nomad")), allocation, {"api": passes}, at, is_starting=False)
+        checks.record(
+            checks.results_from(CheckSource(name, "nomad")), allocation, {"api": passes}, at, is_starting=False
+        )
 
-    assert [Span(100, recovered_at)] == checks.results[Source("own", "nomad")].failing["api"]
+    assert [Interval(100, recovered_at)] == checks.results[CheckSource("own", "nomad")].failing["api"]

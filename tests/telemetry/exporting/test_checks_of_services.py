@@ -71,7 +71,7 @@ def test_a_service_whose_checks_never_passed_is_a_warning():
     stage = Stage(has_check=True, check_passes=False)
 
     assert ("serving",) == stage.state_after(100)
-    assert (1, "web") == (stage.said[series.SERVICE_FAILING].value, stage.said[series.SERVICE_FAILING].labels[3])
+    assert (1, "web") == (stage.results[series.SERVICE_FAILING].value, stage.results[series.SERVICE_FAILING].labels[3])
 
 
 @pytest.mark.parametrize("provider", ["nomad", "consul"])
@@ -90,7 +90,7 @@ def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
             life.workload.checked_in_consul(results, START + at)
         while due := life.workload.next_check(KEY, START + at) if provider == "nomad" else None:
             life.workload.checked(KEY, due[0], results[due[0]], START + at)
-        return life.said(at).get("down")
+        return life.results(at).get("down")
 
     assert [None, None, None, None] == [read(5.0, "a1"), read(100.0, "a1"), read(105.0, "a2"), read(200.0, "a2")]
     assert [0.0, 2.0] == [read(205.0, "nobody"), read(236.0, "nobody")]
@@ -117,7 +117,7 @@ def test_a_disconnected_allocation_excuses_only_the_services_that_it_offered(las
 
     def is_paged(at, first=last):
         life.workload.checked_in_consul({"a1": first, "a2": {"primary": False, "replica": True}}, START + at)
-        return bool(life.said(at).get("down"))
+        return bool(life.results(at).get("down"))
 
     assert [False, False] == [is_paged(5.0, {"primary": True, "replica": False}), is_paged(95.0)]
     life.allocation(100.0, "unknown")
@@ -130,36 +130,36 @@ def test_a_disconnected_allocation_excuses_only_the_services_that_it_offered(las
 def test_a_catalog_that_cannot_be_read_is_reported_until_it_can(make):
     server = FakeNomad("s1", leads=True)
     world = make(server, timeout_seconds=30.0)
-    board, clock = world.reading.board, world.reading.clock
-    board.workload = Workload()
-    board.workload.registering = lambda: ([("shop", "web")], set())
+    region_state, clock = world.reading.region_state, world.reading.clock
+    region_state.workload = Workload()
+    region_state.workload.registering = lambda: ([("shop", "web")], set())
 
     with closing(CatalogReader(world.settings, world.reading)) as reader:
         for answer, expected in (((500, b"broken"), [("shop", "catalog")]), ((200, b"[]"), [])):
             server.answers = {"/v1/job/web/services": answer}
             clock.advance(CATALOG_SECONDS)
             world.read_all()
-            board.sight.lost, board.sight.confirmed_at = None, clock.wall()
+            region_state.visibility.lost, region_state.visibility.confirmed_at = None, clock.wall()
             reader.step()
-            said = board.workload.samples(clock.wall(), board.sight)
-            assert expected == [each.labels[:2] for each in said if each.metric is series.SKIPPED]
+            results = region_state.workload.samples(clock.wall(), region_state.visibility)
+            assert expected == [each.labels[:2] for each in results if each.metric is series.SKIPPED]
 
 
 def test_unreadable_jobs_do_not_keep_another_jobs_services_unread(make):
     server, broken = FakeNomad("s1", leads=True), [("aaa", name) for name in "abc"]
     server.answers = {f"/v1/job/{name}/services": (500, b"broken") for _, name in broken}
     world = make(server, timeout_seconds=30.0)
-    board, clock = world.reading.board, world.reading.clock
-    board.workload = Workload()
-    board.workload.registering = lambda: ([*broken, ("shop", "web")], set())
+    region_state, clock = world.reading.region_state, world.reading.clock
+    region_state.workload = Workload()
+    region_state.workload.registering = lambda: ([*broken, ("shop", "web")], set())
 
     with closing(CatalogReader(world.settings, world.reading)) as reader:
         for _ in range(5):
             clock.advance(CATALOG_SECONDS)
             world.read_all()
-            board.sight.lost, board.sight.confirmed_at = None, clock.wall()
+            region_state.visibility.lost, region_state.visibility.confirmed_at = None, clock.wall()
             server.seen.clear()
             reader.step()
 
     assert any("/v1/job/web/services" in path for path in server.seen)
-    assert {"aaa": 3} == board.sight.catalog_unread
+    assert {"aaa": 3} == region_state.visibility.catalog_unread

@@ -8,7 +8,7 @@ import pytest
 from telemetry.catalogue import conditions, exporter, workload
 from telemetry.exporting.polling.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
-from telemetry.exporting.state.memory import decoded, encoded
+from telemetry.exporting.state.saved_state import decoded, encoded
 from telemetry.nomad.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from telemetry.nomad.source import Source
 from tests.telemetry.exporting.fake_nomad import FakeNomad
@@ -163,7 +163,7 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
     life = Life()
     life.job(kind=kind, TaskGroups=[TaskGroup("g", Tasks=[Task("t")])])
     tell(life, 1.0, "a1", status, event, message)
-    before = life.said(2_000.0)
+    before = life.results(2_000.0)
 
     tell(life, 2_001.0, "a1" if status == "pending" else "a2", "running", "Started", "")
     if kind == "batch":
@@ -171,7 +171,7 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
 
     name = workload.WITHOUT_SECRETS.name.removeprefix("outrider_job_")
     assert (1 if is_vault else None) == before.get(name)
-    assert name not in life.said(2_030.0)
+    assert name not in life.results(2_030.0)
     if kind == "service":
         [(_, cause)] = before["state_seconds"]
         assert is_vault == ("secret from Vault" in cause)
@@ -181,12 +181,12 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
 def test_a_driver_that_a_client_had_is_unhealthy_while_it_is_undetected(message, is_lost):
     """The client and the exporter both restart in between. No client ever had Java."""
     server = FakeNomad("s1", leads=True)
-    node, memory = {"ID": "n", "Name": "c", "SchedulingEligibility": "eligible"}, None
+    node, saved_state = {"ID": "n", "Name": "c", "SchedulingEligibility": "eligible"}, None
     dead = {"podman": {"HealthDescription": message}, "java": {}}
     for status, drivers in (("ready", {"podman": {"Detected": True, "Healthy": True}}), ("down", {}), ("ready", dead)):
         server.lists["/v1/nodes"] = [node | {"Status": status, "Drivers": drivers}]
-        world = World(server, memory=memory).read_all()
-        memory = decoded(encoded(world.board.memory()))
+        world = World(server, saved_state=saved_state).read_all()
+        saved_state = decoded(encoded(world.region_state.saved_state()))
         world.close()
     server.close()
 

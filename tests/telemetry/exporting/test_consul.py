@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.polling.consul import Check, ConsulChecks, results_of
+from telemetry.exporting.polling.consul import ConsulCheck, ConsulChecks, results_of
 from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.access import Access
@@ -107,7 +107,7 @@ def test_a_new_token_is_used_at_once(server, consul, token):
 
 
 @pytest.mark.parametrize(
-    ("checks", "headers", "said"),
+    ("checks", "headers", "results"),
     [
         ([of_service()], {"X-Consul-Results-Filtered-By-ACLs": "true"}, "hide some checks"),
         ([], {}, "no check"),
@@ -115,13 +115,13 @@ def test_a_new_token_is_used_at_once(server, consul, token):
         ([of_node()], {}, "no service"),
     ],
 )
-def test_hidden_checks_are_an_error(server, consul, checks, headers, said):
+def test_hidden_checks_are_an_error(server, consul, checks, headers, results):
     """Consul answers 200 when ACLs hide results. Every read then fails and names the rights that the token needs."""
     serve(server, checks, headers=headers)
     server.answers[SERVICES] = (200, b"{}")
 
     for _ in range(2):
-        with pytest.raises(ApiFailure, match=f"{said}.*service_prefix"):
+        with pytest.raises(ApiFailure, match=f"{results}.*service_prefix"):
             consul.read()
 
 
@@ -161,4 +161,4 @@ def test_a_reader_that_follows_changes_finds_what_a_new_one_does(server, consul)
         ]
         serve(server, nodes + checks, index)
 
-        assert results_of([Check(**each) for each in nodes + checks]) == consul.read(), f"read {index}"
+        assert results_of([ConsulCheck(**each) for each in nodes + checks]) == consul.read(), f"read {index}"

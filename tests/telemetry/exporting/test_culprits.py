@@ -5,9 +5,10 @@ import random
 
 import pytest
 
+from telemetry.alerting.alerts import ALLOCATIONS_MISSING, JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind, cause_in, named_clients, sentence
+from telemetry.alerting.evidence import BadVersion, ClusterEvidence
 from telemetry.jobs.wording import wait_of
-from telemetry.judging.alerts import ALLOCATIONS_MISSING, JOB_DOWN
-from telemetry.judging.causes import BadVersion, Cause, CauseKind, Signs, cause_in, named_clients, sentence
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import diagnose
 from telemetry.nomad.upstreams import services_read
@@ -19,7 +20,7 @@ class Region(Life):
 
     def __init__(self, needs, offers=None):
         super().__init__()
-        self.now, self.signs = 90, Signs()
+        self.now, self.evidence = 90, ClusterEvidence()
         for name, needed in needs.items():
             template = bodies.Template(EmbeddedTmpl="".join(f'{{{{ nomadService "{each}" }}}}' for each in needed))
             service = bodies.Service((offers or {}).get(name, name), "nomad")
@@ -32,12 +33,12 @@ class Region(Life):
             for name in (name for name, at in (failures or {}).items() if at == self.now):
                 status = "lost" if name == lost else "failed"
                 self.allocation(self.now, status, name=name, job=name, NodeID=name, NodeName=f"on-{name}")
-            self.workload.judge(START + self.now, signs=self.signs)
-        return {subject[1]: record for subject, record in self.workload.ledger.open(JOB_DOWN).items()}
+            self.workload.evaluate(START + self.now, evidence=self.evidence)
+        return {subject[1]: record for subject, record in self.workload.alert_store.open(JOB_DOWN).items()}
 
 
 def titles(pages):
-    return {name: each.about for name, each in pages.items() if each.shared}
+    return {name: each.about for name, each in pages.items() if each.shared_incident}
 
 
 def test_a_chain_is_one_incident_that_names_its_root():
@@ -50,13 +51,13 @@ def test_a_chain_is_one_incident_that_names_its_root():
     assert pages["w"].cause.startswith("Cause: Job default/d is down. This job depends on it through default/a. ")
     assert "Cause" not in pages["d"].cause + pages["x"].cause
     assert ("", "Job default/d is down. This job depends on it through default/a.") == tuple(
-        sentence(region.workload.culprit(("default", name))) for name in "dw"
+        sentence(region.workload.cause(("default", name))) for name in "dw"
     )
 
 
 def test_the_root_may_be_a_lost_client():
     region = Region({"d": "", "a": "d"})
-    region.signs.lost = {"d": Cause(CauseKind.CLIENTS, "rack7", START + 125)}
+    region.evidence.lost = {"d": Cause(CauseKind.CLIENTS, "rack7", START + 125)}
 
     pages = region.until(200, {"a": 100, "d": 125}, lost="d")
 
@@ -117,8 +118,8 @@ def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
             for name in "abc":
                 region.allocation(at, status, name=f"{name}2", job=name, created=140.0)
         pages = region.until(again + 31)
-        assert 1 == len({each.shared.incident for each in pages.values()} - {first})
-        assert all(pages["a"].shared.names(("default", name)) for name in "abc")
+        assert 1 == len({each.shared_incident.incident for each in pages.values()} - {first})
+        assert all(pages["a"].shared_incident.names(("default", name)) for name in "abc")
         return [each.incident == first for each in pages.values()]
 
     assert ([False, True, False], [False] * 3) == (incidents(250), incidents(450))
@@ -148,7 +149,7 @@ def drained(region, *, at):
 @pytest.mark.parametrize(("eligible", "cause"), [({"a"}, "Cause: Client c2 was drained."), ({"a", "n2"}, "Missing")])
 def test_a_loss_that_was_mended_does_not_explain_a_later_drain(eligible, cause):
     region = Region({})
-    region.signs.expected = eligible
+    region.evidence.expected = eligible
     region.job(name="a", count=2)
     region.allocation(1.0, "running", name="other", job="a", slot=1)
     region.allocation(100.0, "lost", name="a1", job="a", NodeID="n1", NodeName="c1")
@@ -157,14 +158,14 @@ def test_a_loss_that_was_mended_does_not_explain_a_later_drain(eligible, cause):
     drained(region, at=300.0)
     region.until(1_000)
 
-    [warning] = region.workload.ledger.open(ALLOCATIONS_MISSING).values()
-    assert (True, None) == (warning.cause.startswith(cause), warning.shared), warning.cause
+    [warning] = region.workload.alert_store.open(ALLOCATIONS_MISSING).values()
+    assert (True, None) == (warning.cause.startswith(cause), warning.shared_incident), warning.cause
 
 
 @pytest.mark.parametrize("is_current", [True, False])
 def test_a_bad_version_is_named_with_the_one_to_revert_to(is_current):
     region = Region({"a": ""})
-    region.signs.bad_versions = {("default", "a"): {"g": BadVersion(3, 1, 1 if is_current else 0)}}
+    region.evidence.bad_versions = {("default", "a"): {"g": BadVersion(3, 1, 1 if is_current else 0)}}
 
     cause = region.until(140, {"a": 100})["a"].cause
 
@@ -174,7 +175,7 @@ def test_a_bad_version_is_named_with_the_one_to_revert_to(is_current):
 
 def test_a_wave_of_bad_versions_says_so():
     region = Region(dict.fromkeys("abc", ""))
-    region.signs.bad_versions = {("default", e): {"g": BadVersion(3, 1, 1 + 2 * n)} for n, e in enumerate("abc")}
+    region.evidence.bad_versions = {("default", e): {"g": BadVersion(3, 1, 1 + 2 * n)} for n, e in enumerate("abc")}
 
     pages = region.until(140, dict.fromkeys("abc", 100))
 
@@ -228,7 +229,7 @@ def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     cause = page.cause
 
     assert cause.endswith("The new allocation waits for the old one to stop on client hung.")
-    assert not page.facts.has_logs
+    assert not page.details.has_logs
     assert "" == wait_of(Region({"a": ""}).workload._jobs["default", "a"].groups["g"].timeline)
 
 

@@ -238,7 +238,7 @@ def test_a_port_in_use_is_an_error(run):
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "results"),
     [
         ({"servers": ()}, "no server to watch"),
         ({"servers": (("a", "h:1"), ("a", "h:2"))}, "the name 'a' is listed twice"),
@@ -248,9 +248,9 @@ def test_a_port_in_use_is_an_error(run):
         ({"timeout_seconds": 0.0}, "timeout is 0s"),
     ],
 )
-def test_settings_that_cannot_be_are_refused(options, said):
+def test_settings_that_cannot_be_are_refused(options, results):
     """The message has the value and the remedy."""
     servers = options.pop("servers", (("a", "h:1"),))
 
-    with pytest.raises(ValueError, match=said):
+    with pytest.raises(ValueError, match=results):
         ExporterSettings(servers=tuple(Target(name=name, address=address) for name, address in servers), **options)

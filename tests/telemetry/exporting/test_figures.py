@@ -5,14 +5,15 @@ from contextlib import closing
 
 import pytest
 
+from telemetry.alerting import alerts
+from telemetry.cluster import figures
 from telemetry.exporting.polling.conditions import KEPT_SECONDS, ConditionsReader
-from telemetry.judging import figures
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 RESPONSES = [
-    (figures.BROKER_PAUSED, {"SchedulerConfig": {"PauseEvalBroker": True}}, "`PauseEvalBroker` set"),
-    (figures.BROKER_PAUSED, {"SchedulerConfig": {"PauseEvalBroker": False}}, ""),
-    (figures.BROKER_PAUSED, {"SchedulerConfig": None}, ""),
+    (alerts.BROKER_PAUSED, {"SchedulerConfig": {"PauseEvalBroker": True}}, "`PauseEvalBroker` set"),
+    (alerts.BROKER_PAUSED, {"SchedulerConfig": {"PauseEvalBroker": False}}, ""),
+    (alerts.BROKER_PAUSED, {"SchedulerConfig": None}, ""),
 ]
 """An alert, a response, and a part of the cause. The cause is empty if the alert must stay silent."""
 
@@ -21,12 +22,12 @@ def causes_after(world, server, alert, answer):
     """Return the causes of the open alerts, after Nomad has given *answer* for longer than every wait."""
     server.answers = {each.source.path: answer for each in figures.FIGURES if each.alert is alert}
     with closing(ConditionsReader(world.read_all().settings, world.reading)) as reader:
-        for second in range(int(alert.hold_seconds + 2 * KEPT_SECONDS)):
+        for second in range(int(alert.for_seconds + 2 * KEPT_SECONDS)):
             if second % (KEPT_SECONDS / 2) == 0:
                 reader.step()
-            world.board.judge(world.clock.monotonic(), world.clock.wall())
+            world.region_state.evaluate(world.clock.monotonic(), world.clock.wall())
             world.clock.advance(1)
-    return " ".join(each.cause for each in world.board.ledger.open(alert).values())
+    return " ".join(each.cause for each in world.region_state.alert_store.open(alert).values())
 
 
 @pytest.mark.parametrize(("alert", "body", "cause"), RESPONSES)

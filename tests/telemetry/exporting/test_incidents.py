@@ -4,18 +4,22 @@ import random
 
 import pytest
 
+from telemetry.alerting.alerts import CRASH_LOOPING, JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind, cause_in
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.alerting.results import Clear, Finding
+from telemetry.alerting.store import AlertStore
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue.verdicts import ALERT
-from telemetry.exporting.state.memory import Memory, decoded, encoded
-from telemetry.judging.alerts import CRASH_LOOPING, JOB_DOWN, Thresholds
-from telemetry.judging.causes import Cause, CauseKind, Signs, cause_in
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import Clear, Finding
+from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.nomad.diagnosis import Fault, Kind
 from telemetry.nomad.job_bodies import Task, TaskGroup
+from telemetry.relay.series import RelaySeries
+from tests.places import PLACE
 from tests.telemetry.exporting.workload_life import START, Life
 
 
-def live(failures, signs=None, *, seconds=400, status="failed", meta=None, life=None, **more):
+def live(failures, evidence=None, *, seconds=400, status="failed", meta=None, life=None, **more):
     """Let each job fail at its second, on a client of its own name; return the page of each job."""
     life = life or Life()
     for name in failures:
@@ -25,8 +29,8 @@ def live(failures, signs=None, *, seconds=400, status="failed", meta=None, life=
     for now in range(90, seconds):
         for name in (name for name, at in failures.items() if at == now):
             life.allocation(now, status, name=name, job=name, NodeID=name, **more)
-        life.workload.judge(START + now, signs=signs)
-    return {subject[1]: record for subject, record in life.workload.ledger.open(JOB_DOWN).items()}
+        life.workload.evaluate(START + now, evidence=evidence)
+    return {subject[1]: record for subject, record in life.workload.alert_store.open(JOB_DOWN).items()}
 
 
 def parts(pages):
@@ -61,7 +65,7 @@ def test_every_job_is_named_by_a_page_within_30_s(seed):
     pages = live(failures, seconds=285, meta=meta)
 
     for name in failures.keys() - meta.keys():
-        shared = pages[name].shared
+        shared = pages[name].shared_incident
         assert START + failures[name] + 30 == pages[name].opened_at
         assert shared is None or (shared.is_page and name in shared.jobs)
 
@@ -71,17 +75,22 @@ def test_a_team_with_a_webhook_sees_no_other_job_and_every_other_job_is_still_na
     rng, life = random.Random(seed), Life()
     failures = {f"j{number}x": rng.randrange(100, 125) for number in range(8)}
     meta = {name: {"outrider_team": "shop"} for name in rng.sample(sorted(failures), 4)}
-    life.workload.ledger.thresholds = Thresholds(private=frozenset({("shop", True)}))
+    life.workload.alert_store.thresholds = Thresholds(private=frozenset({("shop", True)}))
+    relay = RelaySeries(life.workload.alert_store)
 
     pages = live(failures, seconds=160, meta=meta, life=life)
 
-    samples = (each for each in life.workload.ledger.samples(START + 159, 0) if each.metric is ALERT)
+    samples = (each for each in relay.samples(PLACE, START + 159, 0) if each.metric is ALERT)
     texts = {each.labels[2]: str(each.labels) for each in samples}
     for name, page in pages.items():
         if name in meta:
             assert [name] == [each for each in failures if each in texts[name]]
         else:
-            first = (job for job, each in pages.items() if each.shared and each.opened_at == each.shared.opened_at)
+            first = (
+                job
+                for job, each in pages.items()
+                if each.shared_incident and each.opened_at == each.shared_incident.opened_at
+            )
             assert any(name in texts[job] for job in first if pages[job].incident == page.incident)
     assert len(parts(pages).split()) <= 2
 
@@ -98,12 +107,12 @@ def test_a_job_that_runs_again_at_the_first_message_and_then_fails_is_named(stat
     for now in range(112, 180):
         if now == 135:
             life.allocation(now, "failed", name="again", job="d", created=112.0)
-        life.workload.judge(START + now)
+        life.workload.evaluate(START + now)
 
-    pages = {subject[1]: record for subject, record in life.workload.ledger.open(JOB_DOWN).items()}
+    pages = {subject[1]: record for subject, record in life.workload.alert_store.open(JOB_DOWN).items()}
 
     assert ("abcd" if status == "lost" else "abc d") == parts(pages)
-    assert (status == "lost") == pages["a"].shared.names(("default", "d"))
+    assert (status == "lost") == pages["a"].shared_incident.names(("default", "d"))
 
 
 ZONE = Cause(CauseKind.ZONE, "b", START + 80, "1 server, 2 clients")
@@ -112,33 +121,41 @@ ON_AB = [("default", "a"), ("default", "b")]
 
 
 @pytest.mark.parametrize(
-    ("signs", "more", "title"),
+    ("evidence", "more", "title"),
     [
-        (Signs(lost=dict.fromkeys("ab", ZONE)), {"status": "lost"}, "Zone b is down: 1 server, 2 clients, 2 jobs"),
-        (Signs(full_disks={"a", "b"}, names=dict.fromkeys("ab", "c1")), {}, "The disk of client c1 is full: 2 jobs"),
-        (Signs(drivers={("a", "docker"), ("b", "docker")}), {}, "Driver docker is unhealthy: 2 jobs"),
-        (Signs(variables=dict.fromkeys(ON_AB, VARIABLE)), {}, "Variable db was changed: 2 jobs"),
+        (
+            ClusterEvidence(lost=dict.fromkeys("ab", ZONE)),
+            {"status": "lost"},
+            "Zone b is down: 1 server, 2 clients, 2 jobs",
+        ),
+        (
+            ClusterEvidence(full_disks={"a", "b"}, names=dict.fromkeys("ab", "c1")),
+            {},
+            "The disk of client c1 is full: 2 jobs",
+        ),
+        (ClusterEvidence(drivers={("a", "docker"), ("b", "docker")}), {}, "Driver docker is unhealthy: 2 jobs"),
+        (ClusterEvidence(variables=dict.fromkeys(ON_AB, VARIABLE)), {}, "Variable db was changed: 2 jobs"),
     ],
 )
-def test_jobs_with_one_cause_share_its_title_and_an_unrelated_job_does_not(signs, more, title):
-    pages = live({"a": 100, "b": 105, "c": 102}, signs, **more)
+def test_jobs_with_one_cause_share_its_title_and_an_unrelated_job_does_not(evidence, more, title):
+    pages = live({"a": 100, "b": 105, "c": 102}, evidence, **more)
 
     assert ("ab c", title) == (parts(pages), pages["b"].about)
     assert pages["b"].cause.startswith(f"Cause: {title.partition(':')[0]}")
 
 
 @pytest.mark.parametrize(
-    "signs",
+    "evidence",
     [
-        Signs(lost=dict.fromkeys("abc", ZONE)),
-        Signs(full_disks={"elsewhere"}),
-        Signs(drivers={(name, "podman") for name in "abc"}),
-        Signs(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START + 110))),
-        Signs(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START))),
+        ClusterEvidence(lost=dict.fromkeys("abc", ZONE)),
+        ClusterEvidence(full_disks={"elsewhere"}),
+        ClusterEvidence(drivers={(name, "podman") for name in "abc"}),
+        ClusterEvidence(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START + 110))),
+        ClusterEvidence(variables=dict.fromkeys(ON_AB, VARIABLE._replace(since=START))),
     ],
 )
-def test_no_cause_is_named_without_evidence(signs):
-    pages = live({"a": 100, "b": 101, "c": 102}, signs)
+def test_no_cause_is_named_without_evidence(evidence):
+    pages = live({"a": 100, "b": 101, "c": 102}, evidence)
 
     assert {"3 jobs failed together, cause unknown"} == {each.about for each in pages.values()}
 
@@ -162,52 +179,52 @@ def test_a_cause_in_an_event_quotes_only_the_registry(kind, text, cause):
 
 @pytest.mark.parametrize("spread", [1, 20, 200])
 def test_200_warnings_are_a_few_notifications_also_across_a_restart(spread):
-    """They open over *spread* judgements within 50 s. Each 30 s are a wave, whose first two jobs come alone."""
-    ledger = Ledger()
+    """They open over *spread* evaluations within 50 s. Each 30 s are a wave, whose first two jobs come alone."""
+    alert_store = AlertStore()
     for step in range(1, spread + 1):
-        ledger.judge(
+        alert_store.evaluate(
             {CRASH_LOOPING: [Finding(("ns", f"j{each}", "g")) for each in range(200 * step // spread)]},
             START + step / 4,
         )
-        ledger = Ledger(decoded(encoded(Memory(ledger.records()))).records)
+        alert_store = AlertStore(decoded(encoded(SavedState(alert_store.records()))).records)
 
-    assert 200 == len(ledger.records())
-    assert len({each.incident or each.subject for each in ledger.records()}) <= 6
+    assert 200 == len(alert_store.records())
+    assert len({each.incident or each.subject for each in alert_store.records()}) <= 6
 
 
 def test_one_team_does_not_crowd_another_out_of_the_first_message():
-    ledger, jobs = Ledger(), [*(("aaa", f"{number}{'x' * 400}") for number in range(50)), ("shop", "web")]
+    alert_store, jobs = AlertStore(), [*(("aaa", f"{number}{'x' * 400}") for number in range(50)), ("shop", "web")]
 
-    ledger.judge({JOB_DOWN: [Finding((*job, "g")) for job in jobs]}, START)
+    alert_store.evaluate({JOB_DOWN: [Finding((*job, "g")) for job in jobs]}, START)
 
-    assert {"shop/web"} == {each.shared.jobs.partition(",")[0] for each in ledger.records()}
+    assert {"shop/web"} == {each.shared_incident.jobs.partition(",")[0] for each in alert_store.records()}
 
 
 def test_the_younger_process_takes_the_incident_of_the_older_one():
     """It sees one job more, and half a second sooner. A job that the older one never reports still pages."""
-    older, younger = Ledger(), Ledger()
+    older, younger = AlertStore(), AlertStore()
     found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abcd"]
     younger.older_seen_at = START
 
-    younger.judge({JOB_DOWN: found}, START)
-    older.judge({JOB_DOWN: found[:3]}, START + 0.5)
+    younger.evaluate({JOB_DOWN: found}, START)
+    older.evaluate({JOB_DOWN: found[:3]}, START + 0.5)
     assert [] == younger.records()
     younger.learn(older.records(), START + 1)
-    younger.judge({JOB_DOWN: found}, START + 3)
+    younger.evaluate({JOB_DOWN: found}, START + 3)
 
     assert [older.records()[0].about] * 3 + ["Job ns/d is down."] == [each.about for each in younger.records()]
 
 
 def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one():
     """Each reads the checks at its own moments. The later one sees a wave, and must not page that job a second time."""
-    first, later = Ledger(), Ledger()
+    first, later = AlertStore(), AlertStore()
     found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abc"]
-    first.judge({JOB_DOWN: found[:1]}, START)
-    later.judge({JOB_DOWN: []}, START)
+    first.evaluate({JOB_DOWN: found[:1]}, START)
+    later.evaluate({JOB_DOWN: []}, START)
     later.learn(first.records(), START + 1)
-    later.judge({JOB_DOWN: [Clear(found[0].subject)]}, START + 1)
+    later.evaluate({JOB_DOWN: [Clear(found[0].subject)]}, START + 1)
 
-    later.judge({JOB_DOWN: found}, START + 2)
+    later.evaluate({JOB_DOWN: found}, START + 2)
 
     assert first.records()[0] in later.records()
 
@@ -215,12 +232,12 @@ def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one(
 @pytest.mark.parametrize(("earlier", "quiet", "alone"), [(1, 60, 1), (1, 200, 0), (3, 60, 0)])
 def test_a_job_whose_own_page_has_just_ended_stays_out_of_a_wave(earlier, quiet, alone):
     """The end of that page may arrive late, and would be the last word about the job. Three such jobs are a wave."""
-    ledger = Ledger()
+    alert_store = AlertStore()
     found = [Finding(("ns", name, "g")) for name in "abcde"]
     for count in range(earlier + 1):
-        ledger.judge({JOB_DOWN: found[:count]}, START + 40 * count)
-    ledger.judge({JOB_DOWN: [Clear(each.subject) for each in found]}, START + 200)
+        alert_store.evaluate({JOB_DOWN: found[:count]}, START + 40 * count)
+    alert_store.evaluate({JOB_DOWN: [Clear(each.subject) for each in found]}, START + 200)
 
-    ledger.judge({JOB_DOWN: found}, START + 200 + quiet)
+    alert_store.evaluate({JOB_DOWN: found}, START + 200 + quiet)
 
-    assert alone == sum(not each.shared for each in ledger.open(JOB_DOWN).values())
+    assert alone == sum(not each.shared_incident for each in alert_store.open(JOB_DOWN).values())

@@ -7,7 +7,7 @@ import pytest
 from telemetry.catalogue import exporter, workload
 from telemetry.exporting.polling.check_readers import NomadChecksReader
 from telemetry.exporting.polling.job_reader import JobsReader
-from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.jobs.workload import Workload
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
@@ -67,12 +67,12 @@ def reader(world, monkeypatch):
 
 def running(world):
     """Return how many allocations of each group run."""
-    return said(world, workload.RUNNING)
+    return results(world, workload.RUNNING)
 
 
-def said(world, wanted):
+def results(world, wanted):
     """Return the values of a metric about jobs, by their labels."""
-    samples = (world.board.workload or Workload()).samples(world.clock.wall(), world.board.sight)
+    samples = (world.region_state.workload or Workload()).samples(world.clock.wall(), world.region_state.visibility)
     return {labels: value for metric, value, labels in samples if metric is wanted}
 
 
@@ -107,7 +107,7 @@ def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
     """Its lists show a past in which a job ran that is down, or did not exist."""
     nomad.behind = 10
     reader.step()
-    assert ({}, False) == (running(world), world.board.sight.blindness(world.clock.wall()) is None)
+    assert ({}, False) == (running(world), world.region_state.visibility.stale_reason(world.clock.wall()) is None)
 
     nomad.behind = 0
     later(world, reader, 1.0)
@@ -117,14 +117,14 @@ def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
 
 def test_clients_get_time_to_report_also_if_a_returning_server_first_denies_the_token():
     """It does until it has applied the token again."""
-    sight, watched = Sight(), frozenset({"default"})
-    sight.confirm(watched, 100.0)
-    sight.lose(Blindness.NO_LEADER)
-    sight.lose(Blindness.DENIED)
+    visibility, watched = Visibility(), frozenset({"default"})
+    visibility.confirm(watched, 100.0)
+    visibility.lose(StaleReason.NO_LEADER)
+    visibility.lose(StaleReason.DENIED)
     seen = []
     for now in (200.0, 208.0, 216.0):
-        sight.confirm(watched, now)
-        seen.append(sight.blindness(now) is None)
+        visibility.confirm(watched, now)
+        seen.append(visibility.stale_reason(now) is None)
 
     assert [False, False, True] == seen
 
@@ -167,8 +167,8 @@ def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
 
     assert later(world, reader, 2.0) > 0.0
 
-    assert {("unreachable",): 1.0} == said(world, workload.BLIND)
-    assert ({}, {("default", "a/b", "g"): 1}) == (said(world, workload.NAMESPACE_SEEN), running(world))
+    assert {("unreachable",): 1.0} == results(world, workload.BLIND)
+    assert ({}, {("default", "a/b", "g"): 1}) == (results(world, workload.NAMESPACE_SEEN), running(world))
 
 
 @pytest.mark.parametrize(
@@ -189,15 +189,15 @@ def test_what_cannot_be_read_is_said_until_it_can(nomad, world, reader, path, an
     nomad.answers[path] = answer
 
     assert later(world, reader, 30.0) > 0.0
-    assert {(reason,): 1.0} == said(world, workload.BLIND)
-    assert ({}, {("default", "a/b", "g"): 1}) == (said(world, workload.NAMESPACE_SEEN), running(world))
+    assert {(reason,): 1.0} == results(world, workload.BLIND)
+    assert ({}, {("default", "a/b", "g"): 1}) == (results(world, workload.NAMESPACE_SEEN), running(world))
 
     del nomad.answers[path]
     for _ in range(9):
         later(world, reader, 2.0)
 
-    assert {} == said(world, workload.BLIND)
-    assert {("default",): world.clock.wall()} == said(world, workload.NAMESPACE_SEEN)
+    assert {} == results(world, workload.BLIND)
+    assert {("default",): world.clock.wall()} == results(world, workload.NAMESPACE_SEEN)
 
 
 def test_a_token_that_never_worked_is_said(nomad, world, reader):
@@ -206,7 +206,7 @@ def test_a_token_that_never_worked_is_said(nomad, world, reader):
 
     assert reader.step() > 0.0
 
-    assert ({}, {("denied",): 1.0}) == (running(world), said(world, workload.BLIND))
+    assert ({}, {("denied",): 1.0}) == (running(world), results(world, workload.BLIND))
     assert 1.0 == world.of(exporter.SOURCE_DENIED)["workload"]
 
 
@@ -232,7 +232,7 @@ def test_a_token_for_some_namespaces_watches_those_and_says_so(nomad, world, rea
     later(world, reader, 2.0)
 
     assert {("default", "a/b", "g"): 2} == running(world)
-    assert ({(): 1.0}, {}) == (said(world, workload.PARTIAL), said(world, workload.BLIND))
+    assert ({(): 1.0}, {}) == (results(world, workload.PARTIAL), results(world, workload.BLIND))
     assert "only some namespaces" in caplog.text
 
 
@@ -246,8 +246,8 @@ def test_a_namespace_that_the_token_loses_is_blindness(nomad, world, reader):
 
     assert ("shop", "web", "g") in running(world)
     assert ({("denied",): 1.0}, {("default",)}) == (
-        said(world, workload.BLIND),
-        said(world, workload.NAMESPACE_SEEN).keys(),
+        results(world, workload.BLIND),
+        results(world, workload.NAMESPACE_SEEN).keys(),
     )
 
 
@@ -262,7 +262,7 @@ def test_a_stream_that_is_refused_in_silence_is_replaced_by_lists(nomad, world, 
 
     later(world, reader, 2.0)
 
-    assert ({("default", "a/b", "g"): 0}, partial) == (running(world), said(world, workload.PARTIAL))
+    assert ({("default", "a/b", "g"): 0}, partial) == (running(world), results(world, workload.PARTIAL))
 
 
 @pytest.mark.parametrize(("is_streamed", "differences"), [(False, 1.0), (True, 0.0)])
@@ -284,12 +284,12 @@ def test_a_change_that_the_stream_lost_is_found_and_counted(nomad, world, reader
 def test_a_reload_keeps_what_is_known(nomad, world, reader):
     """The new reader goes on with the same jobs, and reads none of them again."""
     reader.step()
-    known, again = world.board.workload, JobsReader(world.settings, world.reading)
+    known, again = world.region_state.workload, JobsReader(world.settings, world.reading)
 
     again.step()
     again.close()
 
-    assert (known, 1) == (world.board.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
+    assert (known, 1) == (world.region_state.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
 
 
 PURGE = {"Namespace": "default", "JobID": "a/b", "TriggeredBy": "job-deregister", "CreateIndex": 84}
@@ -317,7 +317,7 @@ def test_a_job_that_the_leader_lacks_is_lost_unless_it_left_a_trace(
 
     later(world, reader, 30.0)
 
-    assert lost == len(world.board.memory().vanished)
+    assert lost == len(world.region_state.saved_state().vanished)
 
 
 def with_checks(nomad, count):
@@ -337,12 +337,12 @@ def test_checks_are_read_while_the_view_settles(nomad, world, reader):
     """Their results come from the clients, so they are current before the servers have all news."""
     with_checks(nomad, 1)
     reader.step()
-    world.board.sight.settled_at = world.reading.clock.wall() + 15
+    world.region_state.visibility.settled_at = world.reading.clock.wall() + 15
     checks = NomadChecksReader(world.settings, world.reading)
     checks.step()
     checks.close()
 
-    assert {("no leader",): 1.0} == said(world, workload.BLIND)
+    assert {("no leader",): 1.0} == results(world, workload.BLIND)
     assert 1 == sum(path.endswith("/checks") for path in nomad.paths())
 
 
@@ -359,9 +359,9 @@ def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reade
         checks.step()
     checks.close()
 
-    assert {("default", "job-0", "g", "web", "unreadable"): 1.0} == said(world, workload.SERVICE_UNWATCHED)
-    assert {("unreadable",): 1.0} == said(world, workload.SERVICES_UNWATCHED)
-    assert ({("checks",): 1.0}, {}) == (said(world, workload.BLIND), said(world, workload.DOWN))
+    assert {("default", "job-0", "g", "web", "unreadable"): 1.0} == results(world, workload.SERVICE_UNWATCHED)
+    assert {("unreadable",): 1.0} == results(world, workload.SERVICES_UNWATCHED)
+    assert ({("checks",): 1.0}, {}) == (results(world, workload.BLIND), results(world, workload.DOWN))
 
 
 def test_a_minority_without_a_leader_does_not_speak_for_the_cluster(nomad):
@@ -376,4 +376,4 @@ def test_a_minority_without_a_leader_does_not_speak_for_the_cluster(nomad):
     JobsReader(world.settings, world.reading).step()
     world.close()
 
-    assert {("unreachable",): 1.0} == said(world, workload.BLIND)
+    assert {("unreachable",): 1.0} == results(world, workload.BLIND)

@@ -2,16 +2,16 @@
 
 import pytest
 
+from telemetry.alerting import alerts
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.alerting.records import FLAPPING, AlertRecord
+from telemetry.alerting.store import AlertStore
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.cases import JobCase, Moment
 from telemetry.jobs.alerts.run_warnings import OF_RUNS
-from telemetry.jobs.jobs import Known
+from telemetry.jobs.jobs import JobState
 from telemetry.jobs.owner import Owner
 from telemetry.jobs.runs import Runs
-from telemetry.judging import alerts, figures
-from telemetry.judging.alerts import Thresholds
-from telemetry.judging.causes import Signs
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import FLAPPING, Record
 from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, Batch
 from tests.telemetry.exporting.workload_life import START, Life
@@ -27,15 +27,15 @@ def serving(count=2, groups="g", **job):
     for group in groups:
         for slot in range(count):
             life.allocation(1.0, "running", name=f"{group}{slot}", slot=slot, group=group, NodeID=f"n{slot}")
-    life.workload.judge(START + 50)
+    life.workload.evaluate(START + 50)
     return life
 
 
-def warned(life, since, until, signs=None):
-    """Judge every five seconds, and return the open records by alert."""
+def warned(life, since, until, evidence=None):
+    """Evaluate every five seconds, and return the open records by alert."""
     for now in (*range(since, until, 5), until):
-        life.workload.judge(START + now, signs=signs)
-    return {alerts.BY_NAME[each.alert]: each for each in life.workload.ledger.records() if not each.ended_at}
+        life.workload.evaluate(START + now, evidence=evidence)
+    return {alerts.BY_NAME[each.alert]: each for each in life.workload.alert_store.records() if not each.ended_at}
 
 
 def crash(life, at, times=3, name="g0", **more):
@@ -102,7 +102,7 @@ def test_two_failures_are_no_crash_loop():
 def test_a_crash_loop_reports_the_deployment_that_it_fails(is_enabled, expected):
     """It also reports the missing allocation. A warning that is turned off hides no other."""
     life = serving()
-    life.workload.ledger.thresholds = Thresholds({(alerts.CRASH_LOOPING.name, "enabled"): is_enabled})
+    life.workload.alert_store.thresholds = Thresholds({(alerts.CRASH_LOOPING.name, "enabled"): is_enabled})
     life.deployment(90, "running")
     crash(life, 100)
     warned(life, 100, 110)
@@ -185,16 +185,16 @@ def test_a_new_version_that_replaces_every_allocation_ends_the_warning_about_mem
     [
         (alerts.MANY_CLIENTS_DOWN, {"n0"}, False),
         (alerts.MANY_CLIENTS_DOWN, {"n9"}, True),
-        (figures.BROKER_PAUSED, (), False),
+        (alerts.BROKER_PAUSED, (), False),
     ],
 )
 def test_missing_allocations_that_another_alert_explains_are_not_reported(other, missing, warns):
     """Lost clients explain only the allocations that were lost with them."""
     life = serving()
-    life.workload.ledger = Ledger([Record(other.name, (), START, 1)])
+    life.workload.alert_store = AlertStore([AlertRecord(other.name, (), START, 1)])
     life.allocation(100, "lost", name="g0", desired="stop", NodeID="n0")
 
-    assert warns == (alerts.ALLOCATIONS_MISSING in warned(life, 100, 300, Signs(missing=missing)))
+    assert warns == (alerts.ALLOCATIONS_MISSING in warned(life, 100, 300, ClusterEvidence(missing=missing)))
 
 
 def test_a_failed_set_up_is_one_failure_of_the_allocation():
@@ -206,18 +206,18 @@ def test_a_failed_set_up_is_one_failure_of_the_allocation():
         names = ("new", "default", "web", "g", "web.g[2]", "failed", "run")
         life.workload.take([bodies.Allocation(*names, ModifyIndex=50 + number, TaskStates=states)], START + 100)
 
-    assert [1] == [*life.said(101)["failures"].values()]
+    assert [1] == [*life.results(101)["failures"].values()]
 
 
 def of_runs(batch, at, record=None, **owner):
     """Return the cause of each finding about *batch*, by alert."""
     batch.runs.look(START + at)
-    job = Known(1, Owner(**owner), "batch", runs=batch.runs)
-    case = JobCase(("default", "job"), job, Moment(START + at, Thresholds(), Signs()))
+    job = JobState(1, Owner(**owner), "batch", runs=batch.runs)
+    case = JobCase(("default", "job"), job, Moment(START + at, Thresholds(), ClusterEvidence()))
     found = {
         rule.alert: rule.bad(case, record if record and record.alert == rule.alert.name else None) for rule in OF_RUNS
     }
-    return {alert: each.cause for alert, each in found.items() if each}
+    return {alert: each.text for alert, each in found.items() if each}
 
 
 def test_each_warning_about_runs_has_its_threshold():
@@ -263,7 +263,9 @@ def test_a_periodic_job_is_bad_until_its_next_success_and_longer_after_a_relapse
             batch.merge(batch.runs, at + 30)
         cause = of_runs(batch, at + 60, record).get(alerts.RUN_FAILED)
         record = (
-            None if cause is None else record or Record(alerts.RUN_FAILED.name, ("default", "job"), START + at + 60, 1)
+            None
+            if cause is None
+            else record or AlertRecord(alerts.RUN_FAILED.name, ("default", "job"), START + at + 60, 1)
         )
         seen += "." if cause is None else "!" if cause.startswith(FLAPPING) else "F"
 

@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
+from telemetry.alerting import alerts
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.workload import Workload
-from telemetry.judging import alerts
 from telemetry.nomad.job_bodies import Deployment, Job, JobStub, TaskGroup
 from tests.telemetry.exporting.workload_life import START, Life
 
@@ -23,8 +23,8 @@ def warns(workload, at, version, *deployments, created=10):
     """Load the lists, and return whether NomadDeploymentFailed is open."""
     job = Job("web", "default", "service", CreateIndex=created, JobModifyIndex=version, TaskGroups=[TaskGroup("g", 1)])
     workload.load([job], [JobStub("web")], [], deployments, START + at)
-    workload.judge(START + at)
-    return bool(workload.ledger.open(alerts.DEPLOYMENT_FAILED))
+    workload.evaluate(START + at)
+    return bool(workload.alert_store.open(alerts.DEPLOYMENT_FAILED))
 
 
 @pytest.fixture(params=["running", "restarted"])
@@ -33,7 +33,7 @@ def later_on(request):
 
     def restarted(workload):
         stored = msgspec.json.decode(msgspec.json.encode(workload.stored()), type=list[StoredGroup])
-        return Workload((), stored, workload.ledger)
+        return Workload((), stored, workload.alert_store)
 
     return restarted if request.param == "restarted" else lambda workload: workload
 
@@ -92,5 +92,5 @@ def test_a_starting_allocation_does_not_hide_a_missing_one(kind, alert, placed_a
         if at == placed_at:
             life.allocation(at, "complete", name="a2", slot=2, NodeID="n2", desired="stop")
             life.allocation(at, "pending", name="b2", slot=2, NodeID="n3", created=at)
-        assert {(kind,): 1.0} == life.said(at).get("missing")
-        assert (at >= 100 + alert.hold_seconds) == bool(life.workload.ledger.open(alert))
+        assert {(kind,): 1.0} == life.results(at).get("missing")
+        assert (at >= 100 + alert.for_seconds) == bool(life.workload.alert_store.open(alert))

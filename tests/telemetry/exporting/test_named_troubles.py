@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from telemetry.jobs.blindness import Access, judge_blindness
-from telemetry.jobs.sight import Sight
-from telemetry.judging.alerts import JOBS_UNWATCHED
-from telemetry.judging.causes import Cause, CauseKind
+from telemetry.alerting.alerts import JOBS_UNWATCHED
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.jobs.unwatched import Access, evaluate_unwatched
+from telemetry.jobs.visibility import Visibility
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import LETTERS_MAX, plain_words
 from telemetry.nomad.templates import Template
@@ -120,7 +120,7 @@ def test_a_stopped_database_is_named(change, fails_at, is_blamed):
 
     title = "Job default/d was stopped, and 2 jobs that depend on it fail"
     assert (dict.fromkeys("ab", title) if is_blamed else {}) == titles(pages)
-    assert (("default", "d") if is_blamed else ()) == pages["a"].facts.caused_by
+    assert (("default", "d") if is_blamed else ()) == pages["a"].details.caused_by
 
 
 def test_a_database_that_runs_again_is_not_blamed():
@@ -209,7 +209,7 @@ def test_the_message_of_one_job_is_not_quoted():
 def test_one_job_gets_the_root_error_which_outranks_a_changed_variable(message, reason, is_variable_blamed):
     region = Region({"a": ""})
     region.until(100)
-    region.signs.variables = {("default", "a"): Cause(CauseKind.VARIABLE, "db", START + 99, namespace="default")}
+    region.evidence.variables = {("default", "a"): Cause(CauseKind.VARIABLE, "db", START + 99, namespace="default")}
     report(region, "a", 100, "failed", ("Killing", message))
 
     cause = region.until(140)["a"].cause
@@ -279,12 +279,14 @@ def test_what_a_template_needs(text, variables, watches_consul):
 
 def test_the_warning_about_consul_names_the_jobs_at_risk():
     workload = with_database({"Templates": [{"EmbeddedTmpl": '{{ key "k" }}'}]}).workload
-    sight = Sight(is_consul_lost=True)
-    sight.confirm(frozenset({"default"}), START)
+    visibility = Visibility(is_consul_lost=True)
+    visibility.confirm(frozenset({"default"}), START)
 
-    [finding] = judge_blindness(workload.view(START, sight), sight, Access(), workload.ledger)[JOBS_UNWATCHED]
+    [finding] = evaluate_unwatched(workload.view(START, visibility), visibility, Access(), workload.alert_store)[
+        JOBS_UNWATCHED
+    ]
 
-    assert "their templates read it: default/a, default/b. " in finding.cause
+    assert "their templates read it: default/a, default/b. " in finding.text
 
 
 @pytest.mark.parametrize("is_written", [False, True])

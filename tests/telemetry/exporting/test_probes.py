@@ -1,4 +1,4 @@
-"""The probes on real sockets: what a refusal, a hang and a client's answer do to the verdicts."""
+"""The probes on real sockets: what a refusal, a hang and a client's answer do to the statuses."""
 
 import json
 from contextlib import closing
@@ -30,7 +30,7 @@ def world(make):
 
 
 def probe(world, seconds):
-    """Take the probes' steps once a second; return the verdicts quorum lost and unknown."""
+    """Take the probes' steps once a second; return the statuses quorum lost and unknown."""
     probes = [ServerProbe(server.target, world.settings, world.reading) for server in world.servers]
     probes.append(ClientsProbe(world.settings, world.reading))
     for _ in range(seconds):
@@ -83,7 +83,7 @@ def test_a_client_from_nomads_list_tells_an_outage_from_isolation(world, client,
 
 
 def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(world):
-    """A server that has just started lists nothing. Once the last good list is old, the verdict is unknown."""
+    """A server that has just started lists nothing. Once the last good list is old, the status is unknown."""
     world.servers[0].lists["/v1/nodes"][0] |= {"Status": "down", "SchedulingEligibility": "eligible"}
     down = world.read_all().of(verdicts.CLIENT_DOWN)
     for server in world.servers:
@@ -98,7 +98,7 @@ def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(wo
 
 @pytest.mark.parametrize("status", [400, 401, 403])
 def test_servers_that_refuse_the_login_have_not_lost_the_quorum(world, status):
-    """The verdict is 0, so the rule on failed scrapes stays quiet too."""
+    """The status is 0, so the rule on failed scrapes stays quiet too."""
     probe(world, 1)
     for server in world.servers:
         server.answers[LEADER] = (status, b"no")
@@ -112,8 +112,8 @@ def test_a_zone_is_dead_only_if_neither_way_reaches_a_client(world, client, monk
     found = {}
     world.servers[0].answers["/v1/node/n1"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
     world.servers[0].answers["/v1/client/stats"], client.answers[HEALTH] = (by_server, b"{}"), (directly, b"{}")
-    monkeypatch.setattr(world.board, "suspects", lambda: {"b": ["n1"]})
-    monkeypatch.setattr(world.board, "zones_probed", found.update)
+    monkeypatch.setattr(world.region_state, "suspects", lambda: {"b": ["n1"]})
+    monkeypatch.setattr(world.region_state, "zones_probed", found.update)
 
     ZonesProbe(world.settings, world.read_all().reading).step()
 

@@ -9,15 +9,17 @@ from random import Random
 
 import pytest
 
+from telemetry.alerting.alerts import STEADY
+from telemetry.alerting.records import FLAPPING
+from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
-from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.jobs.deployments import versions_as_intended
-from telemetry.jobs.sight import Blindness, Sight
+from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.jobs.workload import Workload
-from telemetry.judging.alerts import STEADY
-from telemetry.judging.ledger import Ledger
-from telemetry.judging.records import FLAPPING
+from telemetry.relay.series import RelaySeries
+from tests.places import PLACE
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
@@ -54,18 +56,19 @@ class Watcher:
     def __init__(self, nomad, has_file=True):
         self.nomad, self.has_file = nomad, has_file
         self.paged = self.outage_seen = self.namespace_seen = None
-        self.records, self.judged = {}, 0
+        self.records, self.evaluated = {}, 0
         self.dead_until = self.blind_until = 0
         self.start()
 
-    def start(self, memory=None):
-        memory = memory or Memory()
-        self.workload = Workload(stored=memory.groups, ledger=Ledger(memory.records))
-        self.sight, self.compare_at = Sight(), 0
+    def start(self, saved_state=None):
+        saved_state = saved_state or SavedState()
+        self.workload = Workload(stored=saved_state.groups, alert_store=AlertStore(saved_state.records))
+        self.relay = RelaySeries(self.workload.alert_store)
+        self.visibility, self.compare_at = Visibility(), 0
         self.started = self.nomad.now
 
-    def memory(self):
-        return decoded(encoded(Memory(self.workload.ledger.records(), self.workload.stored())))
+    def saved_state(self):
+        return decoded(encoded(SavedState(self.workload.alert_store.records(), self.workload.stored())))
 
     @property
     def now(self):
@@ -81,10 +84,10 @@ class Watcher:
         nomad, now = self.nomad, self.now
         events, nomad.events = nomad.events, []
         if nomad.now < self.dead_until:
-            self.start(self.memory() if self.has_file else None)
+            self.start(self.saved_state() if self.has_file else None)
             return {}
         if nomad.now < self.blind_until:
-            self.sight.lose(Blindness.DENIED)
+            self.visibility.lose(StaleReason.DENIED)
             self.compare_at = 0
         else:
             self.workload.apply(events if self.compare_at else (), now)
@@ -92,13 +95,13 @@ class Watcher:
                 self.compare()
             while due := self.workload.next_check(KEY, now):
                 self.workload.checked(KEY, due[0], {"web": nomad.check_passes}, now)
-            self.sight.confirm(NAMESPACES, now)
-        samples = sorted(self.workload.samples(now, self.sight), key=lambda sample: sample.value)
-        for metric, value, labels in self.workload.ledger.samples(now, 75):
+            self.visibility.confirm(NAMESPACES, now)
+        samples = sorted(self.workload.samples(now, self.visibility), key=lambda sample: sample.value)
+        for metric, value, labels in self.relay.samples(PLACE, now, 75):
             if labels[0] == "NomadJobDown" and metric is ALERT:
                 self.records[labels] = value
             elif labels[0] == "NomadJobDown" and metric is ALERT_JUDGED:
-                self.judged = value
+                self.evaluated = value
         return {sample.metric: sample for sample in samples}
 
     def compare(self):
@@ -113,22 +116,22 @@ class Watcher:
     @property
     def pages(self):
         """The labels of each record that the rule takes for open."""
-        return {labels for labels, found_at in self.records.items() if found_at >= self.judged}
+        return {labels for labels, found_at in self.records.items() if found_at >= self.evaluated}
 
-    def fires(self, said):
+    def fires(self, results):
         """Return whether the rule fires. The rule of release 0.2 must agree."""
-        assert bool(self.pages) == self.fired_in_release(said), f"second {self.nomad.now}"
+        assert bool(self.pages) == self.fired_in_release(results), f"second {self.nomad.now}"
         return bool(self.pages)
 
-    def fired_in_release(self, said):
-        if series.PAGED in said:
-            self.paged = said[series.PAGED].value > 0
-        if series.OUTAGE_SEEN in said:
-            self.outage_seen = said[series.OUTAGE_SEEN].value
-        if series.NAMESPACE_SEEN in said:
-            self.namespace_seen = said[series.NAMESPACE_SEEN].value
+    def fired_in_release(self, results):
+        if series.PAGED in results:
+            self.paged = results[series.PAGED].value > 0
+        if series.OUTAGE_SEEN in results:
+            self.outage_seen = results[series.OUTAGE_SEEN].value
+        if series.NAMESPACE_SEEN in results:
+            self.namespace_seen = results[series.NAMESPACE_SEEN].value
         is_held = self.paged and self.namespace_seen and self.outage_seen >= self.namespace_seen
-        return bool(is_held or (series.DOWN in said and said[series.DOWN].value))
+        return bool(is_held or (series.DOWN in results and results[series.DOWN].value))
 
 
 class Truth:
@@ -233,31 +236,31 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
 
 
 def live_through(seed):
-    """Return how often each thing was judged in the life of *seed*; fails at the first broken promise."""
+    """Return how often each thing was evaluated in the life of *seed*; fails at the first broken promise."""
     random = Random(seed)
     nomad = SimulatedGroup(random)
     watcher, truth = Watcher(nomad), Truth(nomad)
-    log, judged, opened, ended = [], Counter(), None, -NEVER
+    log, evaluated, opened, ended = [], Counter(), None, -NEVER
     for _ in range(SECONDS):
         if random.random() < 1 / 35:
             log.append((nomad.now, disturb(random, nomad, watcher, truth)))
         nomad.tick()
         truth.tick(watcher)
-        said, now = watcher.tick(), nomad.now
-        fires, place = watcher.fires(said), f"seed {seed}, second {now}, after {log[-9:]}"
+        results, now = watcher.tick(), nomad.now
+        fires, place = watcher.fires(results), f"seed {seed}, second {now}, after {log[-9:]}"
         assert fires or not truth.must_page, f"missed page: {place}"
-        assert watcher.sees or not said or series.BLIND in said, f"blind in silence: {place}"
+        assert watcher.sees or not results or series.BLIND in results, f"blind in silence: {place}"
         if fires and opened is None:
             opened, page = now, watcher.pages
-            judged["pages"] += 1
+            evaluated["pages"] += 1
             assert truth.may_have_served, f"page for a group that never served: {place}"
             # A healthy group gets its grace. A blind exporter may not have seen that it was healthy.
             assert truth.graced < now or truth.blind > truth.replaced - 40, f"page during the grace: {place}"
             assert truth.is_outage, f"false page: {place}"
-            assert series.STATE_SECONDS in said, f"no state: {place}"
-            assert said[series.STATE_SECONDS].labels[4].endswith("."), f"no cause: {place}"
+            assert series.STATE_SECONDS in results, f"no state: {place}"
+            assert results[series.STATE_SECONDS].labels[4].endswith("."), f"no cause: {place}"
         elif opened is not None and not fires:
-            judged["ends"] += 1
+            evaluated["ends"] += 1
             has_returned = nomad.serves and now - truth.unknown < 30  # its tasks ran on without a client
             assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
             opened, ended = None, now
@@ -270,16 +273,16 @@ def live_through(seed):
             truth.graced == now and not nomad.others and not nomad.has_check and truth.replaced - truth.blind > 0
         )
         assert not (fires and is_past_its_page and not is_flapping), f"page outlives a recovery: {place}"
-        judged["must"] += truth.must_page
-    return judged
+        evaluated["must"] += truth.must_page
+    return evaluated
 
 
 @pytest.mark.parametrize("part", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
 def test_every_page_is_true(part):
     """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
-    judged = sum((live_through(seed) for seed in SEEDS[part::3]), Counter())
+    evaluated = sum((live_through(seed) for seed in SEEDS[part::3]), Counter())
 
-    assert min(judged["pages"], judged["ends"]) >= len(SEEDS) // 6
+    assert min(evaluated["pages"], evaluated["ends"]) >= len(SEEDS) // 6
 
 
 @pytest.mark.slow
@@ -294,9 +297,9 @@ def test_an_outage_that_ended_unseen_does_not_page_at_the_next_interruption():
     live_through(791)
 
 
-def verdict(said):
+def status(results):
     """Return the state of the group and its age in whole seconds."""
-    sample = said.get(series.STATE_SECONDS)
+    sample = results.get(series.STATE_SECONDS)
     return sample and (sample.labels[3], round(sample.value))
 
 
@@ -318,11 +321,11 @@ def test_an_exporter_that_keeps_restarting_has_the_same_verdicts_and_records():
                 disturb(random, nomad, steady, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
             nomad.tick()
             events = list(nomad.events)
-            said, nomad.events = steady.tick(), events
+            results, nomad.events = steady.tick(), events
             if nomad.now % 20 == 0:
-                restarted.start(restarted.memory())
-            assert verdict(said) == verdict(restarted.tick()), f"seed {seed}, second {nomad.now}"
+                restarted.start(restarted.saved_state())
+            assert status(results) == status(restarted.tick()), f"seed {seed}, second {nomad.now}"
             assert {each[:-2] for each in steady.pages} == {each[:-2] for each in restarted.pages}, f"seed {seed}"
-            compared[(verdict(said) or ("serving",))[0]] += 1
+            compared[(status(results) or ("serving",))[0]] += 1
 
     assert compared.keys() >= {"starting", "serving", "replacing", "interrupted", "down", "recovering"}

@@ -317,7 +317,7 @@ def test_a_reader_that_was_told_to_end_takes_nothing_down(make):
     """What a former reader brings late does not stand for what its successor read."""
     world = make(FakeNomad("s1", leads=True))
     stop = threading.Event()
-    reading = Reading(world.board, Journal(), world.clock, stop)
+    reading = Reading(world.region_state, Journal(), world.clock, stop)
     late, late_lists = (
         ServerReader(world.servers[0].target, world.settings, reading),
         ListsReader(world.settings, reading),
@@ -344,8 +344,8 @@ def test_every_server_is_spoken_to_with_the_settings_of_all():
 
     found = settings.api_of(settings.servers[0], 7.0)
 
-    said = attrgetter("address", "token", "region", "namespace", "ca_cert", "timeout_seconds")(found)
-    assert ("https://h:1", "t", "", "", "ca.pem", 7.0) == said
+    results = attrgetter("address", "token", "region", "namespace", "ca_cert", "timeout_seconds")(found)
+    assert ("https://h:1", "t", "", "", "ca.pem", 7.0) == results
 
 
 def test_trouble_is_told_when_it_begins_and_when_it_is_over(make, caplog):
@@ -409,7 +409,7 @@ def test_servers_can_change(make):
     world.poll()
     later = ExporterSettings(servers=(second.target, third.target))
 
-    world.board.watch(later, world.clock.monotonic())
+    world.region_state.watch(later, world.clock.monotonic())
 
     third.close()
     assert {"s2": 1.0} == world.of(outrider.SERVER_HAS_LEADER)

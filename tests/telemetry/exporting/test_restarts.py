@@ -5,12 +5,14 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.catalogue.workload import NAMESPACE_SEEN
 from telemetry.exporting.polling.cause_readers import FailureReader
-from telemetry.jobs.sight import Sight
+from telemetry.jobs.policies.durations import REBOOT_SECONDS
+from telemetry.jobs.policies.page import GroupState
+from telemetry.jobs.visibility import Visibility
 from telemetry.jobs.workload import Workload
-from telemetry.judging.alerts import JOB_DOWN
-from telemetry.judging.causes import Signs
 from telemetry.nomad.job_bodies import Allocation, Payload, Task, TaskEvent, TaskGroup, TaskState
 from tests.telemetry.exporting.workload_life import START, Life, moment
 
@@ -24,12 +26,14 @@ class Machine:
         self.life = Life()
         self.now = 0
         self.booted_at = -5_000
-        self.sight = Sight(confirmed_at=START)
-        self.signs = Signs(names={"n": "nuc"}, ready=("n",), expected=("n",))
+        self.visibility = Visibility(confirmed_at=START)
+        self.evidence = ClusterEvidence(names={"n": "nuc"}, ready=("n",), expected=("n",))
         self.events = {job: [] for job in "abc"}
-        self.board = SimpleNamespace(workload=self.life.workload, signs=self.signs, sight=self.sight)
+        self.region_state = SimpleNamespace(
+            workload=self.life.workload, evidence=self.evidence, visibility=self.visibility
+        )
         clock = SimpleNamespace(wall=lambda: START + self.now)
-        self.reader = FailureReader(None, SimpleNamespace(board=self.board, clock=clock))
+        self.reader = FailureReader(None, SimpleNamespace(region_state=self.region_state, clock=clock))
         self.reader._find = self._answer
         for job in self.events:
             self.life.job(name=job, TaskGroups=[TaskGroup("g", Tasks=[Task("t", Driver="docker")])])
@@ -75,18 +79,22 @@ class Machine:
     def reboot(self, off_seconds=60):
         self.now += off_seconds
         self.booted_at = self.now
-        self.sight.settled_at = START + self.now + 15
+        self.visibility.settled_at = START + self.now + 15
         return self
 
     def wait(self, seconds):
         for _ in range(seconds):
             self.now += 1
             self.reader.step()
-            self.life.workload.judge(START + self.now, signs=self.signs)
+            self.life.workload.evaluate(START + self.now, evidence=self.evidence)
         return self
 
     def pages(self):
-        return {each.job[1]: each for each in self.life.workload.ledger.records() if each.alert == JOB_DOWN.name}
+        return {each.job[1]: each for each in self.life.workload.alert_store.records() if each.alert == JOB_DOWN.name}
+
+    def state_of(self, job):
+        [state] = (each.groups["g"].status.state for key, each in self.life.workload._jobs.items() if key[1] == job)
+        return state
 
     def titles(self):
         return list({page.incident or job: page.about for job, page in self.pages().items()}.values())
@@ -114,15 +122,34 @@ def test_jobs_that_do_not_come_back_page_together_after_two_minutes(shutdown):
     assert {"b", "c"} == machine.pages().keys()
 
 
+def test_a_group_is_booting_and_not_paged_until_its_page_opens():
+    machine = SHUTDOWNS["power loss"]()
+    states = []
+    for _ in range(125):
+        state = machine.wait(1).state_of("a")
+        assert ("a" in machine.pages()) == state.is_paged
+        states.append(state)
+
+    assert [GroupState.INTERRUPTED, GroupState.BOOTING, GroupState.DOWN] == list(dict.fromkeys(states))
+    assert REBOOT_SECONDS == states.count(GroupState.BOOTING)
+
+
+def test_a_booting_group_is_stored_in_a_state_that_earlier_releases_know():
+    machine = SHUTDOWNS["power loss"]().wait(60)
+
+    assert GroupState.BOOTING is machine.state_of("a")
+    assert {GroupState.DOWN} == {group.status.state for group in machine.life.workload.stored()}
+
+
 @pytest.mark.parametrize("is_answered", [True, False])
 def test_a_process_that_starts_late_waits_briefly_for_the_boot_time(is_answered):
     machine = SHUTDOWNS["power loss"]()
     machine.now += 60
-    machine.signs.booted = {}
-    machine.sight.confirmed_at = 0.0
+    machine.evidence.booted = {}
+    machine.visibility.confirmed_at = 0.0
     machine.reader._find = lambda *_, **__: None
     machine.reader.step()
-    machine.sight.confirmed_at = START + machine.now
+    machine.visibility.confirmed_at = START + machine.now
     assert {} == machine.wait(8).pages()
 
     if is_answered:
@@ -137,7 +164,7 @@ def test_the_reboot_is_named_although_nomad_has_dropped_its_events():
     machine.reboot()
     for _ in range(8):
         machine.event("a", "Started").wait(1).exit("a", 1).wait(4)
-    machine.life.workload = machine.board.workload = Workload(stored=stored)
+    machine.life.workload = machine.region_state.workload = Workload(stored=stored)
     machine.life.index = 0
     machine.life.job(name="a")
 
@@ -186,8 +213,12 @@ def test_no_namespace_counts_as_fully_seen_while_pages_wait_for_the_boot_times(i
     """The rules would resolve a page that has no record here."""
     machine = Machine().wait(60)
     workload, now = machine.life.workload, START + machine.now
-    machine.signs.boots_asked_at = now if is_waiting else None
+    machine.evidence.boots_asked_at = now if is_waiting else None
 
-    workload.judge(now, sight=Sight(lost=None, confirmed_at=now, watched=frozenset({"default"})), signs=machine.signs)
+    workload.evaluate(
+        now,
+        visibility=Visibility(lost=None, confirmed_at=now, watched=frozenset({"default"})),
+        evidence=machine.evidence,
+    )
 
     assert is_waiting != any(sample[0] is NAMESPACE_SEEN for sample in workload._pages)

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.apis.nomad_api import ApiUnreachable
 from telemetry.explaining.room import room_text
 from telemetry.exporting.polling import room_reader
-from telemetry.judging.causes import Signs
 from telemetry.nomad.capacity import ALLOCATIONS_MAX, read_demands, read_rooms
 
 WEB = ("shop", "web")
@@ -98,14 +98,16 @@ def test_serve_reads_only_while_a_job_lacks_room_and_keeps_no_outdated_figure(mo
     monkeypatch.setattr(room_reader, "Reader", lambda _: nomad)
     monkeypatch.setattr(room_reader, "answering_server", lambda *_: "s1")
     waiting = {}
-    board = SimpleNamespace(workload=SimpleNamespace(without_room=lambda: waiting), signs=Signs())
+    region_state = SimpleNamespace(workload=SimpleNamespace(without_room=lambda: waiting), evidence=ClusterEvidence())
     clock = SimpleNamespace()
-    reader = room_reader.RoomReader(SimpleNamespace(api_of=lambda *_: None), SimpleNamespace(board=board, clock=clock))
+    reader = room_reader.RoomReader(
+        SimpleNamespace(api_of=lambda *_: None), SimpleNamespace(region_state=region_state, clock=clock)
+    )
 
     def step(now):
         clock.monotonic = lambda: now
         reader.step()
-        return nomad.requests, board.signs.room
+        return nomad.requests, region_state.evidence.room
 
     assert (0, {}) == step(0)
     waiting[WEB] = 7

@@ -5,10 +5,10 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.catalogue import workload as series
 from telemetry.jobs.workload import Workload
-from telemetry.judging.alerts import JOB_DOWN
-from telemetry.judging.causes import Signs
 from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 from tests.telemetry.exporting.test_promises import KEY, Watcher
@@ -30,8 +30,8 @@ class Stage:
         """Let time pass; return the last series by metric."""
         for _ in range(seconds):
             self.nomad.tick()
-            self.said = self.watcher.tick()
-        return self.said
+            self.results = self.watcher.tick()
+        return self.results
 
     def state_after(self, seconds):
         """Return the state and the cause."""
@@ -48,7 +48,7 @@ def test_a_sidecar_does_not_hide_a_dead_main_task():
     stage.crash()
 
     assert ("down", "Task main failed: exit code 1.") == stage.state_after(31)
-    assert ("running", 0) == (stage.nomad.live()[0].status, stage.said[series.RUNNING].value)
+    assert ("running", 0) == (stage.nomad.live()[0].status, stage.results[series.RUNNING].value)
 
 
 def test_a_scrape_changes_nothing():
@@ -56,10 +56,10 @@ def test_a_scrape_changes_nothing():
     stage = Stage()
     stage.crash()
     stage.after(5)
-    workload, before = stage.watcher.workload, stage.watcher.memory()
+    workload, before = stage.watcher.workload, stage.watcher.saved_state()
 
     assert workload.scraped(START + 65, None) == workload.scraped(START + 500, None)
-    assert before == stage.watcher.memory()
+    assert before == stage.watcher.saved_state()
 
 
 def stopped_by_a_revert():
@@ -92,7 +92,7 @@ def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
 
     state, cause = stage.state_after(65)
     assert ("down", True) == (state, cause.endswith("Nomad reverted it to a stopped version."))
-    watcher.start(watcher.memory())
+    watcher.start(watcher.saved_state())
     assert "down" == stage.state_after(2)[0]
     nomad.want(1, is_stopped=True)
     nomad.versions[-1] = replace(nomad.versions[-1], SubmitTime=10)
@@ -105,13 +105,13 @@ def test_a_dead_sidecar_is_named_and_pages_nobody():
     stage.crash("sidecar")
 
     assert ("serving",) == stage.state_after(100)
-    assert (1, "sidecar") == (stage.said[series.SIDECARS_DOWN].value, stage.said[series.SIDECARS_DOWN].labels[3])
+    assert (1, "sidecar") == (stage.results[series.SIDECARS_DOWN].value, stage.results[series.SIDECARS_DOWN].labels[3])
 
 
 def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
     """With Nomad's default restarts, the main task of each replacement runs for a little over 30 s."""
     stage = Stage(others=["sidecar"], attempts=2, restart_delay=17)
-    nomad, said = stage.nomad, []
+    nomad, results = stage.nomad, []
     nomad.reschedule_delay, kill = 40, nomad._kill
 
     def kill_a_moment_later(*arguments):
@@ -122,11 +122,11 @@ def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
     for _ in range(300):
         for allocation in nomad.live():
             nomad.crash(allocation, "sidecar")
-        said.append(stage.state_after(1))
+        results.append(stage.state_after(1))
 
-    paged = [each[0] in {"down", "recovering"} for each in said]
+    paged = [each[0] in {"down", "recovering"} for each in results]
     assert all(paged[paged.index(True) :])
-    assert "Task sidecar failed: exit code 1." in said[paged.index(True)][1]
+    assert "Task sidecar failed: exit code 1." in results[paged.index(True)][1]
 
 
 def test_a_sidecar_that_never_ends_its_allocation_keeps_a_page_open_for_45_s_more():
@@ -153,7 +153,7 @@ def test_a_prestart_task_that_hangs_is_named_when_the_grace_ends():
         "down",
         "Nomad stopped it for an update. Task main waits for the prestart task prestart.",
     ) == stage.state_after(32)
-    assert 1 == stage.said[series.PENDING].value
+    assert 1 == stage.results[series.PENDING].value
 
 
 def test_the_grace_ends_when_the_replacement_fails():
@@ -186,7 +186,7 @@ def test_a_replacement_that_is_stopped_during_its_start_does_not_end_the_grace()
     nomad.replace(is_drain=True)
     stage.after(15)
     [first] = nomad.live()
-    first.healthy, first.judged = False, nomad.now
+    first.healthy, first.evaluated = False, nomad.now
     nomad.replace(is_drain=False)
 
     assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 16, 32)]
@@ -249,7 +249,7 @@ def test_a_restarted_exporter_does_not_report_the_failures_of_a_past_page():
     stage.after(60)
     stage.nomad.replace(is_drain=False)
     stage.after(40)
-    stage.watcher.start(stage.watcher.memory())
+    stage.watcher.start(stage.watcher.saved_state())
 
     assert series.FAILURES not in stage.after(1)
 
@@ -260,7 +260,7 @@ def test_an_allocation_on_a_disconnected_client_is_unknown():
     stage.nomad.disconnect(stage.nomad.live()[0])
 
     assert ("unknown", "Its client is disconnected.") == stage.state_after(400)
-    assert (1, set()) == (stage.said[series.UNKNOWN].value, stage.said.keys() & {series.DOWN, series.MISSING})
+    assert (1, set()) == (stage.results[series.UNKNOWN].value, stage.results.keys() & {series.DOWN, series.MISSING})
 
 
 def test_the_outage_of_a_disconnected_allocation_begins_when_it_is_lost():
@@ -284,7 +284,7 @@ def test_a_restart_remembers_a_stop_that_nomad_has_forgotten():
     nomad.want(1)
     stage.after(10)
     del nomad.versions[:-1]
-    stage.watcher.start(stage.watcher.memory())
+    stage.watcher.start(stage.watcher.saved_state())
 
     assert "starting" == stage.state_after(60)[0]
 
@@ -337,7 +337,7 @@ def test_a_purge_of_which_only_an_evaluation_tells_ends_the_job(created, is_know
 
     life.workload.apply([bodies.Event("JobDeregistered", 9, bodies.Payload(evaluation=purge))], START)
 
-    assert is_known == ("wanted" in life.said(1.0))
+    assert is_known == ("wanted" in life.results(1.0))
 
 
 def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
@@ -348,7 +348,7 @@ def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
     life.allocation(100.0, "lost", desired="stop")
     life.allocation(112.0, "complete", desired="stop")
 
-    assert {("yes",): 1.0} == life.said(116.0)["down"]
+    assert {("yes",): 1.0} == life.results(116.0)["down"]
 
 
 @pytest.mark.parametrize("status", ["complete", "running"])
@@ -360,7 +360,7 @@ def test_a_lost_allocation_gives_no_grace_when_only_its_late_report_is_seen(stat
     life.allocation(112.0, status, desired="stop", **more)
     life.allocation(112.0, "pending", name="a2", created=100.0)
 
-    assert [0.0, {("yes",): 1.0}] == [life.said(at).get("down") for at in (114.0, 116.0)]
+    assert [0.0, {("yes",): 1.0}] == [life.results(at).get("down") for at in (114.0, 116.0)]
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
@@ -377,7 +377,7 @@ def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_r
     nomad._kill(old, "complete")
     nomad._changed(old)
     if is_restarted:
-        stage.watcher.start(stage.watcher.memory())
+        stage.watcher.start(stage.watcher.saved_state())
 
     assert [True, False] == [stage.watcher.fires(stage.after(seconds)) for seconds in (19, 4)]
 
@@ -423,7 +423,7 @@ def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
     life.allocation(1.0, "running")
     life.allocation(100.0, "running", desired="stop")
 
-    assert [0.0, 1.0] == [life.said(at)["down"] for at in (129.0, 131.0)]
+    assert [0.0, 1.0] == [life.results(at)["down"] for at in (129.0, 131.0)]
 
 
 @pytest.mark.parametrize(("healthy", "down"), [(True, 1.0), (None, None)])
@@ -434,7 +434,7 @@ def test_a_short_first_run_is_service_if_nomad_called_it_healthy(healthy, down):
     life.allocation(2.0, "running", healthy=healthy)
     life.allocation(6.0, "failed", healthy=healthy, failed=(6.0,))
 
-    assert down == life.said(37.0).get("down")
+    assert down == life.results(37.0).get("down")
 
 
 def test_time_on_a_disconnected_client_does_not_end_a_page():
@@ -457,11 +457,11 @@ def test_the_labels_of_an_open_page_do_not_change():
     life.job(meta={"outrider_team": "shop"})
     life.allocation(1.0, "running")
     life.allocation(100.0, "failed")
-    life.said(131.0)
+    life.results(131.0)
 
     life.job(140.0, meta={"outrider_team": "blog"})
 
-    assert {("shop",): 1.0} == life.said(150.0)["down"]
+    assert {("shop",): 1.0} == life.results(150.0)["down"]
 
 
 def test_a_system_job_is_still_missing_after_its_failed_allocation_was_collected():
@@ -470,12 +470,12 @@ def test_a_system_job_is_still_missing_after_its_failed_allocation_was_collected
     life.job(kind="system")
     life.allocation(2.0, "failed", NodeID="n1")
     life.allocation(2.0, "running", name="a2", NodeID="n2")
-    assert "missing" in life.said(3.0)
+    assert "missing" in life.results(3.0)
 
     other = bodies.Allocation("a2", "default", "web", "g", "", "running", "run")
     life.workload.load([], [bodies.JobStub("web")], [other], [], START + 30.0)
 
-    assert (2, {("system",): 1.0}) == (life.said(31.0)["wanted"], life.said(31.0)["missing"])
+    assert (2, {("system",): 1.0}) == (life.results(31.0)["wanted"], life.results(31.0)["missing"])
 
 
 def test_a_job_that_cannot_be_placed_has_nomads_reason():
@@ -485,13 +485,13 @@ def test_a_job_that_cannot_be_placed_has_nomads_reason():
     failure = bodies.PlacementFailure(1, DimensionExhausted={"memory": 1})
 
     life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 1}, {"g": failure})], START)
-    assert {("memory exhausted",): 1.0} == life.said(1.0)["unplaced"]
+    assert {("memory exhausted",): 1.0} == life.results(1.0)["unplaced"]
     assert [(1.0, ("default", "web", "g", "memory exhausted"))] == [
         (value, labels[:4]) for metric, value, labels in life.workload.samples(START + 1.0) if metric is series.UNPLACED
     ]
 
     life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 0})], START)
-    assert "unplaced" not in life.said(2.0)
+    assert "unplaced" not in life.results(2.0)
 
 
 @pytest.mark.parametrize(("deadline", "age"), [(None, 500.0), (moment(800.0), 300.0)])
@@ -533,7 +533,7 @@ def test_a_poststop_task_of_an_earlier_version_is_no_main_task():
     assert life.workload.versions(KEY[:2], [new, old])
     life.workload.take([allocation], START)
 
-    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(1.0)
+    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.results(1.0)
 
 
 @pytest.mark.parametrize("is_drained", [False, True])
@@ -552,8 +552,8 @@ def test_a_service_that_passes_only_on_a_silent_client_does_not_end_a_page(silen
         for at in range(start, end):
             while due := life.workload.next_check(KEY, START + at):
                 life.workload.checked(KEY, due[0], results.get(due[0]), START + at)
-            life.workload.judge(START + at, signs=Signs(silent={silent}))
-        return bool(life.workload.ledger.open(JOB_DOWN))
+            life.workload.evaluate(START + at, evidence=ClusterEvidence(silent={silent}))
+        return bool(life.workload.alert_store.open(JOB_DOWN))
 
     assert not is_paged_after(5, 100)
     assert is_paged_after(100, 150, primary="nobody")

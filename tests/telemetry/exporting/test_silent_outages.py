@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from compose.inspection.why.job import explain
-from telemetry.explaining.evidence import Evidence
-from telemetry.exporting.state.memory import Memory, decoded, encoded
+from telemetry.alerting.store import AlertStore
+from telemetry.explaining.evidence import JobEvidence
+from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.jobs.workload import Workload
-from telemetry.judging.ledger import Ledger
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.diagnosis import Kind, diagnose
 from tests.compose.why.bodies import NOW, NS, allocation, crash, event, task, unplaced, version
@@ -66,7 +66,7 @@ def scene(its_job, *allocations, failing=(), unregistered=(), **more):
         for at, each in enumerate(allocations)
     }
     catalog = tuple(bodies.Registration(each.ID) for at, each in enumerate(allocations) if at not in unregistered)
-    return Evidence(
+    return JobEvidence(
         namespace="prod", name="web", now=NOW, versions=(its_job,), allocations=allocations, checks=checks, catalog=catalog, **more
     )  # fmt: skip
 
@@ -91,17 +91,19 @@ def watched(evidence, pools=()):
         for name, [result] in evidence.checks.items():
             workload.checked((*KEY, "g"), name, {"api": result.Status == "success"}, now)
         workload.registered(KEY, evidence.catalog, now)
-        workload.judge(now)
+        workload.evaluate(now)
     return workload
 
 
 def alerts(workload):
-    return " | ".join(f"{each.alert}: {each.cause}" for each in workload.ledger.records() if not each.ended_at)
+    return " | ".join(f"{each.alert}: {each.cause}" for each in workload.alert_store.records() if not each.ended_at)
 
 
 def after_restart(workload):
-    memory = decoded(encoded(Memory(workload.ledger.records(), workload.stored(), vanished=workload.vanished())))
-    return Workload((), memory.groups, Ledger(memory.records), memory.vanished)
+    saved_state = decoded(
+        encoded(SavedState(workload.alert_store.records(), workload.stored(), vanished=workload.vanished()))
+    )
+    return Workload((), saved_state.groups, AlertStore(saved_state.records), saved_state.vanished)
 
 
 THREE = (runs(0), runs(1), runs(2))
@@ -167,9 +169,9 @@ def test_a_stable_system_job_that_never_ran_does_not_page_after_a_restart(has_st
     workload.versions(KEY, [replace(evidence.versions[0], Stable=True)])
 
     for now in range(NOW, NOW + 100):
-        workload.judge(now)
+        workload.evaluate(now)
 
-    assert ["NomadSystemJobMissing"] == [each.alert for each in workload.ledger.records()]
+    assert ["NomadSystemJobMissing"] == [each.alert for each in workload.alert_store.records()]
 
 
 @pytest.mark.parametrize("failed_ago", [46, 45, 44])
@@ -185,7 +187,7 @@ def test_a_replacement_that_fails_ends_the_grace_even_if_the_old_task_still_ran(
     workload = Workload()
     workload.load([job()], [bodies.JobStub("web", "prod")], [old, first, second], [], NOW - 10)
 
-    workload.judge(NOW - 10)
+    workload.evaluate(NOW - 10)
 
     assert alerts(workload).startswith("NomadJobDown: Task app failed: setup failure (input/output error).")
 
@@ -196,24 +198,24 @@ def test_a_template_loop_that_has_paged_warns_only_if_it_goes_on(goes_on):
         status = "running" if events[-1].Type == "Started" else "pending"
         return allocation(OLD, events, status, changed=ago)
 
-    def judge(first_ago, last_ago):
+    def evaluate(first_ago, last_ago):
         for ago in range(first_ago, last_ago, -1):
-            workload.judge(NOW - ago)
+            workload.evaluate(NOW - ago)
 
     loop = restarted(*range(505, 99, -45)).TaskStates["app"].Events[1:-1]
     slow_start = [*loop, event("Started", 55)]
     workload = Workload()
     workload.load([job()], [bodies.JobStub("web", "prod")], [state(100, loop)], [], NOW - 60)
-    judge(60, 55)
+    evaluate(60, 55)
     assert alerts(workload).startswith("NomadJobDown")
 
     workload.take([state(55, slow_start)], NOW - 55)
-    judge(55, 20)
+    evaluate(55, 20)
     if goes_on:
         workload.take([state(19, [*slow_start, *restarted(20).TaskStates["app"].Events[2:]])], NOW - 19)
-    judge(19, -15)
+    evaluate(19, -15)
 
-    assert goes_on == any(record.alert == "NomadJobCrashLooping" for record in workload.ledger.records())
+    assert goes_on == any(record.alert == "NomadJobCrashLooping" for record in workload.alert_store.records())
 
 
 @pytest.mark.parametrize("old", [ended(DesiredStatus="evict"), DRAINED, ended(DesiredDescription=LOST)])
@@ -224,7 +226,7 @@ def test_an_old_allocation_that_a_restarted_client_reports_again_is_no_cause(old
     workload = Workload()
     workload.load([job()], [bodies.JobStub("web", "prod")], [old, later], [], NOW)
 
-    workload.judge(NOW)
+    workload.evaluate(NOW)
 
     assert [NOW - 900] == [fault.at for fault in diagnose(old)]
     assert "Cause:" not in alerts(workload)
@@ -240,12 +242,12 @@ def test_a_restart_keeps_the_warning_until_a_read_ends_it(name):
     evidence, expected = SCENES[name]
     workload = loaded(evidence, after_restart(watched(evidence)))
 
-    workload.judge(NOW + 5)
+    workload.evaluate(NOW + 5)
     assert expected in alerts(workload)
     workload.registered(KEY, SCENES["healthy"][0].catalog, NOW + 6)
     for each in THREE:
         workload.checked((*KEY, "g"), each.ID, {"api": True}, NOW + 6)
-    workload.judge(NOW + 6)
+    workload.evaluate(NOW + 6)
     assert "" == alerts(workload)
 
 
@@ -253,7 +255,7 @@ def emptied(workload, index, now):
     workload.indexed(index, [], now, lambda *_: index == NOW)
     workload.load([], [], [], [], now)
     for at in range(now, now + 35):
-        workload.judge(at)
+        workload.evaluate(at)
     return alerts(workload)
 
 
@@ -266,9 +268,9 @@ def test_a_job_that_vanishes_with_nomads_data_pages_until_it_serves_again(restar
     workload = after_restart(workload)
     assert "JobDown" in emptied(workload, 7, NOW + 40)
     again = allocation(-100, [event("Started", -100)], "running", changed=-100)
-    loaded(scene(replace(job(), JobModifyIndex=8), again), workload).judge(NOW + 110)
+    loaded(scene(replace(job(), JobModifyIndex=8), again), workload).evaluate(NOW + 110)
     assert "JobDown" in alerts(workload)
-    workload.judge(NOW + 131)
+    workload.evaluate(NOW + 131)
     assert "" == alerts(workload)
 
 

@@ -6,13 +6,13 @@ import logging
 import pytest
 from msgspec.structs import replace
 
+from telemetry.alerting import alerts
+from telemetry.alerting.results import Finding
 from telemetry.catalogue import workload as series
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.state_file import StateWriter
-from telemetry.exporting.state.memory import read_memory
+from telemetry.exporting.state.saved_state import read_saved_state
 from telemetry.jobs.workload import Workload
-from telemetry.judging import alerts
-from telemetry.judging.records import Finding
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import NEVER
@@ -31,18 +31,20 @@ def world():
 
 
 def test_the_state_is_written_when_the_exporter_stops(world, tmp_path):
-    path, poller = tmp_path / "state.json", Poller(world.board, world.reading.clock)
+    path, poller = tmp_path / "state.json", Poller(world.region_state, world.reading.clock)
     poller.watch(dataclasses.replace(world.settings, state_file=path))
     wait_until(path.exists, 30, "the first write")
 
-    world.board.ledger.judge({alerts.RUN_FAILED: [Finding(("shop", "backup"))]}, world.reading.clock.wall())
+    world.region_state.alert_store.evaluate(
+        {alerts.RUN_FAILED: [Finding(("shop", "backup"))]}, world.reading.clock.wall()
+    )
     poller.stop()
 
-    assert [("shop", "backup")] == [each.subject for each in read_memory(path).records]
+    assert [("shop", "backup")] == [each.subject for each in read_saved_state(path).records]
 
 
-@pytest.mark.parametrize(("has_file", "said"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
-def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, tmp_path, has_file, said):
+@pytest.mark.parametrize(("has_file", "results"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
+def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, tmp_path, has_file, results):
     """Deployments do not wait for it. The first restart ends before the check has been read."""
     stage, path = Stage(has_check=True), tmp_path / "state.json"
     nomad, watcher = stage.nomad, stage.watcher
@@ -51,12 +53,12 @@ def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, 
     nomad.versions[-1] = replace(nomad.versions[-1], TaskGroups=[by_tasks])
     nomad.check_passes = False
     for _ in range(2):
-        world.board.workload = watcher.workload
+        world.region_state.workload = watcher.workload
         StateWriter(path, world.reading).step()
-        watcher.start(read_memory(path) if has_file else None)
+        watcher.start(read_saved_state(path) if has_file else None)
         watcher.compare()
 
-    assert {said} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
+    assert {results} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
 
 
 @pytest.mark.parametrize(
@@ -66,7 +68,7 @@ def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tm
     """It has no deployments, and its allocation is collected while no exporter runs. A stop makes it a new group."""
     stage, path = Stage(), tmp_path / "state.json"
     nomad, watcher = stage.nomad, stage.watcher
-    world.board.workload = watcher.workload
+    world.region_state.workload = watcher.workload
     StateWriter(path, world.reading).step()
     nomad.has_room = False
     if is_stopped:
@@ -74,7 +76,7 @@ def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tm
         nomad.want(1)
     nomad.allocations, nomad.events = [], []
     nomad.versions = [replace(each, Stable=False) for each in nomad.versions]
-    watcher.start(read_memory(path) if has_file else None)
+    watcher.start(read_saved_state(path) if has_file else None)
 
     assert is_paged == watcher.fires(stage.after(35))
 
@@ -86,11 +88,11 @@ def test_a_stop_and_start_that_no_exporter_saw_ends_the_page(is_stopped, fires):
     nomad, watcher = stage.nomad, stage.watcher
     stage.crash()
     assert watcher.fires(stage.after(35))
-    memory, nomad.start_seconds = watcher.memory(), NEVER
+    saved_state, nomad.start_seconds = watcher.saved_state(), NEVER
     if is_stopped:
         nomad.want(1, is_stopped=True)
         nomad.want(1)
-    watcher.start(memory)
+    watcher.start(saved_state)
 
     assert fires == watcher.fires(stage.after(5))
 
@@ -104,9 +106,9 @@ def test_a_restart_does_not_begin_the_wait_for_a_failing_check_again(world, tmp_
     nomad.check_passes = False
     assert not watcher.fires(stage.after(25))
     for _ in range(2):
-        world.board.workload = watcher.workload
+        world.region_state.workload = watcher.workload
         StateWriter(path, world.reading).step()
-        watcher.start(read_memory(path))
+        watcher.start(read_saved_state(path))
         watcher.compare()
     nomad.check_passes = passes_again
     stage.after(1)
@@ -120,10 +122,10 @@ def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
     stage = Stage(has_check=True)
     stage.nomad.check_passes = False
     stage.after(10)
-    memory = stage.watcher.memory()
+    saved_state = stage.watcher.saved_state()
 
-    assert [(1, 1)] == [(len(each.passed), len(each.failing)) for each in memory.groups]
-    assert memory.groups == Workload(stored=memory.groups).stored()
+    assert [(1, 1)] == [(len(each.passed), len(each.failing)) for each in saved_state.groups]
+    assert saved_state.groups == Workload(stored=saved_state.groups).stored()
 
 
 @pytest.mark.parametrize(
@@ -136,13 +138,13 @@ def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content
     (tmp_path / "other").write_bytes(content)
 
     with pytest.raises(ValueError, match=r"other cannot be read as a state file: .*; move the file aside"):
-        read_memory(tmp_path / "other")
+        read_saved_state(tmp_path / "other")
 
 
 def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp_path, caplog):
     """Its folder is a file at first."""
     (tmp_path / "folder").touch()
-    world.board.workload = Stage(has_check=True).watcher.workload
+    world.region_state.workload = Stage(has_check=True).watcher.workload
     writer = StateWriter(tmp_path / "folder/state.json", world.reading)
     with caplog.at_level(logging.WARNING):
         writer.step()
@@ -151,7 +153,7 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
     writer.step()
 
     assert 1 == caplog.text.count("cannot write the state file")
-    assert [("web",)] == [each.passed for each in read_memory(tmp_path / "folder/state.json").groups]
+    assert [("web",)] == [each.passed for each in read_saved_state(tmp_path / "folder/state.json").groups]
 
 
 @pytest.mark.parametrize("fault", ["crash", "check", "collected"])
@@ -184,7 +186,7 @@ def test_an_open_page_keeps_its_labels_across_a_restart_and_a_change_of_meta():
     nomad.want(1)
     nomad.versions[-1] = replace(nomad.versions[-1], Meta={"outrider_team": "shop"})
 
-    watcher.start(watcher.memory())
+    watcher.start(watcher.saved_state())
     stage.after(5)
     assert {page} == watcher.pages
 

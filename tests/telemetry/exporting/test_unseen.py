@@ -48,7 +48,7 @@ def test_an_allocation_that_was_healthy_proves_nothing_about_a_check_that_is_add
     stage.nomad.want(1)
 
     assert ("serving",) == stage.state_after(100)
-    assert series.SERVICE_FAILING in stage.said
+    assert series.SERVICE_FAILING in stage.results
 
 
 def test_the_page_of_a_group_that_was_removed_unseen_does_not_come_back():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.serve.files import policy_text
+from compose.install.builder.serve_files import policy_text
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import living
 

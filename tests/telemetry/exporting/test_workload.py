@@ -32,13 +32,13 @@ def life():
     made = Life()
     made.job()
     made.allocation(1.0, "running")
-    made.said(60.0)
+    made.results(60.0)
     return made
 
 
 def test_a_group_that_runs_has_its_counts_and_no_more(life):
     """Wanted, running and pending; nothing of trouble."""
-    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(60.0)
+    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.results(60.0)
 
 
 def test_a_job_that_went_with_the_garbage_is_forgotten(life):
@@ -46,46 +46,46 @@ def test_a_job_that_went_with_the_garbage_is_forgotten(life):
     gone = Job(ID="web", Namespace="default", Type="service", JobModifyIndex=1)
     life.workload.apply([Event("JobBatchDeregistered", 99, Payload(job=gone))], START + 200.0)
 
-    assert {"outrider_jobs_left_out": 0.0} == life.said(100.0)
+    assert {"outrider_jobs_left_out": 0.0} == life.results(100.0)
 
 
 def test_a_group_whose_last_allocation_died_is_down_after_half_a_minute(life):
     """0 at once, so that other alerts give way, and 1 when it lasts."""
     life.allocation(100.0, "failed", failed=(100.0,))
 
-    assert [0.0, 0.0, 1.0] == [life.said(at)["down"] for at in (101.0, 129.0, 131.0)]
+    assert [0.0, 0.0, 1.0] == [life.results(at)["down"] for at in (101.0, 129.0, 131.0)]
 
 
 def test_failures_that_were_an_outage_end_with_it(life):
     """A crash loop that was told as an outage is not told again once the job runs."""
     life.allocation(100.0, "pending", failed=(100.0, 102.0, 104.0))
-    assert 1.0 == life.said(131.0)["down"]
+    assert 1.0 == life.results(131.0)["down"]
 
     life.allocation(140.0, "running", started=140.0, failed=(100.0, 102.0, 104.0))
 
-    assert {("t", "exit code 1"): 3.0} == life.said(169.0)["failures"]
-    assert {"outrider_jobs_left_out", "wanted", "running", "pending"} == life.said(171.0).keys()
+    assert {("t", "exit code 1"): 3.0} == life.results(169.0)["failures"]
+    assert {"outrider_jobs_left_out", "wanted", "running", "pending"} == life.results(171.0).keys()
 
 
 def test_one_restart_is_no_outage(life):
     """A task that runs again after its first failure within half a minute pages nobody."""
     life.allocation(100.0, "pending", failed=(100.0,))
-    assert 0.0 == life.said(110.0)["down"]
+    assert 0.0 == life.results(110.0)["down"]
 
     life.allocation(125.0, "running", started=125.0, failed=(100.0,))
 
-    assert 0.0 == life.said(154.0)["down"]
-    assert "down" not in life.said(155.0)
+    assert 0.0 == life.results(154.0)["down"]
+    assert "down" not in life.results(155.0)
 
 
 def test_a_restart_that_fails_at_once_ends_no_outage(life):
     """The half minute counts from the first failure, also of an allocation that its deployment called healthy."""
     life.allocation(100.0, "pending", failed=(100.0,), healthy=True)
     life.allocation(116.0, "running", started=116.0, failed=(100.0,), healthy=True)
-    life.said(117.0)
+    life.results(117.0)
     life.allocation(118.0, "pending", started=116.0, failed=(100.0, 118.0), healthy=True)
 
-    assert [0.0, 1.0] == [life.said(at)["down"] for at in (129.0, 131.0)]
+    assert [0.0, 1.0] == [life.results(at)["down"] for at in (129.0, 131.0)]
 
 
 def test_a_task_that_lives_for_seconds_between_crashes_is_down(life):
@@ -93,10 +93,10 @@ def test_a_task_that_lives_for_seconds_between_crashes_is_down(life):
     life.allocation(100.0, "pending", failed=(100.0,))
     for begun in (115.0, 135.0, 155.0):
         life.allocation(begun, "running", started=begun, failed=(100.0,))
-        life.said(begun + 1)
+        life.results(begun + 1)
         life.allocation(begun + 5, "pending", failed=(100.0, begun + 5))
 
-    assert 1.0 == life.said(161.0)["down"]
+    assert 1.0 == life.results(161.0)["down"]
 
 
 @pytest.mark.parametrize("count", [0, 1])
@@ -105,7 +105,7 @@ def test_a_group_that_nobody_wants_is_not_down(life, count):
     life.job(99.0, count=0, stop=bool(count))
     life.allocation(100.0, "complete", desired="stop")
 
-    assert "down" not in life.said(200.0)
+    assert "down" not in life.results(200.0)
 
 
 def test_a_deployment_may_replace_the_only_allocation_until_its_deadline(life):
@@ -114,8 +114,8 @@ def test_a_deployment_may_replace_the_only_allocation_until_its_deadline(life):
     life.allocation(100.0, "complete", desired="stop", NextAllocation="a2")
     life.allocation(101.0, "pending", name="a2", created=101.0)
 
-    assert "down" not in life.said(399.0)
-    assert [0.0, 1.0] == [life.said(at)["down"] for at in (429.0, 431.0)]
+    assert "down" not in life.results(399.0)
+    assert [0.0, 1.0] == [life.results(at)["down"] for at in (429.0, 431.0)]
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_a_replacement_keeps_its_grace_if_the_old_allocation_was_collected_unsee
     ]
     life.workload.load([], [JobStub("web")], listed, [], START + 105)
 
-    assert [0.0, 1.0] == [life.said(at).get("down", 0.0) for at in (105.0, paged_at - 2, paged_at)][1:]
+    assert [0.0, 1.0] == [life.results(at).get("down", 0.0) for at in (105.0, paged_at - 2, paged_at)][1:]
 
 
 def test_a_drain_may_replace_the_only_allocation(life):
@@ -141,8 +141,8 @@ def test_a_drain_may_replace_the_only_allocation(life):
     life.allocation(101.0, "complete", desired="stop", migrate=True, NextAllocation="a2")
     life.allocation(101.0, "pending", name="a2", created=101.0)
 
-    assert "down" not in life.said(200.0)
-    assert 1.0 == life.said(432.0)["down"]
+    assert "down" not in life.results(200.0)
+    assert 1.0 == life.results(432.0)["down"]
 
 
 def test_failures_count_over_restarts_and_replacements_until_it_runs_well(life):
@@ -154,21 +154,21 @@ def test_failures_count_over_restarts_and_replacements_until_it_runs_well(life):
     life.allocation(150.0, "failed", failed=(100.0, 120.0), desired="stop", NextAllocation="a2")
     life.allocation(151.0, "pending", name="a2", created=150.0, failed=(151.0,))
 
-    assert {("t", "exit code 1"): 3.0} == life.said(152.0)["failures"]
+    assert {("t", "exit code 1"): 3.0} == life.results(152.0)["failures"]
 
     life.allocation(160.0, "running", name="a2", created=150.0, started=160.0, failed=(151.0,))
 
-    assert "failures" in life.said(459.0)
-    assert "failures" not in life.said(461.0)
+    assert "failures" in life.results(459.0)
+    assert "failures" not in life.results(461.0)
 
 
 def test_a_task_out_of_memory_is_counted_for_an_hour(life):
     """The kernel's kill is the reason, and a count of its own."""
     life.allocation(100.0, "pending", failed=(100.0,), details={"oom_killed": "true"})
 
-    assert 1.0 == life.said(101.0)["oom_kills"]
-    assert {("t", "out of memory"): 1.0} == life.said(101.0)["failures"]
-    assert "oom_kills" not in life.said(3_701.0)
+    assert 1.0 == life.results(101.0)["oom_kills"]
+    assert {("t", "out of memory"): 1.0} == life.results(101.0)["failures"]
+    assert "oom_kills" not in life.results(3_701.0)
 
 
 def test_an_allocation_that_never_starts_grows_old():
@@ -177,9 +177,9 @@ def test_an_allocation_that_never_starts_grows_old():
     life.job()
     life.allocation(1.0, "pending", created=1.0)
 
-    assert 59.0 == life.said(60.0)["pending_seconds"]
-    assert "missing" not in life.said(60.0)
-    assert {("service",): 1.0} == life.said(302.0)["missing"]
+    assert 59.0 == life.results(60.0)["pending_seconds"]
+    assert "missing" not in life.results(60.0)
+    assert {("service",): 1.0} == life.results(302.0)["missing"]
 
 
 def test_allocations_lost_with_their_client_say_so(life):
@@ -187,12 +187,12 @@ def test_allocations_lost_with_their_client_say_so(life):
     life.job(99.0, count=2)
     life.allocation(100.0, "running", name="a2", slot=1)
     life.allocation(110.0, "lost", name="a2", slot=1, desired="stop")
-    assert {("service", "client"): 1.0} == life.said(111.0)["missing"]
+    assert {("service", "client"): 1.0} == life.results(111.0)["missing"]
 
     life.allocation(120.0, "running", name="a3", slot=1)
     life.allocation(130.0, "failed", name="a3", slot=1)
 
-    assert {("service",): 1.0} == life.said(131.0)["missing"]
+    assert {("service",): 1.0} == life.results(131.0)["missing"]
 
 
 def test_a_failed_allocation_of_a_system_job_is_missed():
@@ -203,25 +203,25 @@ def test_a_failed_allocation_of_a_system_job_is_missed():
     life.allocation(2.0, "failed", name="a2", NodeID="n2")
     life.allocation(3.0, "failed", name="a3", NodeID="n2")
 
-    said = life.said(3.0)
+    results = life.results(3.0)
 
-    assert (2, 1) == (said["wanted"], said["running"])
-    assert {("system",): 1.0} == said["missing"]
+    assert (2, 1) == (results["wanted"], results["running"])
+    assert {("system",): 1.0} == results["missing"]
 
 
 def test_a_deployment_says_since_when_it_makes_no_progress(life):
     """Under way, waiting for promotion, failed; a good one says nothing."""
     life.deployment(100.0, "running")
-    assert {("running",): 10.0} == life.said(110.0)["deployment_seconds"]
+    assert {("running",): 10.0} == life.results(110.0)["deployment_seconds"]
 
     life.deployment(120.0, "running", healthy=1, DesiredCanaries=1)
-    assert {("promotion",): 10.0} == life.said(130.0)["deployment_seconds"]
+    assert {("promotion",): 10.0} == life.results(130.0)["deployment_seconds"]
 
     life.deployment(140.0, "failed", healthy=1)
-    assert {("failed",): 60.0} == life.said(200.0)["deployment_seconds"]
+    assert {("failed",): 60.0} == life.results(200.0)["deployment_seconds"]
 
     life.deployment(210.0, "successful", name="d2", created=2, healthy=1)
-    assert "deployment_seconds" not in life.said(211.0)
+    assert "deployment_seconds" not in life.results(211.0)
 
 
 def test_a_deployment_that_was_rolled_back_is_told_for_an_hour(life):
@@ -229,11 +229,11 @@ def test_a_deployment_that_was_rolled_back_is_told_for_an_hour(life):
     life.deployment(100.0, "failed", description="Failed due to progress deadline - rolling back to job version 0")
     life.deployment(110.0, "successful", name="d2", created=2, healthy=1)
 
-    assert {("failed", "0"): 100.0} == life.said(200.0)["deployment_seconds"]
-    assert "deployment_seconds" not in life.said(3_800.0)
+    assert {("failed", "0"): 100.0} == life.results(200.0)["deployment_seconds"]
+    assert "deployment_seconds" not in life.results(3_800.0)
 
     life.deployment(120.0, "successful", name="d3", created=3, healthy=1)
-    assert "deployment_seconds" not in life.said(200.0)
+    assert "deployment_seconds" not in life.results(200.0)
 
 
 def test_an_exporter_that_starts_late_knows_since_when_a_job_is_down():
@@ -245,18 +245,18 @@ def test_an_exporter_that_starts_late_knows_since_when_a_job_is_down():
 
     late.workload.load([job], [JobStub("web")], [failed], [], START)
 
-    assert [0.0, 1.0] == [late.said(at)["down"] for at in (9.0, 11.0)]
+    assert [0.0, 1.0] == [late.results(at)["down"] for at in (9.0, 11.0)]
 
 
 def test_a_group_at_its_autoscalers_maximum_says_since_when(life):
     """From the job's change that brought it there, until it is smaller or may be larger."""
     life.job(100.0, count=2, scaling=Limits(Max=2, Enabled=True))
     life.job(150.0, count=3, scaling=Limits(Max=2, Enabled=True))
-    assert 100.0 == life.said(200.0)["at_maximum_seconds"]
+    assert 100.0 == life.results(200.0)["at_maximum_seconds"]
 
     life.job(210.0, count=3, scaling=Limits(Max=5, Enabled=True))
 
-    assert "at_maximum_seconds" not in life.said(211.0)
+    assert "at_maximum_seconds" not in life.results(211.0)
 
 
 def test_the_owner_of_a_job_decides():
@@ -266,12 +266,12 @@ def test_the_owner_of_a_job_decides():
     life.allocation(1.0, "running", healthy=True)
     life.allocation(100.0, "failed")
 
-    assert {("shop", "critical"): 0.0} == life.said(390.0)["down"]
-    assert {("shop", "critical"): 1.0} == life.said(402.0)["down"]
+    assert {("shop", "critical"): 0.0} == life.results(390.0)["down"]
+    assert {("shop", "critical"): 1.0} == life.results(402.0)["down"]
 
     life.job(500.0, meta={"outrider_alerts": "off"})
 
-    assert {"outrider_jobs_left_out", "wanted", "running", "pending"} == life.said(501.0).keys()
+    assert {"outrider_jobs_left_out", "wanted", "running", "pending"} == life.results(501.0).keys()
 
 
 OF_EVERY_GROUP = (workload.WANTED, workload.RUNNING, workload.PENDING)
@@ -325,13 +325,13 @@ def test_no_more_groups_are_followed_than_promised():
     for number in range(GROUPS_MAX + 2):
         life.job(name=f"job-{number}")
 
-    assert 2.0 == life.said(1.0)["outrider_jobs_left_out"]
+    assert 2.0 == life.results(1.0)["outrider_jobs_left_out"]
 
     life.job(2.0, name="job-1", stop=True)
     life.job(3.0, name=f"job-{GROUPS_MAX}")
 
     # Its allocations are unknown, so only the lists can bring it back.
-    assert (2.0, True) == (life.said(4.0)["outrider_jobs_left_out"], life.workload.needs_lists)
+    assert (2.0, True) == (life.results(4.0)["outrider_jobs_left_out"], life.workload.needs_lists)
 
 
 @pytest.mark.parametrize("kind", ["service", "batch"])
@@ -340,11 +340,11 @@ def test_a_name_is_exported_while_it_differs_from_the_id(kind):
     life = Life()
     life.job(kind=kind, Name="Shop")
 
-    assert [{("Shop",): 1.0}] * 2 == [life.said(at).get("name") for at in (1.0, 900.0)]
+    assert [{("Shop",): 1.0}] * 2 == [life.results(at).get("name") for at in (1.0, 900.0)]
 
     life.job(901.0, kind=kind, Name="web")
 
-    assert "name" not in life.said(902.0)
+    assert "name" not in life.results(902.0)
 
 
 def test_a_label_is_left_out_where_it_says_nothing(life):
@@ -368,10 +368,10 @@ def test_the_stream_of_a_real_nomad_is_understood(version):
         now = max([now, *(e.Payload.allocation.ModifyTime / NANOSECONDS for e in events if e.Payload.allocation)])
         followed.apply(events, now)
 
-    said = {(metric.name, labels[1:]): value for metric, value, labels in followed.samples(now + 15.0)}
+    results = {(metric.name, labels[1:]): value for metric, value, labels in followed.samples(now + 15.0)}
 
-    assert said["outrider_job_failures", ("crash", "g", "t", "exit code 3", "", "", "")] >= 6
-    assert ("outrider_job_deployment_seconds", ("web", "failed", "", "shop", "", "")) in said
-    assert 1.0 == said["outrider_job_runs_failed", ("bad", "bad", "g", "exit code 5", "", "", "")]
-    assert said["outrider_job_late_seconds", ("tick", "", "", "")] > 0  # the recording ended
-    assert not any(name == "outrider_job_down" and value for (name, _), value in said.items())
+    assert results["outrider_job_failures", ("crash", "g", "t", "exit code 3", "", "", "")] >= 6
+    assert ("outrider_job_deployment_seconds", ("web", "failed", "", "shop", "", "")) in results
+    assert 1.0 == results["outrider_job_runs_failed", ("bad", "bad", "g", "exit code 5", "", "", "")]
+    assert results["outrider_job_late_seconds", ("tick", "", "", "")] > 0  # the recording ended
+    assert not any(name == "outrider_job_down" and value for (name, _), value in results.items())

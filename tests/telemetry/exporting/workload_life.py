@@ -90,7 +90,7 @@ class Life:
         )
         self._apply(at, Payload(deployment=deployment))
 
-    def said(self, at):
+    def results(self, at):
         """Return every series by its name without the beginning: the value, or values by the labels behind the group."""
         found = {}
         for metric, value, labels in self.workload.samples(START + at):

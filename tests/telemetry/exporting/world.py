@@ -5,8 +5,8 @@ from dataclasses import replace
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.clock import ManualClock
 
@@ -23,8 +23,8 @@ class World:
             servers=tuple(server.target for server in servers),
             **{"timeout_seconds": 0.3, "api": ApiSettings(token=token), **options},
         )
-        self.board = Board(self.settings, self.clock.monotonic())
-        self.reading = reading = Reading(self.board, Journal(), self.clock)
+        self.region_state = RegionState(self.settings, self.clock.monotonic())
+        self.reading = reading = Reading(self.region_state, Journal(), self.clock)
         patient = replace(self.settings, timeout_seconds=PATIENCE_SECONDS)
         self.readers = [ServerReader(server.target, patient, reading) for server in servers]
         self.autopilot = AutopilotReader(patient, reading)
@@ -53,9 +53,9 @@ class World:
 
     def values(self):
         """Return the value of every series now."""
-        self.board.check_invariants()
-        self.board.judge(self.clock.monotonic(), self.clock.wall())
-        samples = self.board.sample(self.clock.monotonic())
+        self.region_state.check_invariants()
+        self.region_state.evaluate(self.clock.monotonic(), self.clock.wall())
+        samples = self.region_state.sample(self.clock.monotonic())
         return {(sample.metric, sample.labels): sample.value for sample in samples}
 
     def of(self, metric):

@@ -87,7 +87,7 @@ class Allocation:
         elif self.job.run_seconds:
             self._later(self.job.run_seconds, self.finish)
         elif self.deployment:
-            self._later(HEALTHY_SECONDS, self._judge_health)
+            self._later(HEALTHY_SECONDS, self._evaluate_health)
 
     def crash(self, task="main", *, is_oom=False, delay=None):
         """End a task with an error, and apply the restart policy."""
@@ -164,7 +164,7 @@ class Allocation:
             else:
                 self.start(task)
 
-    def _judge_health(self):
+    def _evaluate_health(self):
         if self.deployment.is_active and self.passes and not self.body.get("DeploymentStatus", {}).get("Healthy"):
             self.write(DeploymentStatus={"Canary": self.is_canary, "Healthy": True, "Timestamp": self.region.moment()})
             self.deployment.count_healthy()

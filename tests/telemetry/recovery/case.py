@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from telemetry.judging.records import Ending
+from telemetry.alerting.records import Ending
 from tests.telemetry.recovery.jobs import Job
 
 

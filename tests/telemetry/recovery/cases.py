@@ -6,7 +6,7 @@ repairs it. Everything that it creates carries *name*, so that one region can li
 
 import math
 
-from telemetry.judging.records import Ending
+from telemetry.alerting.records import Ending
 from tests.telemetry.recovery import cluster_cases  # noqa: F401, adds its cases
 from tests.telemetry.recovery.case import CASES, case
 from tests.telemetry.recovery.jobs import Job, always, never

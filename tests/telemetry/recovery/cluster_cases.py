@@ -1,6 +1,6 @@
 """The cases about servers, clients, storage and the catalogs."""
 
-from telemetry.judging.records import Ending
+from telemetry.alerting.records import Ending
 from tests.telemetry.recovery.case import case
 from tests.telemetry.recovery.jobs import Job
 

@@ -28,7 +28,7 @@ def why(job, consul=CONSUL_SETTINGS, serve=None):
     """With *serve*, the command also gets that process's state of the job, as it does from /history."""
     history = None
     if serve is not None:
-        answer = replace(noted(), groups=serve.board.workload.stored_of(job.key))
+        answer = replace(noted(), groups=serve.region_state.workload.stored_of(job.key))
         history = SimpleNamespace(is_named=True, url="", read=lambda *_: answer)
     reader = Gatherer(Reader(_api(job.region)), history, job.region.wall, ConsulRead(consul).health)
     return explain(reader.evidence(*job.key), PLACE)

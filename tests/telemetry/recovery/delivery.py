@@ -1,12 +1,13 @@
 """The product's outbox, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
-from alert_rules.messages import Messages
-from compose.serve.delivery import entries
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.sender import STEP_SECONDS, Sender, Source
+from compose.serve.alertmanager.sender import Sender
 from compose.serve.notify import notifications
 from compose.serve.notify.apprise_service import AppriseService
 from compose.serve.notify.notifier import Notifier
+from compose.serve.outbox import entries
+from compose.serve.outbox.feed import STEP_SECONDS, OutboxFeed
+from compose.serve.outbox.messages import Messages
+from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from tests.telemetry.recovery.webhook import URL, Request
 
@@ -30,10 +31,14 @@ class Direct:
     def __init__(self, process, file, alertmanager):
         self._outbox = outbox = Outbox(MESSAGES, entries.decoded(file) if file else ())
         outbox.instance, outbox.other_instances = process.name, process.peers
-        source = Source(
-            outbox=outbox, board=process.board, clock=process.clock, host_clock=process.host, alertmanagers=["only"]
+        feed = OutboxFeed(
+            outbox=outbox,
+            region_state=process.region_state,
+            clock=process.clock,
+            host_clock=process.host,
+            alertmanagers=["only"],
         )
-        self._sender = Sender(source, "only", alertmanager)
+        self._sender = Sender(feed, "only", alertmanager)
 
     def step(self):
         self._sender.step()
@@ -49,13 +54,15 @@ class Standalone:
     """Notifies the webhook as `serve --notify` does. *file* is the stored notifications."""
 
     def __init__(self, process, file):
-        stored = notifications.decoded(file) if file else notifications.Stored()
+        stored = notifications.decoded(file) if file else notifications.StoredNotifications()
         outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
         outbox.instance = process.name
-        source = Source(outbox=outbox, board=process.board, clock=process.clock, host_clock=process.host)
+        feed = OutboxFeed(
+            outbox=outbox, region_state=process.region_state, clock=process.clock, host_clock=process.host
+        )
         self._file, self._region, self._requests = file, process.region, []
         self._service = AppriseService(URL, 1, None)
-        self.notifier = Notifier(source, stored, self._store, lambda send: self._requests.append(Request(send)))
+        self.notifier = Notifier(feed, stored, self._store, lambda send: self._requests.append(Request(send)))
         self.notifier.follow([self._service])
 
     def step(self):

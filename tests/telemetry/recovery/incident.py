@@ -2,7 +2,7 @@
 
 from contextlib import contextmanager
 
-from telemetry.judging.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME
 from tests.telemetry.recovery.network import SOURCES
 from tests.telemetry.recovery.relay import OVERLAP_SECONDS
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS, Delivery

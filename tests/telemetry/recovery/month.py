@@ -13,7 +13,7 @@ from statistics import median
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import NamedTuple
 
-from telemetry.exporting.state.memory import decoded
+from telemetry.exporting.state.saved_state import decoded
 from tests.telemetry.recovery.cases import CASES
 from tests.telemetry.recovery.incident import Incident
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -119,7 +119,9 @@ class Month:
                 self._expect_nothing_stuck()
             first, uptime = world.first, (world.region.now - self._started_at) / DAY
             state = first.saved()
-            yield Day(number, uptime, len(decoded(state).records), len(state), deep_size(first.board, first.readers))
+            yield Day(
+                number, uptime, len(decoded(state).records), len(state), deep_size(first.region_state, first.readers)
+            )
 
     def _fault(self, *, may_restart):
         world, random, region = self._world, self._world.random, self._world.region
@@ -170,8 +172,8 @@ def expect_level(days):
     filled = days[FILLING_DAYS - 1 :]
     longest = max(filled, key=lambda each: each.uptime_days)
     unbroken = [each for each in filled if 0 <= longest.number - each.number <= longest.uptime_days - FILLING_DAYS / 2]
-    for what, stretch in (("state_bytes", filled), ("memory_bytes", unbroken)):
-        sizes = [getattr(each, what) for each in stretch]
+    for what, interval in (("state_bytes", filled), ("memory_bytes", unbroken)):
+        sizes = [getattr(each, what) for each in interval]
         if (third := len(sizes) // 3) >= MEDIAN_DAYS_MIN:
             early, late = median(sizes[:third]), median(sizes[-third:])
             assert late - early <= GROWTH_MAX[what], f"{what} grows from {early:,.0f} to {late:,.0f}"

@@ -5,7 +5,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from alert_rules.queries.series import subject_of
-from telemetry.judging.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME
 
 LATE = "This message is late."
 

@@ -2,8 +2,8 @@
 
 from collections import deque
 
+from telemetry.alerting.alerts import BY_NAME, RETENTION_SECONDS
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
-from telemetry.judging.alerts import BY_NAME, MEMORY_SECONDS
 
 OVERLAP_SECONDS = 15.0
 """`$overlap` of the rules is 12 s at the interval of a tick, which is three scrapes."""
@@ -17,32 +17,32 @@ class Prometheus:
         self._records = {}
         """The time, the value and the last increase of each series of `outrider_alert`."""
         self._recent = deque()
-        self._judged = {}
+        self._evaluated = {}
         """The time and the value of each judgement that is older than the overlap, by alert and process."""
 
     def scrape(self, instance, samples, now):
-        judged = {}
+        evaluated = {}
         for metric, value, labels in samples:
             if metric is ALERT:
                 before = self._records.get((instance, labels), (now, value))
                 self._records[instance, labels] = now, value, value - before[1]
             elif metric is ALERT_JUDGED:
-                judged[labels[0], instance] = now, value
-        self._recent.append((now, judged))
+                evaluated[labels[0], instance] = now, value
+        self._recent.append((now, evaluated))
 
     def evaluate(self, now):
         """Return the cause of each firing alert, by its identity."""
         while self._recent and self._recent[0][0] <= now - OVERLAP_SECONDS:
-            self._judged |= self._recent.popleft()[1]
-        self._records = {key: each for key, each in self._records.items() if now - each[0] < MEMORY_SECONDS}
+            self._evaluated |= self._recent.popleft()[1]
+        self._records = {key: each for key, each in self._records.items() if now - each[0] < RETENTION_SECONDS}
         firing = {}
         for (instance, values), (at, value, increase) in sorted(self._records.items(), key=lambda each: each[1][1]):
             is_own = BY_NAME[values[0]].is_own
-            judgements = (
-                self._judged.get((values[0], each), (0, 0)) for each in ([instance] if is_own else self._instances)
+            results = (
+                self._evaluated.get((values[0], each), (0, 0)) for each in ([instance] if is_own else self._instances)
             )
-            judged = max((each for at, each in judgements if now - at < MEMORY_SECONDS + OVERLAP_SECONDS), default=0)
-            if value >= judged or (at == now and increase > 0 and not is_own):
+            evaluated = max((each for at, each in results if now - at < RETENTION_SECONDS + OVERLAP_SECONDS), default=0)
+            if value >= evaluated or (at == now and increase > 0 and not is_own):
                 labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="", text="")
                 cause = labels.pop("cause")
                 firing[frozenset(each for each in labels.items() if each[1])] = cause

@@ -44,10 +44,10 @@ class Story:
             self._start(self._life_of(name))
         self._start(self._repeated([self._restore, self._unseen_purge], pauses=(60, 200)))
         self._start(self._repeated([self._restart, self._step_clock, self._lose_quorum], pauses=(60, 150, 300)))
-        troubles = [self._annoy_service]
+        problems = [self._annoy_service]
         if world.delivery is Delivery.DIRECT:
-            troubles += [self._stop_alertmanager, self._cut_alertmanager]
-        self._start(self._repeated(troubles, pauses=(30, 120, 240)))
+            problems += [self._stop_alertmanager, self._cut_alertmanager]
+        self._start(self._repeated(problems, pauses=(30, 120, 240)))
         while self._actors:
             world.run(60)
         self.judge.finish()
@@ -182,7 +182,7 @@ class Story:
     @contextmanager
     def _serve_stopped(self, is_wanted=True):
         process = self.world.first
-        stops = is_wanted and process.board is not None
+        stops = is_wanted and process.region_state is not None
         if stops:
             self.world.note("serve stops")
             process.stop()

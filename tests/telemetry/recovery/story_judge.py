@@ -80,7 +80,7 @@ class Judge:
         self._subjects = {QUORUM: Subject(QUORUM, lambda: self._region.leader is not None)}
         self._read = 0
         self._keys = set()
-        self._board = None
+        self._region_state = None
         self._booting_until = 0.0
         self._service_failed_at = -math.inf
 
@@ -107,8 +107,8 @@ class Judge:
     # The judgement.
 
     def watch(self):
-        board, self._board = self._board, self.world.first.board
-        is_running = board is not None and board is self._board
+        region_state, self._region_state = self._region_state, self.world.first.region_state
+        is_running = region_state is not None and region_state is self._region_state
         if self.world.service.mood is not Mood.ACCEPTS:
             self._service_failed_at = self._region.now
         has_leader = self._region.leader is not None
@@ -120,10 +120,10 @@ class Judge:
         for subject in self._subjects.values():
             self._measure(subject, can_see=sees_quorum if subject.name == QUORUM else is_running and has_leader)
         for message in self.world.person.received[self._read :]:
-            self._judge_message(message)
+            self._evaluate_message(message)
         self._read = len(self.world.person.received)
         for subject in self._subjects.values():
-            self._judge_silence(subject, is_running=is_running)
+            self._evaluate_silence(subject, is_running=is_running)
 
     def finish(self):
         world = self.world
@@ -161,14 +161,14 @@ class Judge:
         if outage.watched_seconds >= NOTICED_SECONDS and outage.open_seconds is None:
             outage.open_seconds = 0.0
 
-    def _judge_message(self, message):
+    def _evaluate_message(self, message):
         is_first = message.key not in self._keys
         self._keys.add(message.key)
         for alert in message.alerts:
             if subject := self._subjects.get(_subject_of(alert)):
-                self._judge_alert(subject, alert, message, is_first=is_first)
+                self._evaluate_alert(subject, alert, message, is_first=is_first)
 
-    def _judge_alert(self, subject, alert, message, *, is_first):
+    def _evaluate_alert(self, subject, alert, message, *, is_first):
         least = 0.0 if subject.name == QUORUM else PAGE_SECONDS - TICK_SECONDS
         pageable = [
             each for each in subject.outages if min(each.ended + STEADY_SECONDS, message.at) - each.counts_from >= least
@@ -183,18 +183,18 @@ class Judge:
         if outage and not alert.is_firing and subject.serving_since == math.inf and not self._has_page(subject):
             assert message.key not in outage.page_keys, f'false "resolved": {subject.name} is still down'
 
-    def _judge_silence(self, subject, *, is_running):
+    def _evaluate_silence(self, subject, *, is_running):
         """Assert that no outage waits longer for its message than the way to the person allows."""
-        trouble = self._trouble(subject)
+        problem = self._problem(subject)
         waiting = [each for each in subject.outages if each.open_seconds is not None and self._lacks(subject, each)]
-        if trouble is not None:
-            subject.patience = max(subject.patience, trouble)
+        if problem is not None:
+            subject.patience = max(subject.patience, problem)
         elif not waiting and not subject.outage and not self._has_page(subject):
             subject.patience = 0.0
         for outage in waiting:
             if self._is_lost_in_alertmanager(subject, outage):
                 outage.is_reported = True
-            elif trouble is not None or not is_running:
+            elif problem is not None or not is_running:
                 outage.open_seconds = 0.0
             else:
                 outage.open_seconds += TICK_SECONDS
@@ -220,7 +220,7 @@ class Judge:
             return False
         return not outage.is_reported or (outage is subject.outage and subject.serving_since == math.inf)
 
-    def _trouble(self, subject):
+    def _problem(self, subject):
         """Return the extra time that the present trouble may cost after its end, or None if a message can pass."""
         world, service = self.world, self.world.service
         if world.delivery is Delivery.DIRECT:

@@ -11,9 +11,9 @@ from itertools import pairwise
 import pytest
 
 from compose.inspection.servers.verdict import Code
-from telemetry.history.availability import State
+from telemetry.history.availability import AvailabilityState
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.policies.stopping import Effect
-from telemetry.jobs.spans import OPEN
 from tests.telemetry.recovery.commands import ok_to_stop, why
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import START
@@ -129,9 +129,9 @@ def compare(past, service, seen):
     if has_down_time:
         assert word == "down" or (word == "disconnected" and pages), story
     if word == "down":
-        assert report is State.DOWN, story
+        assert report is AvailabilityState.DOWN, story
     if any(not page.is_flapping for page in pages):
-        assert report is not State.UP, story
+        assert report is not AvailabilityState.UP, story
         assert not answer.is_well, story
     if has_down_time and now - max(service.down_since, service.changed_at) >= PAGE_SECONDS:
         assert pages, story
@@ -143,10 +143,10 @@ def compare(past, service, seen):
         seen["yes" if is_yes else "no"] += 1
 
 
-def check_spans(past, job):
-    spans = past.world.first.board.workload._jobs[job.key].groups["g"].timeline.spans
-    assert (-OPEN, OPEN) == (spans[0].start, spans[-1].end)
-    assert all(earlier.start < earlier.end == later.start for earlier, later in pairwise(spans)), spans
+def check_intervals(past, job):
+    intervals = past.world.first.region_state.workload._jobs[job.key].groups["g"].timeline.intervals
+    assert (-OPEN, OPEN) == (intervals[0].start, intervals[-1].end)
+    assert all(earlier.start < earlier.end == later.start for earlier, later in pairwise(intervals)), intervals
 
 
 @pytest.mark.slow
@@ -162,7 +162,7 @@ def test_the_four_readers_agree(tmp_path, seed):
                     service.act()
             past.run(past.world.random.choice((20, 20, 45, 70)))
             for service in services:
-                check_spans(past, service.job)
+                check_intervals(past, service.job)
                 if service.is_settled():
                     compare(past, service, seen)
 

@@ -7,10 +7,10 @@ import pytest
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.polling.check_readers import NomadChecksReader
-from telemetry.history.availability import Outcome, State
-from telemetry.history.keeper import Keeper
-from telemetry.history.store import Store
-from telemetry.jobs.spans import Span, overlap, union, without
+from telemetry.history.availability import AvailabilityState, Outcome
+from telemetry.history.job_history import JobHistory
+from telemetry.history.store import HistoryStore
+from telemetry.jobs.intervals import Interval, overlap, union, without
 from tests.telemetry.recovery.allocations import LOST, Allocation
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import START
@@ -24,12 +24,12 @@ class Past:
 
     def __init__(self, world, path):
         self.world, self.region, self.path, self.run = world, world.region, path, world.run
-        world.watch = lambda: world.first.board and self.keeper.save()
+        world.watch = lambda: world.first.region_state and self.job_history.save()
 
     def start(self):
         process = self.world.first
-        self.keeper = Keeper(Store(self.path), self.region)
-        process._settings = self.keeper._settings = replace(process._settings, recorder=self.keeper.note)
+        self.job_history = JobHistory(HistoryStore(self.path), self.region)
+        process._settings = self.job_history._settings = replace(process._settings, recorder=self.job_history.note)
         process.start()
 
     def job(self, name="web", kind="service", **options):
@@ -39,12 +39,12 @@ class Past:
         return job
 
     def of(self, job, since=None, **options):
-        assert [] == self.keeper.troubles()
-        found = self.keeper.availability(since or self.since, self.region.now, **options)
+        assert [] == self.job_history.problems()
+        found = self.job_history.availability(since or self.since, self.region.now, **options)
         return next(each for each in found if (each.namespace, each.job) == job.key)
 
     def outages(self, job):
-        return self.keeper.outages(*job.key, START, self.region.now)
+        return self.job_history.outages(*job.key, START, self.region.now)
 
 
 @contextmanager
@@ -71,14 +71,14 @@ def test_an_outage_counts_from_its_start_until_the_run_that_recovered(past):
     job = past.job(meta={"outrider_team": "shop"})
     job.live()[0].crash(delay=100)
     past.run(50)
-    assert (State.DOWN, None) == (past.of(job).state, past.outages(job)[0].end)
+    assert (AvailabilityState.DOWN, None) == (past.of(job).state, past.outages(job)[0].end)
 
     past.run(60)
-    assert (State.DOWN, near(100)) == (past.of(job).state, past.of(job).down_seconds)
+    assert (AvailabilityState.DOWN, near(100)) == (past.of(job).state, past.of(job).down_seconds)
 
     past.run(90)
     found = past.of(job)
-    assert ("shop", "service", State.UP, 1) == (found.team, found.type, found.state, found.outages)
+    assert ("shop", "service", AvailabilityState.UP, 1) == (found.team, found.type, found.state, found.outages)
     assert (near(100), 0, near(0.5, 0.02)) == (found.down_seconds, found.unknown_seconds, found.availability)
     assert [(near(past.since), near(past.since + 100))] == [(each.start, each.end) for each in past.outages(job)]
 
@@ -125,7 +125,7 @@ def test_an_outage_that_paged_stays_when_its_checks_are_forgotten(past):
     job.submit(has_check=False)
     past.run(100)
 
-    assert (near(200, SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
+    assert (near(200, SLACK), AvailabilityState.UP) == (past.of(job).down_seconds, past.of(job).state)
 
 
 @pytest.mark.parametrize("recovers", [False, True], ids=["during the outage", "soon after it"])
@@ -158,7 +158,7 @@ def test_a_job_whose_checks_never_passed_is_not_up(past):
     job = past.job(provider="consul", passes=never)
     past.run(60)
 
-    assert (State.UNKNOWN, None) == (past.of(job, START).state, past.of(job, START).availability)
+    assert (AvailabilityState.UNKNOWN, None) == (past.of(job, START).state, past.of(job, START).availability)
 
 
 def test_a_short_wait_for_room_is_down_time(past):
@@ -202,7 +202,12 @@ def test_the_time_before_a_job_existed_is_not_unknown(past, is_watched, versions
 
 
 @pytest.mark.parametrize(
-    ("end", "state"), [(Job.stop, State.GONE), (Job.purge, State.GONE), (lambda job: job.scale(0), State.OFF)]
+    ("end", "state"),
+    [
+        (Job.stop, AvailabilityState.GONE),
+        (Job.purge, AvailabilityState.GONE),
+        (lambda job: job.scale(0), AvailabilityState.OFF),
+    ],
 )
 def test_a_job_that_was_stopped_on_purpose_is_not_down(past, end, state):
     job = past.job()
@@ -215,13 +220,17 @@ def test_a_job_that_was_stopped_on_purpose_is_not_down(past, end, state):
     job.submit(count=1)
     past.run(60)
     found = past.of(job)
-    assert (near(60, SLACK), near(100, SLACK), State.UP) == (found.down_seconds, found.off_seconds, found.state)
+    assert (near(60, SLACK), near(100, SLACK), AvailabilityState.UP) == (
+        found.down_seconds,
+        found.off_seconds,
+        found.state,
+    )
 
 
 def test_a_job_that_never_served_has_no_availability(past):
     found = past.of(past.job(crashes=always), START)
 
-    assert (State.STARTING, None, 0) == (found.state, found.availability, found.down_seconds)
+    assert (AvailabilityState.STARTING, None, 0) == (found.state, found.availability, found.down_seconds)
 
 
 @pytest.mark.parametrize("source", ["token", "network", "namespace"])
@@ -229,12 +238,12 @@ def test_time_without_a_view_is_unknown(past, source):
     job = past.job()
     past.world.network.deny(source)
     past.run(100)
-    assert (State.UNKNOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
+    assert (AvailabilityState.UNKNOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
 
     past.world.network.allow(source)
     past.run(120)
     assert 100 <= past.of(job).unknown_seconds <= 170
-    assert State.UP is past.of(job).state
+    assert AvailabilityState.UP is past.of(job).state
 
 
 def test_a_job_on_a_disconnected_client_is_unknown(past):
@@ -242,7 +251,7 @@ def test_a_job_on_a_disconnected_client_is_unknown(past):
     client = job.live()[0].client
     past.region.kill_client(client)
     past.run(200)
-    assert State.UNKNOWN is past.of(job).state
+    assert AvailabilityState.UNKNOWN is past.of(job).state
 
     past.region.start_client(client)
     past.run(60)
@@ -280,7 +289,9 @@ def test_a_check_that_recovers_unread_counts_from_the_next_read(past, gap, count
     for host in hosts:
         start(host)
     past.run(25)
-    assert "NomadJobDown" in {record.alert for record in past.world.first.board.ledger.records() if not record.ended_at}
+    assert "NomadJobDown" in {
+        record.alert for record in past.world.first.region_state.alert_store.records() if not record.ended_at
+    }
 
     past.run(60)
     assert near(165, 12) == past.of(job).down_seconds + past.of(job).unknown_seconds
@@ -355,7 +366,7 @@ def test_checks_that_cannot_be_read_are_unknown(past):
     past.world.network.deny("checks")
     past.run(200)
 
-    assert (State.UNKNOWN, near(0, 15)) == (past.of(job).state, past.of(job).up_seconds)
+    assert (AvailabilityState.UNKNOWN, near(0, 15)) == (past.of(job).state, past.of(job).up_seconds)
 
 
 @pytest.mark.parametrize("provider", ["nomad", "consul"])
@@ -369,7 +380,7 @@ def test_a_failing_check_stays_down_after_a_restart_during_its_recovery(past, pr
     past.start()
     past.run(100)
 
-    assert (near(100, 2 * SLACK), State.UP) == (past.of(job).down_seconds, past.of(job).state)
+    assert (near(100, 2 * SLACK), AvailabilityState.UP) == (past.of(job).down_seconds, past.of(job).state)
 
 
 @pytest.mark.parametrize(("crashes", "down"), [(never, 0), (always, 150)])
@@ -436,7 +447,7 @@ def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
     found = past.of(job)
     assert (near(300), near(100, SLACK)) == (found.down_seconds + found.unknown_seconds, found.unknown_seconds)
     assert 1 == len(past.outages(job))
-    assert (State.GONE, near(100, SLACK)) == (past.of(purged).state, past.of(purged).up_seconds)
+    assert (AvailabilityState.GONE, near(100, SLACK)) == (past.of(purged).state, past.of(purged).up_seconds)
 
 
 def test_a_job_that_nomad_lost_is_down(past):
@@ -444,7 +455,7 @@ def test_a_job_that_nomad_lost_is_down(past):
     past.region.restore_without(job)
     past.run(100)
 
-    assert (State.DOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
+    assert (AvailabilityState.DOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
 
 
 def test_a_deleted_file_gets_every_job_again_and_the_lost_time_is_unknown(past):
@@ -454,13 +465,13 @@ def test_a_deleted_file_gets_every_job_again_and_the_lost_time_is_unknown(past):
     past.path.unlink()
     past.run(100)
 
-    assert (State.DOWN, 0) == (past.of(job).state, past.of(job).up_seconds)
-    assert (near(100, 2 * SLACK), State.UP) == (past.of(calm).unknown_seconds, past.of(calm).state)
+    assert (AvailabilityState.DOWN, 0) == (past.of(job).state, past.of(job).up_seconds)
+    assert (near(100, 2 * SLACK), AvailabilityState.UP) == (past.of(calm).unknown_seconds, past.of(calm).state)
 
 
 def test_an_evaluation_passes_only_the_jobs_that_changed(past):
     jobs, passed = [past.job(f"web-{number}") for number in range(3)], set()
-    past.world.first.board.workload.recorder = lambda judged: passed.update(judged.jobs)
+    past.world.first.region_state.workload.recorder = lambda evaluated: passed.update(evaluated.jobs)
     jobs[0].live()[0].crash()
     past.run(120)
 
@@ -479,14 +490,14 @@ def test_runs_outlast_their_collection_and_a_restart(past):
     past.start()
     past.run(30)
 
-    found = past.keeper.runs(*job.key)
+    found = past.job_history.runs(*job.key)
     assert [Outcome.MISSED, Outcome.MISSED, Outcome.FAILED, Outcome.SUCCEEDED] == [each.result for each in found.runs]
     assert [near(START + 840 - 60 * each) for each in range(4)] == [each.launched_at for each in found.runs]
     assert "exit code 1" in found.runs[2].reason
     assert (near(START + 671), START + 960) == (found.last_success, found.next_launch)
     assert ("periodic", None) == (past.of(job, START).type, past.of(job, START).availability)
-    assert [3] == [each.count for each in past.keeper.failed_runs(START, past.region.now)]
-    samples = past.world.first.board.workload.samples(past.region.now)
+    assert [3] == [each.count for each in past.job_history.failed_runs(START, past.region.now)]
+    samples = past.world.first.region_state.workload.samples(past.region.now)
     assert [found.last_success] == [each.value for each in samples if each.metric is series.RUN_SUCCESS]
 
 
@@ -494,11 +505,11 @@ def test_a_run_is_listed_while_it_runs_and_when_it_is_killed(past):
     job = past.job("import", "batch", is_parameterized=True)
     child = job.run()
     past.run(20)
-    assert [Outcome.RUNNING] == [each.result for each in past.keeper.runs(*job.key).runs]
+    assert [Outcome.RUNNING] == [each.result for each in past.job_history.runs(*job.key).runs]
 
     child.live()[0].migrate()
     past.run(30)
-    assert [Outcome.KILLED] == [each.result for each in past.keeper.runs(*job.key).runs]
+    assert [Outcome.KILLED] == [each.result for each in past.job_history.runs(*job.key).runs]
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -511,29 +522,31 @@ def test_down_time_is_true_in_all_time_that_was_seen(tmp_path, seed):
             job, action = random.choice(jobs), random.random()
             if action < 0.6 and job.live()[0].runs:
                 delay = random.choice((2, 17, 29, 45, 200))
-                crashes[job].append(Span(past.region.now, past.region.now + delay))
+                crashes[job].append(Interval(past.region.now, past.region.now + delay))
                 job.live()[0].crash(delay=delay)
-            elif action > 0.9 and world.first.board:
+            elif action > 0.9 and world.first.region_state:
                 world.first.stop()
             elif action > 0.8:
                 world.network.deny("token")
             past.run(random.choice((5, 20, 60)))
             if random.random() < 0.5:
                 world.network.allow("token")
-                world.first.board or past.start()
+                world.first.region_state or past.start()
         world.network.allow("token")
-        world.first.board or past.start()
+        world.first.region_state or past.start()
         past.run(300)
 
-        with past.keeper._reading() as database:
-            seen = union(Span(*each) for each in database.execute("SELECT start, stop FROM seen"))
+        with past.job_history._reading() as database:
+            seen = union(Interval(*each) for each in database.execute("SELECT start, stop FROM seen"))
         for job, down in crashes.items():
             # A run of less than 30 s does not end an outage.
-            joined = [Span(start, end - 30) for start, end in union(Span(start, end + 30) for start, end in down)]
+            joined = [
+                Interval(start, end - 30) for start, end in union(Interval(start, end + 30) for start, end in down)
+            ]
             found = past.of(job, slices=7)
             least, most = (sum(end - start for start, end in overlap(each, seen)) for each in (union(down), joined))
             assert least - 0.1 <= found.down_seconds <= most + 0.1
-            unseen = without([Span(past.since, seen[-1].end)], seen)
+            unseen = without([Interval(past.since, seen[-1].end)], seen)
             assert near(sum(end - start for start, end in unseen)) == found.unknown_seconds
             assert near(found.down_seconds) == sum(each.down_seconds for each in found.slices)
             assert near(found.down_seconds) == sum(each.down_seconds for each in past.outages(job))
@@ -555,7 +568,7 @@ def test_an_outage_whose_start_nomad_has_forgotten_leaves_the_time_before_it_up(
         past.start()
     past.run(50)
 
-    assert (near(300, SLACK), State.DOWN) == (past.of(job).up_seconds, past.of(job).state)
+    assert (near(300, SLACK), AvailabilityState.DOWN) == (past.of(job).up_seconds, past.of(job).state)
     assert past.world.records({"alert": "NomadJobDown"})
 
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.apis.nomad_api import ApiError
 from telemetry.exporting.polling.fresh_reads import SINGLE_JOBS_MAX, FreshReads
 from telemetry.exporting.polling.job_lists import JobLists
-from telemetry.judging.alerts import JOB_DOWN
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import living
 
@@ -38,7 +38,11 @@ class Scene:
 
     def pages(self):
         """Return whether each page is still open."""
-        return [not each.ended_at for each in self.world.first.board.ledger.records() if each.alert == JOB_DOWN.name]
+        return [
+            not each.ended_at
+            for each in self.world.first.region_state.alert_store.records()
+            if each.alert == JOB_DOWN.name
+        ]
 
 
 @pytest.fixture
@@ -150,4 +154,4 @@ def test_a_late_event_does_not_bring_back_a_purged_job(world, scene):
     world.network.is_buffering = False
     world.run(1)
 
-    assert scene.jobs[0].key not in world.first.board.workload.submitted()
+    assert scene.jobs[0].key not in world.first.region_state.workload.submitted()

@@ -11,7 +11,7 @@ from compose.lab.drill.randomized.margins import MARGIN, SERVED
 from compose.lab.drill.randomized.report_judge import WITHIN
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import STEADY
-from telemetry.history.availability import Kind
+from telemetry.history.availability import IntervalKind
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
@@ -105,7 +105,7 @@ class Service:
 
 def disturb(past, steps):
     world, action = past.world, past.world.random.random()
-    if not world.first.board:
+    if not world.first.region_state:
         if action < 0.3:
             world.first.state = EMPTY if action < 0.03 else world.first.state
             past.start()
@@ -120,7 +120,7 @@ def disturb(past, steps):
 
 
 def stored(past, service, kind):
-    with past.keeper._reading() as database:
+    with past.job_history._reading() as database:
         query = "SELECT start, stop FROM stretches, jobs WHERE jobs.id = stretches.job AND jobs.job = ? AND kind = ?"
         return Spans(database.execute(query, (service.job.name, kind)))
 
@@ -142,15 +142,15 @@ def test_each_outage_has_its_true_down_time(tmp_path, seed):
                     past.region.after(world.random.uniform(0, TICK_SECONDS), each.act)
             disturb(past, steps)
             past.run(TICK_SECONDS)
-        world.first.board or past.start()
+        world.first.region_state or past.start()
         past.run(180)
 
-        with past.keeper._reading() as database:
+        with past.job_history._reading() as database:
             watched = Spans(database.execute("SELECT start, stop FROM seen"))
         wrong = []
         for each in services:
-            seen = watched - stored(past, each, Kind.UNKNOWN)
-            down, possible = stored(past, each, Kind.DOWN), each.possible()
+            seen = watched - stored(past, each, IntervalKind.UNKNOWN)
+            down, possible = stored(past, each, IntervalKind.DOWN), each.possible()
             certain = each.certain(Spans([(began, past.region.now)]) - seen)
             for start, end in possible | certain | (down & seen):
                 least, found, most = ((one.within(start, end) & seen).seconds for one in (certain, down, possible))

@@ -55,7 +55,7 @@ def test_the_warning_and_why_say_that_no_replacement_comes(settings, rest):
         sentence = f"Nomad will not replace the allocation on client {job.live()[0].client.name}{rest}"
         assert warning.cause.startswith(sentence)
         assert f'Group "g": {sentence}' in why(job).notes
-        assert not warning.shared, "the message of the client's incident would hide the sentence"
+        assert not warning.shared_incident, "the message of the client's incident would hide the sentence"
 
 
 def test_a_system_job_has_no_replacement_to_wait_for():
@@ -71,4 +71,4 @@ def test_an_allocation_that_nomad_replaces_stays_in_the_incident_of_its_client(s
         job, warning = disconnected(world, settings | RESCHEDULES)
 
         assert "will not replace" not in f"{warning.cause} {why(job).notes}"
-        assert warning.shared
+        assert warning.shared_incident

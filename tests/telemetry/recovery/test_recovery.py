@@ -8,8 +8,8 @@ from random import Random
 
 import pytest
 
-from telemetry.judging.alerts import BY_NAME
-from telemetry.judging.records import Ending
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.records import Ending
 from tests.telemetry.recovery.cases import CASES, named, nightly
 from tests.telemetry.recovery.incident import HEALTHY_SECONDS, Incident
 from tests.telemetry.recovery.jobs import Job, always, never

@@ -2,7 +2,7 @@
 
 import pytest
 
-from telemetry.judging.alerts import JOB_DOWN
+from telemetry.alerting.alerts import JOB_DOWN
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.world import living
 
@@ -21,11 +21,11 @@ def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_pee
         job.crashes = never
         world.run(seconds)
         if not reads_peer:
-            monkeypatch.setattr("tests.telemetry.recovery.world.with_peers", lambda settings: settings.memory)
+            monkeypatch.setattr("tests.telemetry.recovery.world.with_peers", lambda settings: settings.saved_state)
         world.second.start()
         world.run(120)
 
-        assert {"NomadJobDown"} == {each.alert for each in world.second.board.ledger.records() if each.job}
+        assert {"NomadJobDown"} == {each.alert for each in world.second.region_state.alert_store.records() if each.job}
 
 
 @pytest.mark.parametrize("seconds", [25, 35])
@@ -42,9 +42,9 @@ def test_it_accepts_the_recovery_that_ended_the_page(seconds):
         job.crashes = never
         world.run(seconds)
         world.second.start()
-        world.run_until(lambda: not world.second.board.ledger.open(JOB_DOWN), 60)
+        world.run_until(lambda: not world.second.region_state.alert_store.open(JOB_DOWN), 60)
         world.run(5)
 
-        board = world.second.board
-        assert not board.ledger.open(JOB_DOWN)
-        assert not board.workload.is_down(("shop", "web"))
+        region_state = world.second.region_state
+        assert not region_state.alert_store.open(JOB_DOWN)
+        assert not region_state.workload.is_down(("shop", "web"))

@@ -26,9 +26,9 @@ class Pool:
 
     def ask(self, **options):
         """Return the exit code, and the effects that the answer names."""
-        self.verdict = ok_to_stop(self.region, self.first, **options)
-        text = " ".join((self.verdict.reason, *self.verdict.notes))
-        return self.verdict.code, *(each for each in Effect if each.value in text)
+        self.status = ok_to_stop(self.region, self.first, **options)
+        text = " ".join((self.status.reason, *self.status.notes))
+        return self.status.code, *(each for each in Effect if each.value in text)
 
     def drain(self, job):
         job.live()[0].migrate()
@@ -68,7 +68,7 @@ def test_only_a_passing_allocation_counts_before_and_after(pool, provider, passi
 def test_checks_that_cannot_be_read_matter_only_if_the_answer_depends_on_them(pool):
     job = pool.job(count=2, provider="consul")
     assert (Code.UNKNOWN, Effect.UNKNOWN) == pool.ask(consul=None)
-    assert "`consul_checks`" in pool.verdict.reason
+    assert "`consul_checks`" in pool.status.reason
 
     pool.network.deny("consul")
     assert ((Code.UNKNOWN, Effect.UNKNOWN), YES) == (pool.ask(), pool.ask(ignores_consul=True))
@@ -91,7 +91,7 @@ def test_an_allocation_on_a_dead_client_does_not_count_although_nomad_lists_it(p
     pool.region.kill_client(pool.second)
 
     assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
-    assert "client c2 does not answer" in pool.verdict.reason
+    assert "client c2 does not answer" in pool.status.reason
 
 
 @pytest.mark.parametrize(("passes", "answer"), [(never, (Code.NO, Effect.UNPROVEN)), (always, YES)])
@@ -250,7 +250,7 @@ def test_an_accepted_job_needs_its_namespace(pool, name, code):
     pool.job()
 
     assert (code, Effect.GOES_DOWN) == pool.ask(accepted=[name])
-    assert (code is Code.NO) == any("matches no job" in note for note in pool.verdict.notes)
+    assert (code is Code.NO) == any("matches no job" in note for note in pool.status.notes)
 
 
 def test_a_batch_run_is_accepted_by_the_name_of_its_parent(pool):

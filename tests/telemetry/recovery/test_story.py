@@ -4,13 +4,13 @@ import logging
 
 import pytest
 
-from compose.serve.delivery.outbox import Outbox
-from compose.serve.delivery.sender import Sender
+from compose.serve.alertmanager.sender import Sender
 from compose.serve.notify import attempt, notifier, schedule
 from compose.serve.notify.backlog import Backlog
+from compose.serve.outbox.outbox import Outbox
 from telemetry.jobs import job_table
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.losses import losses_of
-from telemetry.jobs.spans import OPEN
 from telemetry.jobs.timeline.gaps import Gaps
 from tests.telemetry.recovery.story import tell
 

@@ -44,8 +44,8 @@ def test_each_span_has_its_reason_and_knows_no_deadline(world, options, action, 
     action(job)
     world.run(80)
 
-    spans = world.first.board.workload._jobs[job.key].groups["g"].timeline.spans
-    names = [span.reason.name for span in spans if span.end - span.start > 0.01]
+    intervals = world.first.region_state.workload._jobs[job.key].groups["g"].timeline.intervals
+    names = [interval.reason.name for interval in intervals if interval.end - interval.start > 0.01]
     assert f"NO_RECORD STARTING RUNS {reasons}" == " ".join(names)
 
 

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from telemetry.history.availability import State
+from telemetry.history.availability import AvailabilityState
 from tests.telemetry.recovery.jobs import always, never
 from tests.telemetry.recovery.test_availability import SLACK, near, recording
 
@@ -50,14 +50,14 @@ class TestASlowStartThatWasNotWatchedThroughout:
         assert near(90, 2 * SLACK) == past.of(job).down_seconds
         assert near(120, 2 * SLACK) == past.of(job).unknown_seconds
 
-    @pytest.mark.parametrize(("passes", "state"), [(always, State.DOWN), (never, State.UP)])
+    @pytest.mark.parametrize(("passes", "state"), [(always, AvailabilityState.DOWN), (never, AvailabilityState.UP)])
     def test_its_grace_ends_if_nomad_has_found_it_healthy(self, past, provider, blind, passes, state):
         job = self.deploy(past, provider)
         with blind(past):
             past.run(30)
             job.passes = passes
             past.run(15)
-            job.live()[0]._judge_health()
+            job.live()[0]._evaluate_health()
             job.passes = never
             past.run(15)
         past.run(60)

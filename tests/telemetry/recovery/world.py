@@ -8,17 +8,19 @@ from random import Random
 from typing import NamedTuple
 
 from compose.settings.backend import Login
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue.verdicts import ALERT
 from telemetry.exporting.poller import Poller
-from telemetry.exporting.polling.judges import ClusterJudge
+from telemetry.exporting.polling.evaluators import ClusterEvaluation
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
 from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.state.board import Board
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.memory import Memory, decoded, encoded
 from telemetry.exporting.state.region_clock import RegionClock
+from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
-from telemetry.judging.alerts import BY_NAME, Thresholds
+from telemetry.relay.series import labels_of
 from telemetry.scrape.description import Target
 from tests.places import PLACE
 from tests.telemetry.recovery.alertmanager import Alertmanager
@@ -34,9 +36,9 @@ TICK_SECONDS = 5.0
 """Each reader steps at most once in a tick. It is also the interval of scrapes and of rule evaluations."""
 SETTLE_SECONDS = 30.0
 """After a leap of the clock, a process needs this long to trust its view again."""
-EMPTY = encoded(Memory())
+EMPTY = encoded(SavedState())
 THRESHOLDS = Thresholds(
-    {(name, "for"): 60.0 for name, alert in BY_NAME.items() if alert.hold_seconds > 120}
+    {(name, "for"): 60.0 for name, alert in BY_NAME.items() if alert.for_seconds > 120}
     | {
         ("NomadDeploymentStuck", "promotion"): 90.0,
         ("NomadAllocationNotStarting", "patience"): 60.0,
@@ -75,7 +77,7 @@ class Process:
     """One `serve`. *state* is the content of its state file. *deliver* starts its delivery from the stored file."""
 
     def __init__(self, name, network, random, deliver):
-        self.name, self.state, self.board, self.readers = name, EMPTY, None, []
+        self.name, self.state, self.region_state, self.readers = name, EMPTY, None, []
         self.peers = set(_ADDRESSES) - {name}
         self.region, self.host = network.region, HostClock(network.region)
         self.delivery, self._deliver, self._delivery_file = None, deliver, b""
@@ -96,19 +98,21 @@ class Process:
 
         With another *state*, the process has lost what it has sent.
         """
-        settings = replace(self._settings, memory=decoded(state or self.state))
+        settings = replace(self._settings, saved_state=decoded(state or self.state))
         clock = self.clock = RegionClock(self.host, len(settings.servers))
-        board = self.board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic(), clock.wall())
-        readers = [each for _, each in Poller.readers(settings, Reading(board, Journal(), clock))]
-        self.readers = sorted(readers, key=lambda each: isinstance(each, ClusterJudge))
+        region_state = self.region_state = RegionState(
+            replace(settings, saved_state=with_peers(settings)), clock.monotonic(), clock.wall()
+        )
+        readers = [each for _, each in Poller.readers(settings, Reading(region_state, Journal(), clock))]
+        self.readers = sorted(readers, key=lambda each: isinstance(each, ClusterEvaluation))
         self._due = dict.fromkeys(self.readers, 0.0)
-        self._network.peers[_ADDRESSES[self.name]] = lambda query: state_for_peer(board, query)
+        self._network.peers[_ADDRESSES[self.name]] = lambda query: state_for_peer(region_state, query)
         self.delivery = self._deliver(self, b"" if state else self._delivery_file)
         for reader in self._random.sample(readers, len(readers)):
             self._due[reader] = clock.monotonic() + reader.step()
 
     def stop(self):
-        if self.board:
+        if self.region_state:
             self.state = self.saved()
             del self._network.peers[_ADDRESSES[self.name]]
             for reader in self.readers:
@@ -116,10 +120,10 @@ class Process:
         if self.delivery:
             self._delivery_file = self.delivery.saved()
             self.delivery.stop()
-        self.board, self.readers, self.delivery = None, [], None
+        self.region_state, self.readers, self.delivery = None, [], None
 
     def saved(self):
-        return encoded(self.board.memory())
+        return encoded(self.region_state.saved_state())
 
     def step(self):
         now = self._region.monotonic()
@@ -130,7 +134,7 @@ class Process:
             self.delivery.step()
 
     def scrape(self):
-        return self.board.records(self.clock.wall()) if self.board else []
+        return self.region_state.records(self.clock.wall()) if self.region_state else []
 
 
 class Firing(NamedTuple):
@@ -187,7 +191,7 @@ class World:
         """Return the first process's stored records that have *labels*."""
         wanted = {each for each in labels.items() if each[0] != "instance"}
         stored = decoded(self.first.saved()).records
-        return [each for each in stored if wanted.issubset(zip(ALERT.labels, each.labels(PLACE), strict=True))]
+        return [each for each in stored if wanted.issubset(zip(ALERT.labels, labels_of(each, PLACE), strict=True))]
 
     def _deliver(self, process, file):
         if self.delivery is Delivery.DIRECT:

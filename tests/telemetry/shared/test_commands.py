@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from telemetry.judging.advice import place_word
+from telemetry.alerting.advice import place_word
 from telemetry.shared.commands import Place, command, shell_word, with_place
 from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
 

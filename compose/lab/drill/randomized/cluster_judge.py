@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
-from alert_rules.promised import AFTER_MARKED_SECONDS, PROMISES
+from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.lab.drill.randomized.incidents import Incident
 from compose.lab.drill.randomized.margins import MARGIN

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from itertools import chain
 
-from alert_rules.promised import PROMISES
+from compose.lab.drill.promises import PROMISES
 from compose.lab.drill.randomized import flapping, job_incidents, report_judge, standalone_judge, warning_judge
 from compose.lab.drill.randomized.blindness import BLIND_SHARE
 from compose.lab.drill.randomized.cluster_judge import (

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise
 
-from alert_rules.promised import PROMISES
+from compose.lab.drill.promises import PROMISES
 from compose.lab.drill.randomized.margins import MARGIN, ROLLING, SAME_MOMENT, SERVED
 from compose.lab.drill.randomized.record import (
     CHECK_SECONDS,

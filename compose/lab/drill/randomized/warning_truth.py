@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
 
-from alert_rules.promised import PROMISES
+from compose.lab.drill.promises import PROMISES
 from compose.lab.drill.randomized.cluster_truth import joins, with_collected
 from compose.lab.drill.randomized.margins import MARGIN
 from compose.lab.drill.randomized.record import CLIENTS, CUTS, SIDECAR, Group, Job, JobType, Kind, Life, Record

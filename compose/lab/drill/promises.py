@@ -1,0 +1,76 @@
+"""The times by which both drills judge: one for each alert that a drill expects.
+
+The drills judge from outside, so they keep these apart from the alerts' definitions. A test compares the two.
+"""
+
+from collections.abc import Mapping
+
+from alert_rules.model.promise import Promise
+
+AFTER_MARKED_SECONDS = 20.0
+"""The time of NomadManyClientsDown, counted from when Nomad marks the clients as down."""
+
+PROMISES: Mapping[str, Promise] = {
+    "NomadAclReplicationStalled": Promise(225),
+    "NomadAllocationNotStarting": Promise(16),
+    "NomadBatchJobFailed": Promise(26),
+    "NomadBatchJobNotStarting": Promise(16),
+    "NomadBatchJobSlow": Promise(15),
+    "NomadCertificateAlmostExpired": Promise(35),
+    "NomadCertificateExpiring": Promise(255),
+    "NomadClientDiskFilling": Promise(195),
+    "NomadClientDown": Promise(67, without_serve=45),
+    "NomadClientExhausted": Promise(195),
+    "NomadClusterShrunk": Promise(94, without_serve=62),
+    "NomadCommitSlow": Promise(195),
+    "NomadCsiUnhealthy": Promise(645),
+    "NomadDeploymentFailed": Promise(16),
+    "NomadDeploymentStuck": Promise(16),
+    "NomadDrainStuck": Promise(3_675),
+    "NomadDriverUnhealthy": Promise(120),
+    "NomadEvalBrokerPaused": Promise(85),
+    "NomadEvaluationsBlocked": Promise(915),
+    "NomadExpectedServersOutdated": Promise(620),
+    "NomadFileDescriptorsLow": Promise(75),
+    "NomadHeartbeatsMissed": Promise(76, without_serve=16),
+    "NomadJobAllocationsMissing": Promise(136),
+    "NomadJobAllocationsUnknown": Promise(76),
+    "NomadJobAtMaximum": Promise(15),
+    "NomadJobCrashLooping": Promise(16),
+    "NomadJobDown": Promise(60, direct=50),
+    "NomadJobOutOfMemory": Promise(16),
+    "NomadJobServiceFailing": Promise(316),
+    "NomadJobSidecarDown": Promise(76),
+    "NomadKeyringBroken": Promise(50),
+    "NomadLeaderFlapping": Promise(110),
+    "NomadLeaseLost": Promise(80),
+    "NomadManyClientsDown": Promise(45),
+    "NomadMemberFailed": Promise(290),
+    "NomadMemberFlapping": Promise(80),
+    "NomadMetricsMissing": Promise(87),
+    "NomadNoLeader": Promise(38),
+    "NomadNoRoomForLostClient": Promise(975),
+    "NomadNoSchedulerWorkers": Promise(97),
+    "NomadPeriodicJobBlocked": Promise(15),
+    "NomadPeriodicJobMissed": Promise(15),
+    "NomadQuorumAtRisk": Promise(66, large_without_serve=141),
+    "NomadQuorumLost": Promise(27, direct=20, direct_from_servers=3),
+    "NomadRaftSaturated": Promise(195),
+    "NomadRegionCutOff": Promise(300),
+    "NomadServerDown": Promise(215, without_serve=150),
+    "NomadServerMemoryLow": Promise(135),
+    "NomadServerUnhealthy": Promise(264, without_serve=241),
+    "NomadSystemJobMissing": Promise(76),
+    "NomadTaskMemoryFilling": Promise(1_875),
+    "NomadTestJobFailing": Promise(270),
+    "NomadVaultSecretsUnavailable": Promise(76),
+    "NomadZoneDown": Promise(35),
+    "OutriderBlind": Promise(925),
+    "OutriderConfigRejected": Promise(75),
+    "OutriderExporterDown": Promise(80),
+    "OutriderHistoryFailing": Promise(255),
+    "OutriderJobsUnwatched": Promise(85),
+    "OutriderPrometheusUnavailable": Promise(190),
+    "OutriderTestJobDenied": Promise(165),
+    "Watchdog": Promise(10),
+}

@@ -1,0 +1,173 @@
+"""The direct delivery of one region: its threads, its file, and what it reports about itself."""
+
+import logging
+import math
+import socket
+from collections.abc import Iterable, Iterator
+from functools import partial
+
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.serve.alertmanager.sender import RETRY_SECONDS, Sender
+from compose.serve.damaged_state import read_state
+from compose.serve.logins import in_this_process
+from compose.serve.outbox.entries import Fingerprint, decoded, encoded
+from compose.serve.outbox.feed import OutboxFeed
+from compose.serve.outbox.messages import Messages
+from compose.serve.outbox.outbox import Outbox
+from compose.serve.state import RegionFiles
+from compose.serve.threads import repeat_in_thread
+from compose.settings.file import Settings
+from telemetry.catalogue.verdicts import ALERT_FIRING, DELIVERY_FAILING
+from telemetry.exporting.exporter import RegionExporter
+from telemetry.jobs.jobs import text_of
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
+log = logging.getLogger("outrider.serve")
+
+CUT_OFF_SECONDS = 10.0
+"""After this long without any Alertmanager, `serve` counts as blind, and the fall-backs in Prometheus take over."""
+SAVE_SECONDS = 1.0
+ENTRIES_SAVED_PER_SECOND = 500
+"""A large outbox is saved less often. Alertmanager has what a crash loses."""
+
+
+class RegionDelivery:
+    """Sends the alerts of *exporter*. One thread calls `follow` and `stop`."""
+
+    def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings, clock: Clock) -> None:
+        self._exporter = exporter
+        self._state = state
+        self._settings = settings
+        outbox = Outbox(self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or ())
+        self._feed = OutboxFeed(
+            outbox=outbox, region_state=exporter.region_state, clock=exporter.clock, host_clock=clock
+        )
+        self._senders: dict[str, Sender] = {}
+        self._saved = encoded(outbox.entries.values())
+        self._is_unsaved = False
+        self._is_stopped = False
+        repeat_in_thread(state, self._save, lambda: not self._is_stopped)
+
+    def follow(self, settings: Settings) -> None:
+        """Use *settings* from now on."""
+        self._settings = settings
+        feed = self._feed
+        apis = alertmanagers_of(settings)
+        messages = self._messages()
+        with feed.lock:
+            feed.outbox.messages = messages
+            feed.alertmanagers = list(apis)
+        earlier = self._senders
+        senders = {}
+        for url, api in apis.items():
+            senders[url] = earlier.get(url) or Sender(feed, url, api)
+            senders[url].api = api
+        self._senders = senders
+        for url in senders.keys() - earlier.keys():
+            repeat_in_thread(self._state, partial(self._step, senders[url]), partial(self._has, senders[url]))
+
+    def keep_apart_from(self, regions: Iterable["RegionDelivery"]) -> None:
+        """Take over no alert of the other *regions*. After a rename, theirs can still carry the name of this one."""
+        others = [region for region in regions if region is not self]
+        self._feed.outbox.is_of_other_region = lambda alert: any(region.has_alert(alert) for region in others)
+
+    def has_alert(self, fingerprint: Fingerprint) -> bool:
+        """Return whether the outbox has this alert. Thread-safe."""
+        return fingerprint in self._feed.outbox.entries
+
+    def stop(self, *, ends_alerts: bool = False) -> None:
+        """Stop sending. The alerts keep firing, unless *ends_alerts*."""
+        senders = self._senders
+        self._senders = {}
+        self._is_stopped = True
+        if ends_alerts and self._feed.outbox.entries:
+            with self._feed.lock:
+                self._feed.outbox.end_all(self._feed.clock.wall())
+            for sender in senders.values():
+                try:
+                    sender.post()
+                except AlertmanagerError as error:
+                    log.warning("the alerts of a removed region keep firing for a day error=%r", str(error))
+        self._save()
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether no Alertmanager gets the alerts."""
+        senders = self._senders.values()
+        return self._settings.rules.is_direct and all(sender.failing_seconds >= CUT_OFF_SECONDS for sender in senders)
+
+    def problems(self) -> list[str]:
+        """Say why alerts cannot be sent, if they reach no Alertmanager."""
+        if not self.is_cut_off:
+            return []
+        return [
+            f"alerts are not sent: {each.problem or f'{url} does not answer'}" for url, each in self._senders.items()
+        ]
+
+    def metrics(self) -> bytes:
+        """Return the series of direct delivery in Prometheus' text format."""
+        return text_of(self._samples()).encode() if self._settings.rules.is_direct else b""
+
+    def _samples(self) -> Iterator[Sampled]:
+        for url, sender in self._senders.items():
+            yield Sampled(DELIVERY_FAILING, math.ceil(sender.failing_seconds), (url,))
+        rules = self._feed.outbox.messages.rules
+        for record in self._feed.region_state.alert_store.records():
+            if record.ended_at or record.alert not in rules:
+                continue
+            rule = rules[record.alert]
+            team, severity, _ = record.owner
+            labels = (
+                record.alert,
+                severity or rule.severity.value,
+                *record.subjects,
+                team or rule.labels.get("team", ""),
+            )
+            yield Sampled(ALERT_FIRING, 1.0, labels)
+
+    def _messages(self) -> Messages:
+        external = self._settings.external_alert_labels
+        return Messages(self._settings.rules, self._state.cluster, self._state.region, external)
+
+    def _has(self, sender: Sender) -> bool:
+        return sender in self._senders.values()
+
+    def _step(self, sender: Sender) -> float:
+        outbox = self._feed.outbox
+        if not self._settings.rules.is_direct and not outbox.entries:
+            sender.rest()
+            return RETRY_SECONDS
+        serve = self._settings.serve
+        names = {target.address: target.name for target in serve.targets} if serve else {}
+        own_address = next(iter(names)) if len(names) == 1 else self._feed.region_state.peers.own_address
+        outbox.instance = names.pop(own_address, "") or socket.gethostname()
+        outbox.other_instances = set(names.values())
+        return sender.step()
+
+    def _save(self) -> float:
+        entries = self._feed.outbox.entries
+        with self._feed.lock:
+            content = encoded(entries.values())
+        try:
+            if content != self._saved:
+                write_files([File(self._state.outbox_file, content, Way.REPLACE, mode=0o600)])
+        except NotWritten as error:
+            if not self._is_unsaved:
+                log.warning("the sent alerts cannot be saved error=%r", str(error))
+            self._is_unsaved = True
+            self._exporter.count_unsaved_state()
+        else:
+            self._saved = content
+            self._is_unsaved = False
+        return max(SAVE_SECONDS, len(entries) / ENTRIES_SAVED_PER_SECOND)
+
+
+def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:
+    """Return a client for each Alertmanager, by its URL."""
+    urls = (watcher(address).url for address in settings.description.alertmanagers)
+    return {
+        url: Alertmanagers([url], in_this_process(settings.alertmanager_login, settings).credentials()) for url in urls
+    }

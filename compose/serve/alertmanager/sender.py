@@ -1,0 +1,252 @@
+"""Sends a region's alerts to one Alertmanager. Each has its own thread, so that a hung one delays no other."""
+
+import logging
+import math
+from contextlib import suppress
+from typing import NamedTuple
+
+from alert_rules.queries.dialect import INHIBITOR
+from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
+from compose.serve.alertmanager.bodies import AlertWriter
+from compose.serve.alertmanager.inhibitors import Inhibitors
+from compose.serve.alertmanager.mirror import Mirror, Post
+from compose.serve.outbox.entries import fingerprint_of
+from compose.serve.outbox.feed import ENTRIES_PER_SECOND, STEP_SECONDS, OutboxFeed
+from telemetry.alerting.records import Ending
+from telemetry.exporting.state.region_clock import SKEW_SECONDS
+
+log = logging.getLogger("outrider.serve")
+
+RETRY_SECONDS = 1.0
+STATUS_SECONDS = 2.0
+"""How soon a restart of the Alertmanager is noticed."""
+COMPARE_SECONDS = 10.0
+"""How often its alerts are read while nothing changes."""
+ALERTS_PER_SECOND = 100
+"""A large outage is read less often, by this many alerts for each second."""
+BATCH = 100
+"""Alerts in one request. It stays below 1 MB, which is the default limit of nginx."""
+EVALUATED_SECONDS = 10.0
+"""A process that has not evaluated the cluster for this long counts as hung, and lets its inhibitors expire."""
+
+
+class Refusal(NamedTuple):
+    """An alert that Alertmanager, or a proxy before it, does not accept in any form."""
+
+    post: Post
+    error: AlertmanagerRefused
+
+
+class Sender:
+    """Keeps the Alertmanager behind *api* up to date."""
+
+    def __init__(self, feed: OutboxFeed, url: str, api: Alertmanagers) -> None:
+        self.api = api
+        self.problem = ""
+        """Why the last exchange failed, or ""."""
+        self._feed = feed
+        self._mirror = Mirror(url)
+        self._inhibitors = Inhibitors()
+        self._knows_inhibitors = False
+        """Whether the Alertmanager has a route for them. Otherwise they could notify somebody."""
+        self._worked_at = feed.clock.monotonic()
+        self._compared_at = -math.inf
+
+    @property
+    def failing_seconds(self) -> float:
+        """For how long no exchange has succeeded; 0 if all is well. A stuck thread counts as failing."""
+        seconds = self._feed.clock.monotonic() - self._worked_at
+        has_worked = self._compared_at > -math.inf
+        return 0.0 if has_worked and not self.problem and seconds <= COMPARE_SECONDS else seconds
+
+    def step(self) -> float:
+        """Send what is due, and return the seconds until the next step."""
+        feed = self._feed
+        with feed.lock:
+            feed.update()
+            now = feed.clock.wall()
+            has_news = bool(feed.outbox.due(now) or self._mirror.posts(feed.outbox, now))
+            size = len(feed.outbox.entries)
+        elapsed = feed.clock.monotonic()
+        is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
+        try:
+            if has_news or is_stale or self.problem:
+                self._exchange()
+            elif elapsed - self._worked_at >= STATUS_SECONDS:
+                self._probe()
+                self._worked_at = feed.clock.monotonic()
+        except AlertmanagerError as error:
+            if not self.problem:
+                log.warning("cannot send alerts error=%r", str(error))
+            self.problem = str(error)
+            return RETRY_SECONDS
+        return min(max(STEP_SECONDS, size / ENTRIES_PER_SECOND), STATUS_SECONDS)
+
+    def rest(self) -> None:
+        """Note that there is nothing to send, because Prometheus relays the alerts."""
+        self._compared_at = -math.inf
+        self.problem = ""
+        self._worked_at = self._feed.clock.monotonic()
+
+    def post(self) -> None:
+        """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
+        feed = self._feed
+        with feed.lock:
+            posts = self._mirror.posts(feed.outbox, feed.clock.wall())
+            left_behind = [alert for post in posts for alert in self._left_behind(post)]
+        writer = self._writer()
+        # An end must not reach a group that lacks its firing alerts.
+        firing = [post for post in posts if post.entry.is_firing]
+        ends = [post for post in posts if not post.entry.is_firing]
+        if left_behind or not posts:
+            self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
+        with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
+            firing = self._post_inhibitors(writer, firing)
+        refused = self._post_batches(firing, writer)
+        hollow = {post.entry.incident for post, _ in refused} - {""}
+        refused += self._post_batches([post for post in ends if post.entry.incident not in hollow], writer)
+        with feed.lock:
+            for post, _ in refused:
+                feed.outbox.note_refusal(post.fingerprint, feed.clock.wall())
+        self._end_inhibitors(writer)
+        if refused:
+            raise refused[0].error
+
+    def _writer(self) -> AlertWriter:
+        feed = self._feed
+        now = host_time = feed.host_clock.wall()
+        if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
+            now = self.api.served_at
+        return AlertWriter(
+            messages=feed.outbox.messages,
+            thresholds=feed.region_state.alert_store.thresholds,
+            place=feed.region_state.place(),
+            instance=feed.outbox.instance,
+            now=now,
+            host_time=host_time,
+            record_time=feed.clock.wall(),
+        )
+
+    def _post_inhibitors(self, writer: AlertWriter, firing: list[Post]) -> list[Post]:
+        """Post the due inhibitors with the first of the *firing* alerts, and return the others.
+
+        In two requests, an inhibited alert could notify in between, or a peer could see a muted fall-back without the
+        alert that continues it.
+        """
+        feed = self._feed
+        now = feed.clock.monotonic()
+        is_hung = now - feed.region_state.cluster_evaluated_at > EVALUATED_SECONDS
+        with feed.lock:
+            due = self._inhibitors.lacking(feed.outbox, now)
+        if not due or is_hung or not self._knows_inhibitors:
+            return firing
+        batch = firing[:BATCH]
+        inhibitors = [writer.inhibitor(inhibitor, is_firing=True) for inhibitor in due]
+        self.api.post_alerts([*inhibitors, *(writer.alert(post.entry, post.change) for post in batch)])
+        self._inhibitors.posted(due, now)
+        with feed.lock:
+            self._mirror.accepted(feed.outbox, batch, feed.clock.wall())
+        return firing[BATCH:]
+
+    def _end_inhibitors(self, writer: AlertWriter) -> None:
+        with self._feed.lock:
+            ended = self._inhibitors.ended(self._feed.outbox)
+        if ended and self._knows_inhibitors:
+            self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=False) for inhibitor in ended])
+        self._inhibitors.forget(ended)
+
+    def _post_batches(self, posts: list[Post], writer: AlertWriter) -> list[Refusal]:
+        """Return the refused *posts*. They do not hold back the others."""
+        refused = []
+        for first in range(0, len(posts), BATCH):
+            refused += self._post_batch(posts[first : first + BATCH], writer)
+        return refused
+
+    def _post_batch(self, batch: list[Post], writer: AlertWriter) -> list[Refusal]:
+        """Halve a refused *batch* until the refused alerts are alone."""
+        try:
+            self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+        except AlertmanagerRefused:
+            self.api.post_alerts([])  # If this is refused too, no alert is to blame.
+            if len(batch) > 1:
+                half = len(batch) // 2
+                return self._post_batch(batch[:half], writer) + self._post_batch(batch[half:], writer)
+            try:
+                self._post_any_form(batch[0], writer)
+            except AlertmanagerRefused as error:
+                return [Refusal(batch[0], error)]
+        with self._feed.lock:
+            self._mirror.accepted(self._feed.outbox, batch, self._feed.clock.wall())
+        return []
+
+    def _post_any_form(self, post: Post, writer: AlertWriter) -> None:
+        """Try the full text once more, because a proxy may have failed only briefly. Raises AlertmanagerRefused."""
+        try:
+            self.api.post_alerts([writer.alert(post.entry, post.change)])
+        except AlertmanagerRefused:
+            self.api.post_alerts([writer.short_alert(post.entry)])
+            log.warning("only the labels of an alert were accepted labels=%r", post.entry.labels)
+
+    def _probe(self) -> None:
+        """Notice a restart of the Alertmanager, and renew the inhibitors."""
+        feed = self._feed
+        if self._started_at() != self._mirror.started_at:
+            self._exchange()
+            return
+        with feed.lock:
+            self._mirror.confirm(feed.outbox, feed.clock.wall())
+        self._post_inhibitors(self._writer(), [])
+
+    def _started_at(self) -> str:
+        process = self.api.process()
+        self._knows_inhibitors = INHIBITOR in process.config.original
+        if process.started_at != self._mirror.started_at:
+            self._inhibitors.forget_all()
+        return process.started_at
+
+    def _exchange(self) -> None:
+        """Read before posting, because a peer or Prometheus may have just reported the same outage."""
+        feed = self._feed
+        if self.problem:
+            # Otherwise a network that returns while the list times out would look like a slow list.
+            with suppress(AlertmanagerRefused):
+                self._started_at()
+        refusal: AlertmanagerError | None = None
+        try:
+            self._compare()
+        except AlertmanagerRefused as error:
+            refusal = error  # A proxy may allow only posts, and a page must not depend on more.
+        except AlertmanagerError as error:
+            self._started_at()  # If this answers, only the list of alerts is too slow.
+            refusal = error
+        with feed.lock:
+            feed.update()
+            feed.outbox.release(feed.clock.wall(), feed.alertmanagers)
+        self.post()
+        with feed.lock:
+            self._mirror.confirm(feed.outbox, feed.clock.wall())
+        if refusal is not None:
+            raise refusal
+        if self.problem:
+            log.info("sending alerts again alertmanager=%s", self._mirror.url)
+        self.problem = ""
+        self._worked_at = self._compared_at = feed.clock.monotonic()
+
+    def _compare(self) -> None:
+        feed = self._feed
+        # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
+        listed = self.api.alerts_named("(Nomad|Outrider).*")
+        started_at = self._started_at()
+        with feed.lock:
+            now = feed.clock.wall()
+            feed.update()
+            feed.outbox.learn(listed, now)
+            self._mirror.compare(feed.outbox, started_at, {fingerprint_of(alert.labels) for alert in listed}, now)
+
+    def _left_behind(self, post: Post) -> list[ListedAlert]:
+        """Return the fall-backs that the end of *post* would let notify, although the outage is over."""
+        outbox = self._feed.outbox
+        record = post.entry.record
+        if post.entry.is_firing or record.ending is Ending.EXPIRED or outbox.is_down(post.entry):
+            return []
+        return [alert for alert in outbox.fallbacks_of(post.entry) if alert.is_muted]

@@ -1,0 +1,135 @@
+"""The incidents of a region, open and ended, with their evidence and the jobs that were submitted just before."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from compose.serve.damaged_state import read_state
+from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
+from telemetry.alerting.causes import JobKey
+from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.stored import former_details, packed, unpacked
+from telemetry.shared.compiled import compiled
+from telemetry.shared.whole_files import File, Way, write_files
+
+KEPT_SECONDS = 30 * 86_400.0
+KEPT_MAX = 10_000
+"""The maximum number of resolved alerts, and of job submissions, to keep."""
+BEFORE_SECONDS = 900.0
+"""How long before an alert a submission counts as "just before"."""
+
+Submission = tuple[float, JobKey]
+
+
+class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
+    ended: list[AlertRecord] = []
+    submissions: list[Submission] = []
+    snapshots: list[JobSnapshot] = []
+    unreachable: AlertRecord | None = None
+
+
+def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
+    """Return the content of a file with all its details, whichever release wrote it."""
+    snapshots = [replace(each, details=each.details or former_details(each.cause)) for each in stored.snapshots]
+    return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots)
+
+
+@dataclass(frozen=True, slots=True)
+class Incident:
+    """The records that were notified together, the oldest first."""
+
+    records: list[AlertRecord]
+
+    @property
+    def first(self) -> AlertRecord:
+        """The record that opened it."""
+        return self.records[0]
+
+    @property
+    def main(self) -> AlertRecord:
+        """The record of the job that caused it, or else the first."""
+        culprit = self.first.culprit
+        return next((each for each in self.records if culprit and each.job == culprit), self.first)
+
+    @property
+    def ended_at(self) -> float:
+        """When the incident ended; 0 while it is open."""
+        return max(each.ended_at for each in self.records) if all(each.ended_at for each in self.records) else 0.0
+
+
+class IncidentHistory:
+    """A region's incident history. One thread writes it, and any thread may read it."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        decoder = msgspec.json.Decoder(compiled(_StoredIncidents))
+        self._stored = _unpacked(read_state(file, decoder.decode, "the past incidents") or _StoredIncidents())
+        self._written = self._stored
+
+    def take(
+        self,
+        records: Iterable[AlertRecord],
+        submitted: Mapping[JobKey, float],
+        now: float,
+        snapshots: Iterable[JobSnapshot] = (),
+        *,
+        keeps_logs: bool = False,
+    ) -> None:
+        """Store the alert store's *records* that have resolved, and new *snapshots*. Raises NotWritten."""
+        known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
+        starts = [*(each.opened_at for each in known), now]
+
+        def is_needed(at: float) -> bool:
+            return starts[min(bisect_left(starts, at), len(starts) - 1)] - at <= BEFORE_SECONDS
+
+        submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
+        self._stored = _StoredIncidents(
+            [each for each in known if each.ended_at][-KEPT_MAX:],
+            sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
+            kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
+            next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
+        )
+        if self._stored != self._written:
+            content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
+            write_files([File(self._file, content, Way.REPLACE, mode=0o600)])
+            self._written = self._stored
+
+    def incidents(self, records: Iterable[AlertRecord]) -> list[Incident]:
+        """Return the past incidents and those of the alert store's *records*, the newest first."""
+        found: list[Incident] = []
+        latest: dict[object, Incident] = {}
+        for each in self._with(records):
+            key = each.shared_incident.incident if each.shared_incident else (each.alert, each.job or each.subject)
+            if key not in latest or (not each.shared_incident and 0 < latest[key].ended_at < each.opened_at):
+                latest[key] = Incident([])
+                found.append(latest[key])
+            latest[key].records.append(each)
+        return found[::-1]
+
+    def before(self, at: float) -> list[Submission]:
+        """Return the submissions just before *at*, the newest first."""
+        return [each for each in reversed(self._stored.submissions) if 0 <= at - each[0] <= BEFORE_SECONDS]
+
+    @property
+    def snapshots(self) -> list[JobSnapshot]:
+        """The stored evidence, the oldest first."""
+        return self._stored.snapshots
+
+    @property
+    def unreachable(self) -> AlertRecord | None:
+        """The open record of an unreachable region."""
+        return self._stored.unreachable
+
+    def evidence(self, records: Iterable[AlertRecord]) -> list[JobSnapshot]:
+        """Return the snapshots that explain one of *records*, the oldest first."""
+        wanted = {opening_of(each) for each in records}
+        return [each for each in self._stored.snapshots if not wanted.isdisjoint(each.openings)]
+
+    def _with(self, records: Iterable[AlertRecord]) -> list[AlertRecord]:
+        stored = [*self._stored.ended, *filter(None, [self._stored.unreachable])]
+        known = {(each.opened_at, each.alert, each.subject): each for each in (*stored, *records)}
+        return [known[key] for key in sorted(known) if known[key].is_known]

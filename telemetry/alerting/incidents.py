@@ -1,0 +1,171 @@
+"""Decides which alerts share an incident: those with the same cause that began at about the same time. Pure.
+
+The first message of an incident goes out at once, but an update can take five minutes. So a page joins an
+incident only if that incident has already paged for the same cause, or has named the job.
+"""
+
+import zlib
+from bisect import bisect_left, bisect_right
+from collections.abc import Collection, Iterable
+from itertools import groupby, zip_longest
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind, counted
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.records import AlertRecord, IncidentDetails, SharedIncident, Subject
+from telemetry.alerting.results import Finding
+
+WAVE_JOBS = 3
+WAVE_SECONDS = 30.0
+"""`WAVE_JOBS` jobs that fail within this time are one incident, even without a known cause."""
+CAUSE_SECONDS = 60.0
+"""A cause that recurs after more than this time starts a new incident."""
+JOIN_SECONDS = 600.0
+"""How long alerts can join an incident. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
+JOBS_BYTES_MAX = 1_400
+"""Maximum size of the list of affected jobs. It shares a label with the cause, and Mimir allows 2,048 bytes."""
+
+
+class Candidate(NamedTuple):
+    """A job whose finding is not in an incident yet, and the finding's start time."""
+
+    start: float
+    job: Subject
+    cause: Cause | None = None
+    is_new_version: bool = False
+
+
+def _name(job: Subject) -> str:
+    return f"{job[0]}/{job[1]:.200}"
+
+
+def _jobs_to_name(jobs: set[Subject]) -> tuple[Subject, ...]:
+    """Choose *jobs* round-robin by namespace, shortest names first, so that truncation treats teams fairly."""
+    teams = [list(own) for _, own in groupby(sorted(jobs), lambda job: job[0])]
+    chosen: list[Subject] = []
+    size = 0
+    for turn in zip_longest(*teams):
+        for job in sorted(filter(None, turn), key=lambda job: len(_name(job))):
+            size += len(_name(job).encode())
+            if size > JOBS_BYTES_MAX:
+                return tuple(chosen)
+            chosen.append(job)
+            size += len(", ")
+    return tuple(chosen)
+
+
+def _details(cause: Cause | None, jobs: set[Subject]) -> IncidentDetails:
+    named = _jobs_to_name(jobs)
+    details = IncidentDetails(jobs=named, has_more_jobs=len(named) < len(jobs))
+    if cause is None:
+        return details
+    return replace(details, kind=cause.kind.name, name=cause.name, namespace=cause.namespace)
+
+
+def _names(details: IncidentDetails) -> str:
+    names = ", ".join(map(_name, details.jobs))
+    return f"{names} and more" if details.has_more_jobs else names
+
+
+class Grouping:
+    """Assigns one alert's newly due findings to incidents."""
+
+    def __init__(
+        self,
+        alert: AlertDefinition,
+        records: Collection[AlertRecord],
+        candidates: Iterable[Candidate],
+        now: float,
+        end_wait_seconds: float,
+    ) -> None:
+        self._end_wait_seconds = end_wait_seconds
+        self._alert = alert
+        self._now = now
+        self._open = {each.incident for each in records if each.shared_incident and not each.ended_at}
+        incidents = {each.shared_incident.identity: each.shared_incident for each in records if each.shared_incident}
+        recent = (replace(each, sent_as=None) for each in incidents.values() if now - each.opened_at <= JOIN_SECONDS)
+        self._recent = sorted(recent, key=lambda each: each.opened_at)
+        self._candidates: dict[str, list[tuple[float, Subject]]] = {}
+        self._new_versions: set[Subject] = set()
+        for each in candidates:
+            self._new_versions.update([each.job] * each.is_new_version)
+            key, since = self._place(each.cause, each.start)
+            self._candidates.setdefault(key, []).append((since, each.job))
+        for same_cause in self._candidates.values():
+            same_cause.sort()
+
+    def incident_of(
+        self, finding: Finding, start: float, *, is_page: bool, is_private: bool = False
+    ) -> SharedIncident | None:
+        """Return the incident that *finding* joins or opens; None if it is an incident by itself.
+
+        An alert that *is_private* lists no other jobs. Its team is paged in any case, so no message needs to name it.
+        """
+        cause, is_of_job = finding.cause, self._alert.is_of_job
+        key, since = self._place(cause, start)
+        window = CAUSE_SECONDS if cause else WAVE_SECONDS
+        for each in reversed(self._recent):
+            is_named = since <= each.opened_at and each.names(finding.subject[:2])
+            is_notified = is_of_job and each.is_page and (cause is not None or is_named)
+            is_notified &= is_private or not each.is_unlisted
+            if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
+                is_told = self._alert is JOB_DOWN and is_named and each.incident in self._open
+                self._open.add(each.incident)
+                return (is_told and self._unfinished(each, finding)) or each
+        others = self._candidates.get(key, [])
+        first, last = (
+            bisect_left(others, (since - window,)),
+            bisect_right(others, since + window, key=lambda each: each[0]),
+        )
+        jobs = {job for _, job in others[first:last]} if is_of_job else {*finding.jobs}
+        if len(jobs) < (WAVE_JOBS if cause is None else 1 if cause.definition.has_own_alert else 2):
+            return None
+        title = self._title(cause, jobs)
+        identity = f"{key} {since:.0f} {is_page}" + " unlisted" * is_private
+        number = f"{zlib.crc32(identity.encode()):08x}"
+        details = _details(cause, jobs)
+        self._recent.append(
+            SharedIncident(
+                number, title, key, since, self._now, is_page, _names(details), is_unlisted=is_private, details=details
+            )
+        )
+        self._open.add(number)
+        return self._recent[-1]
+
+    def _unfinished(self, new: SharedIncident, finding: Finding) -> SharedIncident | None:
+        """Return *new* with the labels of an ended incident of the same job and cause, if its "resolved" is waiting.
+
+        One job takes these labels, which withdraws that message. The other jobs page in *new*, which also names this one.
+        """
+        for each in self._recent:
+            has_cause = finding.cause is None or (each.details is not None and each.details.is_caused_by(finding.cause))
+            is_same = (each.key, each.is_page) == (new.key, new.is_page) and has_cause
+            is_waiting = (
+                each.incident not in self._open and self._now - each.opened_at < self._end_wait_seconds - WAVE_SECONDS
+            )
+            if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
+                self._open.add(each.incident)
+                return replace(new, sent_as=(each.incident, each.title))
+        return None
+
+    def _place(self, cause: Cause | None, start: float) -> tuple[str, float]:
+        return (cause.key, cause.since or start) if cause else (self._alert.name, start)
+
+    def _title(self, cause: Cause | None, jobs: set[Subject]) -> str:
+        """Return the incident's title. It never changes, so it says "at least" if more jobs can join."""
+        if cause is None:
+            why = "each with a new version" if jobs <= self._new_versions else "cause unknown"
+            if self._alert is JOB_DOWN:
+                return f"{len(jobs)} jobs failed together, {why}"
+            return f"{self._alert.name} for at least {len(jobs)} jobs, {why}"
+        if cause.kind is CauseKind.JOB:
+            others = sum(each != cause.job for each in jobs)
+            return f"{cause.text}, and {counted(others, 'job')} that depend{'s' * (others == 1)} on it"
+        if cause.kind is CauseKind.STOPPED:
+            return f"{cause.text}, and {counted(len(jobs), 'job')} that depend on it fail"
+        extent = ", ".join(filter(None, (cause.hosts, counted(len(jobs), "job"))))
+        is_whole = cause.kind is CauseKind.ZONE or (self._alert is JOB_DOWN and not cause.definition.state_of_clients)
+        return f"{cause.text}: {'' if is_whole else 'at least '}{extent}"

@@ -1,0 +1,134 @@
+"""Writes the records of due findings: their numbers, their texts, and the labels of their incidents. Pure."""
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from telemetry.alerting.alerts import JOB
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.lifecycle import Due
+from telemetry.alerting.records import (
+    CAUSE_LETTERS_MAX,
+    CAUSE_MARK,
+    FLAPPING,
+    AlertRecord,
+    CauseDetails,
+    Ending,
+    SharedIncident,
+    Subject,
+)
+from telemetry.alerting.results import Finding
+from telemetry.alerting.table import AlertTable
+from telemetry.shared.durations import duration_in_words
+
+RELAPSE_SECONDS = 120.0
+"""A job that fails again within this time keeps its incident number.
+
+With a new number, the page could arrive before the previous "resolved". The time counts from `AlertRecord.published_at`.
+"""
+_LETTERS_BEFORE_REVERT = CAUSE_LETTERS_MAX - 127
+"""Leaves room for `CAUSE_MARK`, and for the sentences on flapping and on the revert."""
+_JOB = slice(len(JOB))
+
+
+def records_of(
+    table: AlertTable,
+    due: Sequence[Due],
+    incidents: Mapping[Subject, SharedIncident],
+    steady_seconds: float,
+    now: float,
+) -> list[AlertRecord]:
+    """Return a record for each of the *due* findings. *incidents* has those that share one."""
+    alert = table.alert
+    latest = {record.subject[_JOB]: record for record in (*table.ended.values(), *table.open.values())}
+    records = []
+    for state in due:
+        subject = state.finding.subject
+        number = _number(alert, latest.get(subject[_JOB]), now)
+        is_flapping = _is_flapping(alert, state, table.ended.get(subject), steady_seconds)
+        record = _record(alert, state.finding, number, steady_seconds if is_flapping else 0.0, now)
+        if subject in incidents:
+            record = _in_shared_incident(record, incidents[subject])
+        elif not is_taken_over(alert, state):
+            record = _in_own_incident(record)
+        records.append(record)
+    return records
+
+
+def is_taken_over(alert: AlertDefinition, state: Due) -> bool:
+    """Return whether the fall-back may have reported this finding already, without incident labels."""
+    return alert.has_fallback and not state.timer.is_start_seen
+
+
+def _number(alert: AlertDefinition, last: AlertRecord | None, now: float) -> int:
+    """Return the number of the incident after *last*.
+
+    Alertmanager drops the resolution of a silenced alert, so without a number it would treat the next incident as a
+    repeat.
+    """
+    if last is None:
+        return 1
+    if not last.ended_at:
+        return last.number
+    may_relapse = alert.is_of_job and last.ending is not Ending.EXPIRED
+    if may_relapse and max(last.ended_at, last.published_at) > now - RELAPSE_SECONDS:
+        return last.number
+    return last.number + 1
+
+
+def _is_flapping(alert: AlertDefinition, state: Due, last: AlertRecord | None, steady_seconds: float) -> bool:
+    """Return whether the finding began soon after a recovery. Outages that the cluster causes do not count."""
+    if not steady_seconds or last is None or last.ending is not Ending.RECOVERED:
+        return False
+    cause = state.finding.cause
+    keys = {each.key for each in (cause, last.shared_incident) if each}
+    culprit = cause.job if cause else last.culprit
+    is_of_jobs = keys <= {alert.name} or (len(keys) == 1 and bool(culprit))
+    return is_of_jobs and state.timer.since - last.ended_at < steady_seconds
+
+
+def _record(alert: AlertDefinition, finding: Finding, number: int, steady_seconds: float, now: float) -> AlertRecord:
+    """Return the record without an incident. *steady_seconds* is 0 unless the subject is flapping."""
+    note = f"{FLAPPING} This alert ends after {duration_in_words(steady_seconds)} of health. " if steady_seconds else ""
+    mark = CAUSE_MARK if finding.names_cause else ""
+    cause = finding.cause
+    details = CauseDetails(
+        namespaces=cause.namespaces if cause else (),
+        revert_to=finding.revert_to,
+        has_logs=finding.has_logs,
+        has_survivor=finding.has_survivor,
+        unmarked=_text(finding, note) if mark else "",
+        caused_by=(cause.job or ()) if cause else (),
+    )
+    return AlertRecord(
+        alert=alert.name,
+        subject=finding.subject,
+        opened_at=now,
+        number=number,
+        owner=finding.owner,
+        cause=_text(finding, note + mark),
+        argument=finding.argument,
+        zone=finding.zone,
+        evidence=finding.evidence,
+        is_flapping=bool(steady_seconds),
+        details=details,
+    )
+
+
+def _text(finding: Finding, prefix: str) -> str:
+    text = finding.text
+    if finding.revert_to is not None:
+        text = f"{text[:_LETTERS_BEFORE_REVERT]} To go back, revert to version {finding.revert_to}."
+    return (prefix + text)[:CAUSE_LETTERS_MAX].replace("\t", " ")
+
+
+def _in_shared_incident(record: AlertRecord, incident: SharedIncident) -> AlertRecord:
+    number, title = incident.sent_as or (incident.incident, incident.title)
+    return replace(record, incident=number, together="yes", about=title, shared_incident=incident)
+
+
+def _in_own_incident(record: AlertRecord) -> AlertRecord:
+    alert = record.definition
+    title = f"Job {'/'.join(record.job):.200} {alert.phrase}." if alert.phrase else ""
+    is_numbered = record.number != 1 and not alert.is_own
+    return replace(record, incident=str(record.number) if is_numbered else "", about=title)

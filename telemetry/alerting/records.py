@@ -1,0 +1,243 @@
+"""The record of an alert, as it is stored and sent to peers. The encoded names of its fields never change. Pure."""
+
+from collections.abc import Iterable
+from enum import Enum
+from typing import NamedTuple
+
+import msgspec
+
+from telemetry.alerting.advice import advice
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.catalogue.verdicts import SUBJECTS
+from telemetry.shared.commands import Place
+
+NAMES_MAX = 9
+"""Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
+CAUSE_LETTERS_MAX = 500
+_TITLE_LETTERS_MAX = 350
+FLAPPING = "The job is flapping."
+EXPIRED = "Expired without a recovery."
+CAUSE_MARK = "Cause: "
+"""These texts begin a cause. The notification templates look for them."""
+LABEL_BYTES_MAX = 2_048
+"""Mimir refuses a series with a longer label."""
+
+Subject = tuple[str, ...]
+"""The values of an alert's `subject` labels."""
+
+
+class RecordKey(NamedTuple):
+    """At most one record with this key is open."""
+
+    alert: str
+    subject: Subject
+
+
+class Ending(Enum):
+    """Why a record ended. The value is stored, and shown to people."""
+
+    RECOVERED = "recovered"
+    STOPPED = "stopped"
+    PURGED = "purged"
+    SCALED_TO_ZERO = "scaled to zero"
+    TURNED_OFF = "turned off"
+    REMOVED = "removed"
+    REPLACED = "replaced"
+    EXPIRED = "expired"
+
+
+class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a finding rests on. The record stores it, so that any process knows which evidence can end the record."""
+
+    names: tuple[str, ...] = ()
+    """The things that must be seen working again, such as services or node IDs."""
+    index: int = 0
+    """The Raft index of the job version that has the fault."""
+    at: float = 0.0
+    """When the fault last happened, if it is an event such as a failed run."""
+    expires_at: float = 0.0
+    """Set if the subject may be unable to recover."""
+    may_vanish: bool = False
+    """Whether Nomad may remove the job by itself, so that its absence proves no purge."""
+    covers: tuple[str, ...] = ()
+    """The other faults of the job that this record reports. They open no record of their own."""
+
+    def has_expired(self, now: float) -> bool:
+        """Return whether the time to recover is over."""
+        return 0 < self.expires_at <= now
+
+
+NO_EVIDENCE = AlertEvidence()
+
+
+class CauseDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """What a record's cause says. Advice and access control read this, and never the sentences."""
+
+    namespaces: tuple[str, ...] = ()
+    """A reader of the cause needs access to these namespaces, and to that of the record."""
+    has_unknown_namespaces: bool = False
+    """If so, only a management token may read the cause."""
+    revert_to: int | None = None
+    has_logs: bool = True
+    has_survivor: bool = False
+    unmarked: str = ""
+    """The cause without the mark `CAUSE_MARK`, for web pages and reports. Empty if the cause has no mark."""
+    caused_by: Subject = ()
+    """The job that was down first, if that is the cause."""
+    last_jobs: tuple[Subject, ...] | None = None
+    """The last known jobs of an unreachable region. None for every other cause."""
+
+
+class IncidentDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """The cause of a shared incident, and the jobs that its first message names."""
+
+    kind: str = ""
+    """The name of a `CauseKind`, or "" without a known cause. It is a string, because a newer peer can have more kinds."""
+    name: str = ""
+    namespace: str = ""
+    jobs: tuple[Subject, ...] = ()
+    has_more_jobs: bool = False
+
+    def is_caused_by(self, cause: Cause) -> bool:
+        """Return whether the incident's title names *cause*."""
+        return (self.kind, self.namespace, self.name) == (cause.kind.name, cause.namespace, cause.name)
+
+
+class SharedIncident(msgspec.Struct, frozen=True):
+    """An incident that several alerts share.
+
+    *key* and *since* identify its cause. *jobs* lists the jobs that were affected when the incident opened.
+    """
+
+    incident: str
+    title: str
+    key: str
+    since: float
+    opened_at: float
+    is_page: bool
+    jobs: str = ""
+    sent_as: tuple[str, str] | None = None
+    """The number and title of an earlier incident whose labels this one record has, to withdraw its "resolved"."""
+    is_unlisted: bool = False
+    """Whether the first message lacked *jobs*, because its alerts also went to a team that may not see them."""
+    details: IncidentDetails | None = msgspec.field(default=None, name="facts")
+    """None only in stored data. `stored.unpacked` fills it in."""
+
+    @property
+    def identity(self) -> tuple[str, float, str]:
+        """Tells incidents apart. Two processes can give one number to different lists of jobs."""
+        return self.incident, self.opened_at, self.jobs
+
+    def names(self, job: Subject) -> bool:
+        """Return whether the incident's first message names *job*. A truncated list counts as naming every job."""
+        return self.details is not None and (self.details.has_more_jobs or job in self.details.jobs)
+
+
+class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A stored alert.
+
+    The fields that become an alert's labels never change, because Alertmanager would report the alert as resolved.
+    """
+
+    alert: str
+    subject: Subject
+    opened_at: float
+    number: int
+    """Counts the incidents of the subject. All groups of a job share it."""
+    incident: str = ""
+    together: str = ""
+    owner: tuple[str, str, str] = ("", "", "")
+    """Team, severity and runbook."""
+    cause: str = ""
+    argument: str = ""
+    ended_at: float = 0.0
+    zone: str = ""
+    about: str = ""
+    """The title of its incident. Alertmanager's default templates print it, because routes group by it."""
+    shared_incident: SharedIncident | None = msgspec.field(default=None, name="shared")
+    ending: Ending | None = None
+    """None while it is open, and in the ended records of release 0.3.0."""
+    evidence: AlertEvidence = msgspec.field(default=NO_EVIDENCE, name="basis")
+    unknown_since: float = 0.0
+    """When the evaluators stopped confirming it; 0 while they confirm it."""
+    is_flapping: bool = False
+    published_at: float = 0.0
+    """Of a job's alert: the first complete evaluation after its end, or a time in the future until there is one.
+
+    Prometheus keeps the alert firing until then.
+    """
+    details: CauseDetails | None = msgspec.field(default=None, name="facts")
+    """None only in the stored data of releases up to 0.4.0. `stored.unpacked` fills it in."""
+
+    @property
+    def definition(self) -> AlertDefinition:
+        """The definition of its alert. Raises KeyError unless the record `is_known`."""
+        return BY_NAME[self.alert]
+
+    @property
+    def key(self) -> RecordKey:
+        """Its alert and subject."""
+        return RecordKey(self.alert, self.subject)
+
+    @property
+    def culprit(self) -> Subject:
+        """The job that caused its shared incident; empty if the cause is no job."""
+        details = self.shared_incident.details if self.shared_incident else None
+        if details is None or details.kind != CauseKind.JOB.name:
+            return ()
+        return details.namespace, details.name
+
+    @property
+    def job(self) -> Subject:
+        """Namespace and ID; empty if it is not about a job."""
+        return self.subject[:2] if self.alert in BY_NAME and BY_NAME[self.alert].is_of_job else ()
+
+    @property
+    def is_of_unreachable_region(self) -> bool:
+        """Whether it only documents that nothing answered. `serve` sends no alert for that."""
+        return self.details is not None and self.details.last_jobs is not None
+
+    @property
+    def is_known(self) -> bool:
+        """Whether this release has the alert. Another release may have written the record."""
+        return self.alert in BY_NAME and len(self.subject) == len(BY_NAME[self.alert].subject)
+
+    @property
+    def subjects(self) -> tuple[str, ...]:
+        """The value of each label in `SUBJECTS`."""
+        named = {"zone": self.zone} | dict(zip(self.definition.subject, self.subject, strict=True))
+        return tuple(named.get(name, "") for name in SUBJECTS)
+
+    @property
+    def title(self) -> str:
+        """The title of an alert about servers; otherwise ""."""
+        return self.argument[:_TITLE_LETTERS_MAX] if self.definition.has_title else ""
+
+    @property
+    def stated_cause(self) -> str:
+        """The cause, with a note if the record has expired. The "resolved" notification carries it."""
+        return f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
+
+    def text(self, place: Place, bytes_max: int = LABEL_BYTES_MAX) -> str:
+        """Return the cause, and the commands to run at *place*."""
+        details = self.details or CauseDetails()
+        return advice(
+            self.definition,
+            self.subject,
+            self.stated_cause,
+            self.argument,
+            place,
+            bytes_max,
+            revert_to=details.revert_to,
+            has_logs=details.has_logs,
+            has_survivor=details.has_survivor,
+        )
+
+
+def listed(names: Iterable[str]) -> str:
+    """Return the first *names* in order, and the number of the others."""
+    ordered = sorted(names)
+    more = f" and {len(ordered) - NAMES_MAX} more" if len(ordered) > NAMES_MAX else ""
+    return ", ".join(ordered[:NAMES_MAX]) + more

@@ -1,0 +1,189 @@
+"""The alerts of a region: one table for each alert, behind one lock. Times are Unix seconds."""
+
+import math
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.candidates import shared_incidents, waiting_candidates
+from telemetry.alerting.causes import JobKey
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.incidents import Candidate
+from telemetry.alerting.lifecycle import GAP_SECONDS, Suspected
+from telemetry.alerting.opening import records_of
+from telemetry.alerting.read_times import ReadTimes
+from telemetry.alerting.records import AlertRecord, Subject
+from telemetry.alerting.results import Result, Results
+from telemetry.alerting.table import AlertTable, StoredPending
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.catalogue import verdicts as series
+from telemetry.metrics.registry import Sampled
+
+DEFER_SECONDS = 3.0
+"""How long a process waits for an older peer to open a due alert. Otherwise their incident titles could differ."""
+PEER_SECONDS = 12.0
+"""How long a starting process waits for a peer that restarts with it, and may have the record of a due alert."""
+STARTING_SECONDS = 600.0
+"""Nothing expires this soon after a start, so that the evaluators can first confirm the stored records."""
+
+
+class AlertStore:
+    """Evaluators and peer readers write it. The outbox, the web pages and scrapes read it. Thread-safe."""
+
+    def __init__(self, records: Iterable[AlertRecord] = (), pending: Iterable[StoredPending] = ()) -> None:
+        self.thresholds = Thresholds()
+        self.awaits_peer = False
+        """Whether this process has peers, and none of them has answered yet."""
+        self.is_clock_doubtful = False
+        """Whether the clock may be ahead. Nothing expires then."""
+        self.older_seen_at = -math.inf
+        """When a process that started earlier last answered."""
+        self._lock = threading.Lock()
+        self._tables = {name: AlertTable(alert) for name, alert in BY_NAME.items()}
+        self._stamp = 0
+        self._first_evaluated_at = math.inf
+        self._aged_at = -math.inf
+        for record in records:
+            if record.is_known:
+                self._tables[record.alert].restore(record)
+        for stored in pending:
+            if stored.alert in self._tables:
+                self._tables[stored.alert].restore_pending(stored)
+
+    def evaluate(
+        self, results: Results, now: float, *, is_complete: bool = True, early: Sequence[Candidate] = ()
+    ) -> None:
+        """Open and end records according to the *results* of one evaluation.
+
+        If *is_complete* is False, alerts that fire in Prometheus but have no record here keep firing. *early* holds the
+        jobs that failed too recently to have a finding. They count towards a shared incident.
+        """
+        with self._lock:
+            # A clock that is set back must not make an open record look older than an earlier evaluation.
+            self._stamp = max(self._stamp, int(now))
+            self._first_evaluated_at = min(self._first_evaluated_at, now)
+            for alert, of_alert in results.items():
+                table = self._tables[alert.name]
+                if of_alert is None:
+                    table.complete_at = None
+                    continue
+                self._evaluate_table(table, of_alert, early, now)
+                table.complete_at = self._stamp if is_complete and not table.may_hide_an_outage() else None
+                table.listener.evaluated(now, self._stamp)
+            self._pass_time(now)
+
+    def _evaluate_table(
+        self, table: AlertTable, results: Sequence[Result], early: Sequence[Candidate], now: float
+    ) -> None:
+        alert = table.alert
+        due = table.evaluate(results, self.thresholds, self._peer_seconds(now) if alert.can_share else 0.0, now)
+        if not due:
+            return
+        incidents = {}
+        if alert.can_share:
+            candidates = [*early, *waiting_candidates(table, results)]
+            records = [each for one in self._tables.values() for each in (*one.open.values(), *one.ended.values())]
+            incidents = shared_incidents(table, due, candidates, records, self.thresholds, now)
+        table.open_records(records_of(table, due, incidents, self.thresholds.steady(alert), now), now)
+
+    def _peer_seconds(self, now: float) -> float:
+        """Return how long a due finding waits for a peer."""
+        if self.awaits_peer and now - self._first_evaluated_at < PEER_SECONDS:
+            return PEER_SECONDS
+        return DEFER_SECONDS if now - self.older_seen_at <= GAP_SECONDS else 0.0
+
+    def _pass_time(self, now: float) -> None:
+        if abs(now - self._aged_at) < GAP_SECONDS:
+            return
+        self._aged_at = now
+        may_expire = now - self._first_evaluated_at >= STARTING_SECONDS and not self.is_clock_doubtful
+        for table in self._tables.values():
+            table.pass_time(now, may_expire=may_expire)
+
+    def learn(self, theirs: Iterable[AlertRecord], now: float) -> None:
+        """Merge a peer's records. A record that the peer lacks stays as it is."""
+        records = [record for record in theirs if record.is_known and not record.definition.is_own]
+        opened = {record.key: record for record in records if not record.ended_at}
+        with self._lock:
+            for record in records:
+                if record.ended_at:
+                    self._tables[record.alert].learn_end(record, now, is_reopened=record.key in opened)
+            for record in opened.values():
+                self._tables[record.alert].learn_open(record, now)
+
+    def take_over(self, sent: Iterable[AlertRecord], now: float) -> None:
+        """Open the records of alerts that an earlier process has sent, unless their subjects have an open record."""
+        with self._lock:
+            for record in sent:
+                table = self._tables[record.alert]
+                if record.subject not in table.open:
+                    table.learn_open(record, now)
+
+    def require_fresh_reads(self, read_times: ReadTimes) -> None:
+        """Make pages about jobs, and recoveries of jobs, wait for *read_times*."""
+        with self._lock:
+            for table in self._tables.values():
+                if table.alert.is_of_job:
+                    table.read_times = read_times
+
+    def awaited_reads(self) -> dict[JobKey, float]:
+        """Return the jobs whose alerts wait for a fresh read, and when the latest wait of each began."""
+        awaited: dict[JobKey, float] = {}
+        with self._lock:
+            for table in self._tables.values():
+                for subject, since in table.awaited_reads():
+                    job = subject[0], subject[1]
+                    awaited[job] = max(since, awaited.get(job, since))
+        return awaited
+
+    def restart_pending(self, alert: AlertDefinition) -> None:
+        """Reset the `for` timers of *alert*."""
+        with self._lock:
+            self._tables[alert.name].restart_pending()
+
+    def is_evaluated(self, alert: AlertDefinition) -> bool:
+        """Return whether the last evaluation of *alert* was complete."""
+        return self._tables[alert.name].complete_at is not None
+
+    def open(self, alert: AlertDefinition) -> dict[Subject, AlertRecord]:
+        """Return the open records of *alert*."""
+        with self._lock:
+            return dict(self._tables[alert.name].open)
+
+    def ended(self, alert: AlertDefinition, since: float) -> list[AlertRecord]:
+        """Return the records of *alert* that have ended after *since*."""
+        with self._lock:
+            return [record for record in self._tables[alert.name].ended.values() if record.ended_at > since]
+
+    def notified(self, *alerts: AlertDefinition) -> set[Subject]:
+        """Return the subjects with an open record of any enabled alert in *alerts*."""
+        return {subject for alert in alerts if self.thresholds.is_enabled(alert) for subject in self.open(alert)}
+
+    def records(self) -> list[AlertRecord]:
+        """Return the open and the ended records."""
+        with self._lock:
+            return [each for table in self._tables.values() for each in (*table.ended.values(), *table.open.values())]
+
+    def stored_pending(self) -> list[StoredPending]:
+        """Return the pending warnings about jobs. Without them, each restart would begin their `for` again."""
+        with self._lock:
+            return [stored for table in self._tables.values() for stored in table.stored_pending()]
+
+    @contextmanager
+    def tables(self) -> Iterator[Sequence[AlertTable]]:
+        """Yield the tables, and hold the lock meanwhile. It is for a listener, which must see them unchanged."""
+        with self._lock:
+            yield list(self._tables.values())
+
+
+def state_samples(tables: Iterable[AlertTable], thresholds: Thresholds, now: float) -> Iterator[Sampled]:
+    """Yield what is pending, which alerts are evaluated, and their settings. The fall-backs and `check` read this."""
+    for table in tables:
+        labels = (table.alert.name,)
+        if pending := sum(not isinstance(state, Suspected) for state in table.waiting().values()):
+            yield Sampled(series.ALERT_PENDING, pending, labels)
+        if table.complete_at is not None and now - table.evaluated_at <= GAP_SECONDS:
+            yield Sampled(series.ALERT_JUDGED, table.complete_at, labels)
+    for setting, value in thresholds.chosen.items():
+        yield Sampled(series.ALERT_SETTING, value, setting)

@@ -1,0 +1,73 @@
+"""The titles and sentences about a region's servers, for alerts, pages and commands. Pure."""
+
+from collections.abc import Collection, Mapping
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from telemetry.alerting.records import listed
+from telemetry.cluster.quorum import GONE, Quorum, Server
+from telemetry.nomad.answers import Answer
+
+UNREACHABLE = (
+    "No server or client answers Outrider. Either the region is down, or Outrider is cut off from it. It is unknown"
+    " whether its tasks still run."
+)
+
+
+class LastSeen(NamedTuple):
+    """When a server last answered, in Unix seconds, and its last log index. Both are 0 if unknown."""
+
+    at: float = 0.0
+    last_index: int = 0
+
+
+def down(names: Collection[str], size: int) -> str:
+    """Return the end of a title: "server s3 is down" or "2 of 5 servers are down"."""
+    return f"server {listed(names)} is down" if len(names) == 1 else f"{len(names)} of {size} servers are down"
+
+
+def outage_title(quorum: Quorum, *, is_lost: bool) -> str:
+    """Return the title for a region without a leader."""
+    if server := quorum.only_server:
+        return _title_of_only(server)
+    state = down(quorum.gone, quorum.size) if quorum.gone else "the servers are running, but elect none"
+    return f"{'Quorum lost' if is_lost else 'No leader'}: {state}"
+
+
+def _title_of_only(server: Server) -> str:
+    """Only a refused connection proves that Nomad does not run."""
+    if server.answer is Answer.REFUSED:
+        return f"Nomad is not running on {server.name}"
+    if server.answer in GONE:
+        return f"Nomad does not answer on {server.name}"
+    return f"Nomad has no leader on {server.name}"
+
+
+def need(quorum: Quorum) -> str:
+    """Return a sentence about the servers that must come back, or "" if a majority runs."""
+    missing, voters = quorum.missing, [name for name in quorum.gone if quorum.may_vote(quorum.servers[name])]
+    if quorum.only_server and voters:
+        return f"The only server, {listed(voters)}, must come back."
+    if 0 < missing < len(voters):
+        return f"For a majority, {missing} of these servers must come back: {listed(voters)}."
+    return f"For a majority, {listed(voters)} must come back." if 0 < missing == len(voters) else ""
+
+
+def outage(quorum: Quorum, seen: Mapping[str, LastSeen]) -> str:
+    """Return `need`, and a sentence about each server, those that are down first."""
+    ordered = sorted(quorum.servers.values(), key=lambda each: (each.answer not in GONE, each.name))
+    states = (f"Server {each.name} {state(each, seen.get(each.name, LastSeen()))}." for each in ordered)
+    return " ".join((need(quorum), *states)).strip()
+
+
+def state(server: Server, seen: LastSeen) -> str:
+    """Return what follows a server's name: "times out (last answer 12:03:11 UTC, log index 556)"."""
+    index = server.own.last_index if server.own else seen.last_index
+    details = {
+        "removed from Raft": server.is_removed,
+        f"last answer {datetime.fromtimestamp(seen.at, UTC):%H:%M:%S} UTC": seen.at and server.answer in GONE,
+        f"log index {index}": index,
+    }
+    known = ", ".join(text for text, is_known in details.items() if is_known)
+    text = "is running" if server.answer is Answer.LEADER else server.answer.value
+    return f"{text} ({known})" if known else text

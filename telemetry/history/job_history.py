@@ -1,0 +1,331 @@
+"""Saves failures, availability and runs. It uses separate threads, so that alerts never wait for the disk."""
+
+import logging
+import sqlite3
+import threading
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from enum import Enum
+from itertools import islice
+
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.catalogue import workload
+from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.history import queries, tables
+from telemetry.history.availability import FailedRuns, JobAvailability, JobRuns, Outage
+from telemetry.history.buffer import HistoryBuffer, HistoryWrite
+from telemetry.history.records import History, Log, merged
+from telemetry.history.store import Damaged, HistoryStore, StoreError
+from telemetry.jobs.evaluated import EvaluatedJobs
+from telemetry.jobs.intervals import Interval
+from telemetry.jobs.jobs import line_of
+from telemetry.metrics import exposition
+from telemetry.nomad.diagnosis import faults_of
+from telemetry.nomad.job_bodies import Allocation, Evaluation
+from telemetry.nomad.reader import stderr_of
+from telemetry.nomad.refusals import is_refusal
+from telemetry.shared.clock import Clock
+
+log = logging.getLogger(__name__)
+
+PAUSE_SECONDS = 0.5
+TIDY_SECONDS = 60.0
+"""How often to open the file even without new failures, to expire old records and detect damage."""
+WAITING_MAX = 20_000
+"""Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 50 MB."""
+BATCH = 500
+CHANGES_SECONDS = 3.0
+"""How often availability and runs are written. After a crash, the time since the last write is unknown."""
+CHANGES_MAX = 200_000
+PRUNE_SECONDS = 600.0
+LOGS_WAITING_MAX = 200
+SLOW_SECONDS = 30.0
+REPAIR_SECONDS = 30.0
+"""The least time between two attempts to repair the file, because each one reads all of it."""
+DAMAGE_REPORTED_SECONDS = 3_600.0
+
+
+class HistoryProblem(Enum):
+    """Why the history is incomplete. The value is the label `reason`."""
+
+    UNWRITABLE = "unwritable"
+    SLOW = "slow"
+    DAMAGED = "damaged"
+    LOGS_DENIED = "logs denied"
+
+    @property
+    def text(self) -> str:
+        """A sentence for the operator."""
+        match self:
+            case HistoryProblem.UNWRITABLE:
+                return "`outrider serve` cannot write the history file. The log of `serve` has the reason."
+            case HistoryProblem.SLOW:
+                return "The disk of `outrider serve` is too slow for the history, so recent failures may be missing."
+            case HistoryProblem.DAMAGED:
+                return (
+                    "The history file was damaged, so some records may be missing. `outrider serve` carried over the"
+                    " readable ones, and kept the damaged file in its state directory."
+                )
+            case HistoryProblem.LOGS_DENIED:
+                return "The token of `outrider serve` may not read logs. Apply generated/policy.hcl again."
+
+
+class JobHistory:
+    """The history of one region. The methods that read touch the disk in the caller's thread, and raise StoreError."""
+
+    def __init__(self, store: HistoryStore, clock: Clock) -> None:
+        self._store = store
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._settings: ExporterSettings | None = None
+        self._keeps_logs = False
+        self._waiting: dict[object, Allocation | Evaluation] = {}
+        self._without_log: dict[str, Allocation] = {}
+        self._reported_until: dict[HistoryProblem, float] = {}
+        self._saving_since: float | None = None
+        self._tidy_at = 0.0
+        self._damage: Damaged | None = None
+        """Damage found during a read, for the writer thread to handle."""
+        self._repair_at = 0.0
+        self._buffer = HistoryBuffer()
+        self._unwritten: HistoryWrite | None = None
+        self._earlier: tables.Earlier | None = None
+        self._mark = ""
+        self._write_at = self._prune_at = 0.0
+        self._ahead_seconds = 0.0
+        """How far the clock of the servers is ahead of this host's."""
+        self._stop = threading.Event()
+        self._threads = [
+            threading.Thread(target=self._run, args=(step,), name=name, daemon=True)
+            for name, step in (("history", self.save), ("history logs", self.save_logs))
+        ]
+
+    def follow(self, settings: ExporterSettings | None, *, keeps_logs: bool = False) -> None:
+        """Keep failures from now on, and read logs from the servers of *settings*. None turns the history off."""
+        with self._lock:
+            self._settings, self._keeps_logs, self._tidy_at = settings, keeps_logs, 0.0
+            self._reported_until.pop(HistoryProblem.LOGS_DENIED, None)
+        for thread in self._threads:
+            if thread.ident is None:
+                thread.start()
+
+    def stop(self) -> None:
+        """Flush the queued records, unless the disk hangs, and stop the threads."""
+        self._stop.set()
+        if self._threads[0].is_alive():
+            self._threads[0].join(2 * PAUSE_SECONDS)
+
+    def offer(self, item: Allocation | Evaluation) -> None:
+        """Queue *item* if it shows a failure. The job reader calls this for every item that it reads."""
+        if self._settings is None or not (item.FailedTGAllocs if isinstance(item, Evaluation) else _has_failed(item)):
+            return
+        key = item.ID if isinstance(item, Allocation) else (item.Namespace, item.JobID, item.CreateIndex)
+        with self._lock:
+            old = self._waiting.get(key)
+            if old is not None or len(self._waiting) < WAITING_MAX:
+                is_known = isinstance(old, Allocation) and isinstance(item, Allocation)
+                self._waiting[key] = merged(old, item) if is_known else item  # type: ignore[arg-type]
+                return
+        self._report(HistoryProblem.SLOW, f"more than {WAITING_MAX} records wait for {self._store.path}", SLOW_SECONDS)
+
+    def note(self, evaluated: EvaluatedJobs) -> None:
+        """Record an evaluation of the jobs, in memory."""
+        self._ahead_seconds = evaluated.now - self._clock.wall()
+        try:
+            self._buffer.note(evaluated)
+        except Exception as error:
+            # Alerts must not depend on the history.
+            log.debug("task failed task=availability", exc_info=True)
+            self._buffer.discard()
+            self._report(HistoryProblem.UNWRITABLE, repr(error), 2 * TIDY_SECONDS)
+        if self._buffer.waiting > CHANGES_MAX:
+            self._buffer.discard()
+            self._report(
+                HistoryProblem.SLOW, f"more than {CHANGES_MAX} changes wait for {self._store.path}", SLOW_SECONDS
+            )
+
+    def now(self) -> float:
+        """Return the time of the Nomad servers. Availability and runs are recorded in that time."""
+        return self._clock.wall() + self._ahead_seconds
+
+    def kept(self) -> Interval:
+        """Return the period that `availability` knows. While jobs are seen, it ends at the last write."""
+        with self._reading() as database:
+            return queries.SeenTimes(database, self.now()).kept
+
+    def availability(self, since: float, until: float, *, slices: int = 0) -> list[JobAvailability]:
+        """Return each job that existed in the period, by namespace and ID. Time after the end of `kept` is left out."""
+        with self._reading() as database:
+            return queries.availability(database, self.now(), since, until, slices)
+
+    def outages(self, namespace: str, job: str, since: float, until: float) -> list[Outage]:
+        """Return the outages of a job that reach into the period, the newest first."""
+        with self._reading() as database:
+            return queries.outages(database, self.now(), (namespace, job), since, until)
+
+    def runs(self, namespace: str, job: str) -> JobRuns:
+        """Return the last runs of a batch job, its last success and its next launch."""
+        with self._reading() as database:
+            return queries.runs(database, self.now(), (namespace, job))
+
+    def failed_runs(self, since: float, until: float) -> list[FailedRuns]:
+        """Return the jobs whose runs failed in the period, those with the most failures first."""
+        with self._reading() as database:
+            return queries.failed_runs(database, since, until)
+
+    @contextmanager
+    def _reading(self) -> Iterator[sqlite3.Connection]:
+        try:
+            with self._store.past() as database:
+                yield database
+        except StoreError as error:
+            log.warning("the history cannot be read error=%r", str(error))
+            self._damage = error if isinstance(error, Damaged) else self._damage
+            raise
+
+    def read(self, namespace: str, job: str) -> History:
+        """Return a job's history, with log lines only if keeping logs is enabled. Raises StoreError."""
+        try:
+            history = self._store.read(namespace, job, self._clock.wall())
+        except Damaged as error:
+            self._damage = error
+            raise
+        if not self._keeps_logs:
+            history.logs.clear()
+        history.notes.extend(problem.text for problem in self.problems())
+        return history
+
+    def problems(self) -> list[HistoryProblem]:
+        """Return why the history is incomplete now."""
+        now, since = self._clock.monotonic(), self._saving_since
+        if since is not None and now - since > SLOW_SECONDS:
+            self._report(
+                HistoryProblem.SLOW, f"a write to {self._store.path} has not ended after {now - since:.0f} s", 60.0
+            )
+        with self._lock:
+            return [each for each in HistoryProblem if self._settings and self._reported_until.get(each, now) > now]
+
+    def metrics(self) -> bytes:
+        """Return the series about `problems` in Prometheus' text format."""
+        metric = workload.HISTORY_FAILING
+        lines = [line_of(metric, 1.0, (problem.value,)) for problem in self.problems()]
+        return "".join([exposition.header(metric, metric.name), *lines]).encode() if lines else b""
+
+    def save(self) -> None:
+        """Write the queued records. They stay queued if the write fails."""
+        self._saving_since = self._clock.monotonic()
+        try:
+            if self._damage is not None:
+                if self._clock.monotonic() < self._repair_at:
+                    return
+                self._repair()
+            if self._clock.monotonic() >= self._tidy_at:
+                self._tidy()
+            self._save_changes()
+            while self._waiting:
+                self._save_batch()
+        except Damaged as error:
+            self._damage = error
+        except StoreError as error:
+            self._report(HistoryProblem.UNWRITABLE, str(error), 2 * TIDY_SECONDS)
+        finally:
+            self._saving_since = None
+
+    def _repair(self) -> None:
+        self._repair_at = self._clock.monotonic() + REPAIR_SECONDS
+        detail = str(self._damage)
+        if self._store.path.exists():
+            repaired = self._store.repair()
+            log.warning("repaired the history rows=%d damaged_file=%s", repaired.rows, repaired.kept)
+            detail += f"; the damaged file is kept as {repaired.kept}"
+        self._report(HistoryProblem.DAMAGED, detail, DAMAGE_REPORTED_SECONDS)
+        self._damage = None
+        self._earlier = None
+
+    def _tidy(self) -> None:
+        self._tidy_at = self._clock.monotonic() + TIDY_SECONDS
+        if self._settings is not None or self._store.path.exists():
+            self._store.save((), self._clock.wall())
+            if not self._keeps_logs:
+                self._store.forget_logs()
+
+    def _save_changes(self) -> None:
+        now = self._clock.monotonic()
+        if self._settings is None:
+            self._buffer.discard()
+            self._unwritten = None
+            return
+        if now < self._write_at and not self._stop.is_set():
+            return
+        self._write_at, self._unwritten = now + CHANGES_SECONDS, self._unwritten or self._buffer.take()
+        if self._unwritten is None:
+            return
+        mark = uuid.uuid4().hex
+        with self._store.past() as database:
+            self._earlier = self._earlier or tables.Earlier(database, self.now())
+            if not tables.write(database, self._unwritten, self._mark, mark, self._earlier):
+                self._buffer.discard()  # The file was deleted or replaced.
+        self._unwritten, self._mark = None, mark
+        if now >= self._prune_at:
+            self._prune_at = now + PRUNE_SECONDS
+            with self._store.past() as database:
+                tables.prune(database, self.now())
+
+    def _save_batch(self) -> None:
+        with self._lock:
+            batch = dict(islice(self._waiting.items(), BATCH))
+        failed = self._store.save(batch.values(), self._clock.wall())
+        self._saving_since = self._clock.monotonic()
+        with self._lock:
+            for key, item in batch.items():
+                if self._waiting[key] is item:
+                    del self._waiting[key]
+            room = LOGS_WAITING_MAX - len(self._without_log) if self._keeps_logs else 0
+            self._without_log.update((each.ID, each) for each in failed[:room])
+
+    def save_logs(self) -> None:
+        """Read and save the end of stderr of the tasks that have failed."""
+        while self._without_log and not self._stop.is_set():
+            with self._lock:
+                allocation = self._without_log.pop(next(iter(self._without_log)))
+            task, settings = faults_of(allocation)[-1].task, self._settings
+            if not task or settings is None or not self._keeps_logs:
+                continue
+            try:
+                text = settings.reader().ask(lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task))  # noqa: B023
+                self._store.save_log(allocation, Log(allocation.ID, task, text))
+            except ApiFailure as error:
+                # Other errors are expected: the task never started, has no logs, or its client is gone.
+                if is_refusal(error):
+                    self._report(HistoryProblem.LOGS_DENIED, str(error), DAMAGE_REPORTED_SECONDS)
+            except StoreError as error:
+                self._report(HistoryProblem.UNWRITABLE, str(error), 2 * TIDY_SECONDS)
+
+    def _report(self, problem: HistoryProblem, detail: str, seconds: float) -> None:
+        """Report *problem* for *seconds*, and log it when it begins."""
+        now = self._clock.monotonic()
+        with self._lock:
+            is_new = self._reported_until.get(problem, now) <= now
+            self._reported_until[problem] = now + seconds
+        if is_new:
+            log.warning("the history is incomplete, alerts are not affected reason=%r error=%r", problem.value, detail)
+
+    def _run(self, step: Callable[[], None]) -> None:
+        is_last = False
+        while not is_last:
+            is_last = self._stop.wait(PAUSE_SECONDS)
+            try:
+                step()
+            except Exception as error:
+                log.debug("task failed task=history", exc_info=True)
+                self._report(HistoryProblem.UNWRITABLE, repr(error), 2 * TIDY_SECONDS)
+
+
+def _has_failed(allocation: Allocation) -> bool:
+    """Return whether `faults_of` finds a fault. Skip the events of healthy allocations, which are the majority."""
+    states = (allocation.TaskStates or {}).values()
+    is_calm = allocation.ClientStatus == "running" and all(
+        state.State == "running" and not state.Restarts for state in states
+    )
+    return not (is_calm and allocation.DesiredStatus == "run") and bool(faults_of(allocation))

@@ -1,0 +1,111 @@
+"""Evaluates the warnings about what this process cannot see. Pure."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from telemetry.alerting import alerts
+from telemetry.alerting.records import AlertEvidence, AlertRecord, listed
+from telemetry.alerting.results import Clear, Finding, Result, Results
+from telemetry.alerting.store import AlertStore
+from telemetry.jobs.skipped import Neglect
+from telemetry.jobs.visibility import StaleReason, Visibility
+
+_REMEDIES = {
+    StaleReason.STARTING: "Read the log of the serve process. It has not finished reading the jobs.",
+    StaleReason.DENIED: (
+        "Give the serve process a token that has the policy from generated/policy.hcl. The current token expired, was revoked"
+        " or lacks permissions."
+    ),
+    StaleReason.UNREACHABLE: (
+        "Check the server addresses, the TLS settings and the firewall. The serve process cannot reach any Nomad"
+        " server."
+    ),
+    StaleReason.NO_LEADER: "Check the Nomad servers. They report that the cluster has no leader.",
+    StaleReason.UNREADABLE: "Read the log of the serve process. It cannot parse a response from Nomad.",
+    StaleReason.CLOCK: "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
+    StaleReason.CHECKS: (
+        "Check the token of the serve process. Also check that the Nomad servers can reach the clients. The process cannot read"
+        " the results of health checks."
+    ),
+    StaleReason.CONSUL: "Check Consul, and its address and token in outrider.yaml. The serve process cannot read Consul's health checks.",
+}
+_AT_RISK = "If Consul is down, Nomad kills these jobs in a few minutes, because their templates read it:"
+_PREFIX = "/"
+"""Marks a reason among the namespaces that a record rests on."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobCoverage:
+    """What this process sees of the jobs."""
+
+    reasons: Sequence[StaleReason]
+    neglected: Sequence[Neglect] = ()
+    unread: Collection[str] = ()
+    """The namespaces with a group whose checks have not been read yet."""
+    reading_consul: Collection[str] = ()
+    """While Consul cannot be read: the jobs whose templates watch it."""
+    is_current: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Access:
+    """What the servers let this process read."""
+
+    is_denied: Mapping[str, bool] = field(default_factory=dict)
+    """For each source that has been read or refused, whether the last such answer was a refusal."""
+    has_outage: bool = False
+    """Whether the region has no leader, which has its own page."""
+
+
+def evaluate_unwatched(view: JobCoverage, visibility: Visibility, access: Access, alert_store: AlertStore) -> Results:
+    """Return what one evaluation says about the four warnings."""
+    jobs, denied = (alert_store.open(each).get(()) for each in (alerts.JOBS_UNWATCHED, alerts.EXPORTER_DENIED))
+    names = listed(visibility.watched)
+    partial = Finding((), f"Namespaces that the current token can read: {names}.") if visibility.is_partial else Clear()
+    return {
+        alerts.JOBS_UNWATCHED: [*_jobs(view, visibility, access, jobs)],
+        alerts.NAMESPACES_UNWATCHED: [partial] if view.is_current else [],
+        alerts.EXPORTER_DENIED: [*_sources(view, access, denied)],
+        alerts.JOBS_SKIPPED: [*_skipped(view, visibility, alert_store)],
+    }
+
+
+def _jobs(view: JobCoverage, visibility: Visibility, access: Access, record: AlertRecord | None) -> Iterator[Result]:
+    before = set(record.evidence.names if record else ())
+    if view.reasons and not access.has_outage:
+        reason = view.reasons[0]
+        evidence = AlertEvidence(
+            tuple(sorted({*before, *visibility.denied, *(_PREFIX + each.value for each in view.reasons)}))
+        )
+        # An election does not reset the timer, but opens no warning either.
+        text, may_open = f"{_REMEDIES[reason]} Reason: {reason.value}.", reason is not StaleReason.NO_LEADER
+        if view.reading_consul:
+            text = f"{_AT_RISK} {listed(view.reading_consul):.220}. {text}"
+        yield Finding((), text, may_open=may_open, evidence=evidence)
+    elif view.is_current and not view.reasons:
+        # A process that has just started has not yet found out what it cannot read.
+        is_hidden = visibility.is_partial and any(
+            each[0] != _PREFIX and each not in visibility.watched for each in before
+        )
+        needs_checks = not before.isdisjoint(_PREFIX + each.value for each in (StaleReason.CHECKS, StaleReason.CONSUL))
+        if not (is_hidden or (needs_checks and (view.unread or visibility.awaits_consul))):
+            yield Clear()
+
+
+def _sources(view: JobCoverage, access: Access, record: AlertRecord | None) -> Iterator[Result]:
+    denied = {name for name, is_denied in access.is_denied.items() if is_denied}
+    unread = set(record.evidence.names if record else ()) - access.is_denied.keys()
+    # OutriderJobsUnwatched reports a token that cannot read the jobs either.
+    if denied and (record or StaleReason.DENIED not in view.reasons):
+        text = f"The current token cannot read these sources: {listed(denied)}."
+        yield Finding((), text, evidence=AlertEvidence(tuple(sorted(denied | unread))))
+    elif not (denied or unread):
+        yield Clear()
+
+
+def _skipped(view: JobCoverage, visibility: Visibility, alert_store: AlertStore) -> Iterator[Result]:
+    for namespace, reason in alert_store.open(alerts.JOBS_SKIPPED) if view.is_current else ():
+        is_read = {"behind": namespace not in view.unread, "catalog": visibility.is_catalog_read}.get(reason, True)
+        if is_read and (namespace in visibility.watched or not visibility.is_partial):
+            yield Clear((namespace, reason))
+    yield from (Finding(each[:2], f"{each.text} Affected jobs: {each.jobs}.") for each in view.neglected)

@@ -1,0 +1,94 @@
+"""Whether the exporter's view of the jobs is current, and if not, why and since when. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+from telemetry.alerting.read_times import ReadTimes
+
+STALE_SECONDS = 10.0
+"""A view that nothing has confirmed for this long is not current."""
+SETTLE_SECONDS = 15.0
+"""After a server outage, client updates may be missing for this long, because clients retry every 5 to 10 s."""
+
+
+class StaleReason(Enum):
+    """Why the exporter cannot see; the value is the label `reason`."""
+
+    STARTING = "starting"
+    DENIED = "denied"
+    UNREACHABLE = "unreachable"
+    NO_LEADER = "no leader"
+    UNREADABLE = "unreadable"
+    CLOCK = "clock"
+    CHECKS = "checks"
+    CONSUL = "consul"
+
+    @property
+    def remedy(self) -> str:
+        """What an operator should do."""
+        match self:
+            case StaleReason.STARTING:
+                return "wait until `serve` has read the jobs"
+            case StaleReason.DENIED:
+                return "give `serve` a valid token with the policy of policy.hcl"
+            case StaleReason.CLOCK:
+                return "the servers' time was set back; wait until it has passed its former value"
+            case StaleReason.UNREACHABLE:
+                return "check that Nomad runs, and that `serve` can reach it"
+            case _:
+                return "the log of `serve` has the error"
+
+
+_CUT_OFF = frozenset({StaleReason.NO_LEADER, StaleReason.UNREACHABLE})
+
+
+@dataclass(slots=True)
+class Visibility:
+    """The freshness of the job data. The job reader writes it; the evaluator and scrapes read it. Times are Unix seconds.
+
+    *is_partial* means that the token allows only some namespaces. *denied* holds the namespaces that it lost access to.
+    """
+
+    lost: StaleReason | None = StaleReason.STARTING
+    confirmed_at: float = 0.0
+    settled_at: float = 0.0
+    watched: frozenset[str] = frozenset()
+    denied: frozenset[str] = frozenset()
+    is_partial: bool = False
+    is_consul_lost: bool = False
+    awaits_consul: bool = False
+    """Whether a Consul is configured and has not been read yet."""
+    is_catalog_read: bool = False
+    """Whether the catalog has been asked about every job."""
+    checks_round_seconds: float | None = None
+    behind: Mapping[str, int] = field(default_factory=dict)
+    """For each namespace, the number of jobs whose checks are overdue."""
+    catalog_unread: Mapping[str, int] = field(default_factory=dict)
+    """For each namespace, the number of jobs whose entries in Nomad's catalog could not be read."""
+    repeats_the_past: bool = False
+    read_times: ReadTimes = field(default_factory=ReadTimes)
+    _was_cut_off: bool = False
+    """Whether the servers were leaderless or unreachable during this gap. A returning server may first deny the token."""
+
+    def confirm(self, watched: frozenset[str], now: float) -> None:
+        """Record that the jobs of the *watched* namespaces are current at *now*."""
+        if (self._was_cut_off or self.stale_reason(now) in _CUT_OFF) and now >= self.settled_at:
+            self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
+        self.confirmed_at, self.watched, self.lost = now, watched, None
+        self._was_cut_off = False
+
+    def lose(self, reason: StaleReason) -> None:
+        """Record that the view is no longer current."""
+        self.lost, self.settled_at = reason, 0.0
+        self._was_cut_off |= reason in _CUT_OFF
+
+    def is_confirmed(self, now: float) -> bool:
+        """Return whether the view matches the servers' state, which may still be missing client updates."""
+        return self.lost is None and now - self.confirmed_at <= STALE_SECONDS
+
+    def stale_reason(self, now: float) -> StaleReason | None:
+        """Return why the whole view is stale, or None if it is current."""
+        if not self.is_confirmed(now):
+            return self.lost or StaleReason.UNREACHABLE
+        return StaleReason.NO_LEADER if now < self.settled_at else None

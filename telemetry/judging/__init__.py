@@ -1,1 +1,0 @@
-"""Alert evaluation in `outrider serve`: findings, and the records of open alerts. Pure apart from the ledger's lock."""

@@ -1,0 +1,105 @@
+"""A message of `serve` has the labels and texts that Prometheus gives the same record with the relay."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from alert_rules.rule_set import NOMAD_FILE, rule_files
+from compose.serve.outbox.messages import Messages
+from compose.settings.file import parse_settings
+from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.catalogue.verdicts import ALERT
+from telemetry.relay.series import labels_of
+from tests.tools import find_or_explain
+
+PROMTOOLS, ABSENT = find_or_explain("promtool")
+SETTINGS = """\
+cluster: demo
+servers: [{name: s1, address: "s:1"}, {name: s2, address: "s:2"}, {name: s3, address: "s:3"}]
+serve: {address: "127.0.0.1:4650"}
+links: {dashboard: "https://grafana.example.com/d/outrider-cluster"}
+"""
+CHOSEN = """\
+labels: {cluster: env, region: "", instance: host}
+alert_labels: {team: platform, site: a}
+rules: {NomadJobDown: {severity: warning, labels: {site: b}}}
+"""
+ODD = "a b&~*/é{{ $labels.cluster }}"
+
+
+def records_of(alert):
+    subject = tuple("dc1" if name == "zone" else f"{name}-1" for name in alert.subject)
+    first = AlertRecord(
+        alert.name, subject, 1.0, 1, cause="It `broke`.", argument="x", zone="dc1" if alert.role else ""
+    )
+    yield first
+    if first.job:
+        shared = SharedIncident("1f", "Title", "key", 1.0, 1.0, is_page=True, jobs="a/b, c/d")
+        owned = replace(
+            first, subject=("ns", ODD, *subject[2:]), owner=("shop", "critical", "https://wiki.example.com")
+        )
+        yield replace(owned, incident="1f", together="yes", about="Title", shared_incident=shared)
+
+
+def series(name, labels):
+    pairs = (f"{label}={json.dumps(value, ensure_ascii=False)}" for label, value in labels.items() if label and value)
+    return {"series": f"{name}{{{','.join(pairs)}}}", "values": "1x3"}
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
+@pytest.mark.parametrize("more", ["", CHOSEN], ids=["defaults", "own labels"])
+def test_every_alert_is_the_same_on_both_ways(more, tmp_path):
+    relay = parse_settings(SETTINGS + more).rules
+    messages = Messages(parse_settings(f"{SETTINGS}{more}delivery: direct").rules, "demo", "global", {})
+    [place] = relay.links.places
+    target = {"cluster": "demo", "region": "global", "instance": "serve", "role": "exporter"}
+    target = {relay.dialect.label(name): value for name, value in target.items()}
+    rules = rule_files(relay)[NOMAD_FILE]
+    written = {rule["alert"]: rule for group in rules["groups"] for rule in group["rules"] if "alert" in rule}
+    inputs, expectations = [series("up", target)], []
+    for name in written.keys() & BY_NAME.keys():
+        expected = []
+        for record in records_of(BY_NAME[name]):
+            labels = dict(zip(ALERT.labels, labels_of(record, place), strict=True))
+            labels["exported_job"] = labels.pop("job")
+            inputs.append(series(ALERT.name, labels | target))
+            message = messages.message(record, place, "serve")
+            # Alertmanager drops an empty annotation.
+            annotations = dict.fromkeys(written[name]["annotations"], "") | message.annotations
+            expected.append({"exp_labels": message.labels, "exp_annotations": annotations})
+        expectations.append({"alertname": name, "eval_time": "10s", "exp_alerts": expected})
+    test = {"interval": "5s", "input_series": inputs, "alert_rule_test": expectations}
+    (tmp_path / "rules.yml").write_text(json.dumps(rules))
+    (tmp_path / "test.yml").write_text(
+        json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5s", "tests": [test]})
+    )
+
+    results = PROMTOOLS[0].run("test", "rules", str(tmp_path / "test.yml"))
+
+    assert len(expectations) > 35
+    assert 0 == results.returncode, (results.stdout + results.stderr)[:5_000]
+
+
+def test_external_labels_are_added_as_prometheus_adds_them():
+    settings = parse_settings(SETTINGS + "external_labels: {site: a, team: x, replica: r}\nreplica_label: replica")
+    messages = Messages(settings.rules, "demo", "global", settings.external_alert_labels)
+    _, owned = records_of(BY_NAME["NomadJobDown"])
+
+    assert ["a", "shop", None] == [messages.labels(owned, "serve").get(name) for name in ("site", "team", "replica")]
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        (SETTINGS.replace("serve: ", "# "), "add a `serve` section"),
+        (SETTINGS + 'alert_labels: {team: "{{ $labels.namespace }}"}\n', "write a plain value"),
+        (SETTINGS + "alertmanager_login: {username: me}\n", "add `password_file`"),
+    ],
+)
+def test_settings_that_direct_delivery_cannot_use_are_refused(text, remedy):
+    with pytest.raises(SettingsError, match=remedy):
+        parse_settings(text + "delivery: direct")

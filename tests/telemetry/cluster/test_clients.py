@@ -1,0 +1,279 @@
+"""Which clients count as lost, and when a zone is down."""
+
+import pytest
+
+from telemetry.alerting import alerts
+from telemetry.alerting.alerts import CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN
+from telemetry.alerting.evidence import LossReport
+from telemetry.alerting.records import Ending
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.catalogue import verdicts
+from telemetry.cluster.clients import CLIENTS_MAX
+from tests.telemetry.cluster.region import Region
+
+
+@pytest.fixture
+def region():
+    """Clients a and b are in zone z1, c and d in z2."""
+    return Region().listed("a b").listed("c d", Datacenter="z2").wait(30)
+
+
+def alerts_of(region):
+    """Return the zones that are down, whether many clients are, and the single clients."""
+    return [*region.open(ZONE_DOWN)], bool(region.open(MANY_CLIENTS_DOWN)), sorted(region.open(CLIENT_DOWN))
+
+
+def test_clients_that_die_together_are_one_page_at_once(region):
+    """Nomad marks them some seconds apart. The page lasts, also across a restart, and leaves a warning."""
+    region.listed("a", "down").wait(18).listed("c", "disconnected").wait()
+
+    assert {"": "Nomad lost 2 of 4 clients: a, c."} == region.open(MANY_CLIENTS_DOWN)
+    assert ([], True, []) == alerts_of(region.wait(700).restart().wait())
+    assert ([], False, []) == alerts_of(region.listed("a").wait(30))
+    assert ([], False, ["c"]) == alerts_of(region.wait(15))
+
+
+def test_the_loss_of_every_client_pages(region):
+    """Their agents may still answer scrapes."""
+    assert ([], True, []) == alerts_of(region.listed("a b c d", "down").wait())
+
+
+def test_a_scale_in_is_silent(region):
+    """No list had shown the drain before the clients were down."""
+    assert ([], False, []) == alerts_of(region.listed("a b", "down", SchedulingEligibility="ineligible").wait(100))
+
+
+def test_an_old_dead_client_does_not_count(region):
+    """It died long before, or before the monitoring began."""
+    older = Region().listed("a", "down").listed("b c d").wait(5)
+
+    for each in (older, region.listed("a", "down").wait(610)):
+        assert ([], False, ["a", "b"]) == alerts_of(each.listed("b", "down").wait(60))
+
+
+@pytest.mark.parametrize(
+    ("ahead", "pool", "pages"), [(20, "default", False), (400, "default", True), (20, "gpu", True)]
+)
+def test_clients_that_started_just_before_replace_the_lost_ones(region, ahead, pool, pages):
+    """Only in their own node pool."""
+    region.listed("e f", NodePool=pool).wait(ahead).listed("a b", "down").wait(60)
+
+    assert ([], pages, []) == alerts_of(region)
+
+
+def test_clients_that_start_together_replace_nobody():
+    """Those that were there before the monitoring can be replaced right after its start."""
+    forming, running = Region().listed("").wait().listed("a b").wait(4), Region().listed("a b").wait(4)
+
+    assert [True, False] == [
+        alerts_of(each.listed("c d").wait().listed("a b", "down").wait())[1] for each in (forming, running)
+    ]
+
+
+def test_a_new_client_replaces_one_lost_client_for_good(region):
+    """Also when it is drained later."""
+    region.listed("a b c", "down").wait(5)
+
+    assert ([], True, []) == alerts_of(region.listed("e").wait(5).listed("e").restart().wait(5))
+    assert ([], False, []) == alerts_of(region.listed("f g").wait())
+    assert ([], False, []) == alerts_of(region.listed("e f g", None).wait(60))
+
+
+def test_a_replaced_client_is_exported_until_it_is_back(region):
+    """The fall-back reads this series when `serve` dies."""
+    region.listed("a", "down").listed("e").wait(20).listed("b", "down").restart().wait()
+
+    assert {("a",): 1} == region.of(verdicts.CLIENT_REPLACED)
+    assert {} == region.listed("a b").wait().of(verdicts.CLIENT_REPLACED)
+
+
+def test_a_reinstalled_machine_is_not_down(region):
+    """It has a new ID and the same name."""
+    assert ([], False, []) == alerts_of(region.listed("a", "down").listed("x", Name="a", NodePool="gpu").wait(60))
+
+
+def test_an_elastic_pool_gets_no_warning_and_still_a_page(region):
+    """Capacity that is not replaced is lost."""
+    region.clients.elastic_pools = ("default",)
+
+    assert ([], False, []) == alerts_of(region.listed("a", "down").wait(60))
+    assert ([], True, []) == alerts_of(region.listed("b", "down").wait())
+
+
+@pytest.mark.parametrize(("setting", "value"), [("clients", 3), ("share", 0.6), ("enabled", 0)])
+def test_without_the_page_each_client_gets_its_warning(region, setting, value):
+    """The operator has changed the page's settings."""
+    region.alert_store.thresholds = Thresholds({(MANY_CLIENTS_DOWN.name, setting): value})
+
+    assert ["a", "b"] == alerts_of(region.listed("a b", "down").wait(25))[2]
+
+
+def test_a_warning_names_the_target_of_a_listed_client(region):
+    """Silences use that name."""
+    region.clients.hosts = {"worker-1": "10.0.0.7"}
+
+    assert ["worker-1"] == alerts_of(region.listed("a", "down", Address="10.0.0.7").wait(25))[2]
+
+
+def test_blindness_ends_nothing(region):
+    """There is no current list."""
+    region.listed("a b", "down").wait().counts = None
+
+    assert ([], True, []) == alerts_of(region.wait(100))
+    assert not region.alert_store.is_evaluated(MANY_CLIENTS_DOWN)
+
+
+@pytest.mark.parametrize(("reached", "zones"), [({"z2": False}, ["z2"]), ({"z2": True}, []), ({}, [])])
+def test_a_zone_is_down_before_nomad_marks_its_clients(region, reached, zones):
+    """If they were asked, and none is reached."""
+    region.clients.reached = reached
+
+    assert (zones, False, []) == alerts_of(region.see("LrL", 16))
+
+
+def test_a_zone_is_one_page_until_its_server_is_back(region):
+    """Clients that do not follow within the time of a restart then page for themselves."""
+    region.see("LrL", 10).listed("c d", "down")
+
+    assert (["z2"], False, []) == alerts_of(region.see("LrL", 700).restart().see("L?L", 2))
+    assert ([], False, []) == alerts_of(region.wait(15))
+    assert ([], True, []) == alerts_of(region.wait(10))
+
+
+@pytest.mark.parametrize("servers", ["LLr", "nrr"])
+def test_a_single_server_or_a_lost_quorum_is_no_zone(region, servers):
+    """Zone z3 has no client."""
+    region.clients.reached = {"z2": False, "z3": False}
+
+    assert {} == region.see(servers, 60).open(ZONE_DOWN)
+
+
+@pytest.mark.parametrize(("seconds", "zones"), [(5, []), (17, ["z2"])])
+def test_the_last_server_to_answer_after_a_cut_is_no_zone_at_once(region, seconds, zones):
+    region.listed("c d", "down").see("---", 60, clients="L")
+
+    assert zones == [*region.see("L-L", seconds).open(ZONE_DOWN)]
+
+
+def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes(region):
+    """The rules of release 0.2 remember the last value."""
+    seen = [region.listed("a", each).wait(100).of(verdicts.CLIENT_DOWN) for each in ("down", "ready", "ready")]
+
+    assert [{("a", "a"): 1}, {("a", "a"): 0}, {}] == seen
+
+
+def test_the_named_clients_are_bounded_and_the_count_is_not():
+    """No cluster makes series without bound."""
+    region = Region().listed(" ".join(f"c{number}" for number in range(CLIENTS_MAX + 5)), "down").wait(41)
+
+    assert CLIENTS_MAX == len(region.of(verdicts.CLIENT_DOWN)) == len(region.open(CLIENT_DOWN))
+    assert CLIENTS_MAX + 5 == region.value(verdicts.CLIENTS_DOWN)
+
+
+def after_an_election(region, seconds, dead, *, has_route=True):
+    region.view("s1", leads=True).wait().view("s2", leads=True, term=2).wait()
+    for _ in range(seconds):
+        region.clients.asked(
+            {each: each not in dead for each in region.clients.doubted}, region.now, has_route=has_route
+        )
+        region.wait()
+    return region
+
+
+@pytest.mark.parametrize(("has_route", "seconds"), [(True, 20), (False, 90)])
+def test_clients_that_die_with_the_leader_page_before_nomad_lists_them(region, has_route, seconds):
+    """The page is the same one after a restart, and after Nomad has noticed."""
+    assert ([], False, []) == alerts_of(after_an_election(region, seconds - 3, "ac", has_route=has_route))
+    page = after_an_election(region, 3, "ac", has_route=has_route).alert_store.open(MANY_CLIENTS_DOWN)
+
+    assert page[()].cause.startswith("Nomad lost 2 of 4 clients: a, c. After an election")
+    assert page == region.restart().wait(200).listed("a c", "down").wait(30).alert_store.open(MANY_CLIENTS_DOWN)
+    assert ([], False, []) == alerts_of(region.listed("a c").wait())
+
+
+def test_a_restart_after_an_election_goes_on_probing_the_clients_in_doubt(region):
+    after_an_election(region, 5, "ac").restart().view("s2", leads=True, term=2).wait(20)
+    region.clients.asked(dict.fromkeys(region.clients.doubted, False), region.now, has_route=True)
+
+    assert {"a", "c"} == region.wait().clients.evidence.unreachable.keys()
+
+
+def test_a_client_in_doubt_is_back_when_it_answers(region):
+    assert ([], False, ["a"]) == alerts_of(after_an_election(region, 45, "a"))
+    assert ["z1"] == [each.zone for each in region.alert_store.open(CLIENT_DOWN).values()]
+    assert ([], False, []) == alerts_of(after_an_election(region, 1, ""))
+    assert {} == region.clients.doubted
+
+
+@pytest.mark.parametrize(
+    ("answers", "title"),
+    [
+        ((True, True), "Clients a and c are cut off from the servers"),
+        ((True, False), "Clients a and c are lost"),
+        ((), ""),
+    ],
+)
+def test_the_page_waits_up_to_3_s_to_learn_whether_the_lost_clients_still_run(region, answers, title):
+    evidence = region.clients.evidence
+    evidence.visits = {}
+    assert {} == region.listed("a c", "down").wait().open(MANY_CLIENTS_DOWN)
+
+    evidence.visits = {
+        node: LossReport(region.now, frozenset([("ns", node)]), each) for node, each in zip("ac", answers, strict=False)
+    }
+
+    assert (title and f"{title}: at least 2 jobs") == region.wait(3).alert_store.open(MANY_CLIENTS_DOWN)[()].about
+
+
+@pytest.mark.parametrize("answers", [True, False])
+def test_the_warning_points_to_the_log_of_an_agent_that_still_runs(region, answers):
+    region.listed("a", "down").wait()
+    region.clients.evidence.visits = {"a": LossReport(region.now, answers=answers)}
+
+    [record] = region.wait(60).alert_store.open(CLIENT_DOWN).values()
+
+    assert answers == ("refuse it" in record.cause)
+
+
+TEN = " ".join(f"c{number}" for number in range(10))
+
+
+def test_clients_with_one_name_do_not_replace_each_other():
+    region = Region().listed(TEN, Name="worker").wait(60)
+
+    assert () != tuple(region.listed(TEN[3:], "down").wait(30).open(alerts.MANY_CLIENTS_DOWN))
+
+
+@pytest.mark.parametrize("has_allocations", [True, False])
+def test_ineligible_clients_count_as_lost_if_they_still_ran_allocations(has_allocations):
+    region = Region().listed(TEN).listed(TEN[3:], SchedulingEligibility="ineligible").wait(60)
+    region.listed(TEN[3:], "down").wait()
+    region.clients.evidence.occupied = set(region.clients.evidence.cordoned) if has_allocations else ()
+
+    assert has_allocations == bool(region.wait(30).restart().wait(30).open(alerts.MANY_CLIENTS_DOWN))
+
+
+@pytest.mark.parametrize(("lost", "alert"), [("c1", alerts.CLIENT_DOWN), ("c1 c2 c3", alerts.MANY_CLIENTS_DOWN)])
+def test_the_alert_about_collected_clients_expires_after_an_hour(lost, alert):
+    region = Region().listed(TEN).wait(60).listed(lost, "down").wait(60)
+
+    assert region.listed(lost, None).wait(10).restart().wait(3_580).open(alert)
+    assert [Ending.EXPIRED] == [each.ending for each in region.wait(30).alert_store.records()]
+
+
+def test_an_election_starts_the_probes_also_after_the_term_has_gone_back():
+    """The cluster was rebuilt."""
+    region = Region().listed(TEN).view("s1", leads=True, term=40).wait().view("s1", leads=True, term=2).wait()
+    region.clients.asked(dict.fromkeys(TEN.split(), True), region.now, has_route=True)
+
+    assert 10 == len(region.view("s1", leads=True, term=3).wait().clients.doubted)
+
+
+def test_clients_that_wait_for_their_hung_server_are_no_zone_at_once(region):
+    """Their agents answer, and they connect to another server within 40 s."""
+    region.clients.reached = {"z2": True}
+    region.see("L-L", 15).listed("c d", "down")
+
+    assert {} == region.see("L-L", 28).open(ZONE_DOWN)
+    assert 2 == len(region.clients.suspects()["z2"])
+    assert ["z2"] == [*region.see("L-L", 20).open(ZONE_DOWN)]
