@@ -65,7 +65,7 @@ def test_every_region_is_scraped_and_listed_by_each_process():
     ]
 
 
-def test_settings_for_the_exporter_and_the_discovery_still_count():
+def test_separate_exporter_and_discovery_settings_still_apply():
     """An endpoint and an exporter elsewhere stay; an exporter at the address of `serve` is not scraped twice."""
     exporters = 'exporters: [{name: old, address: "127.0.0.1:4650"}, {name: other, address: "b:4650"}]\n'
     text = f'{ONE}{exporters}serve: {{}}\ndiscovery: http\nhttp: {{url: "http://127.0.0.1:4651/targets"}}\n'
@@ -93,7 +93,7 @@ def test_a_discovery_that_runs_alone_is_scraped(text, targets):
     assert targets == [group["targets"][0] for group in groups if group["labels"].get("role") == "discovery"]
 
 
-def test_links_open_its_runbooks_with_the_labels_of_the_alert():
+def test_runbook_links_point_to_serve_with_the_labels_of_the_alert():
     """The link has our names for the labels. The alert about a dead `serve` does not link to it."""
     rules = parse_settings(ONE + "serve: {url: 'https://o.example/x/'}\nlabels: {cluster: env, region: ''}\n").rules
 
@@ -106,7 +106,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
 
 
 @pytest.mark.parametrize(
-    ("text", "results"),
+    ("text", "message"),
     [
         ("serve: {address: 'http://a:4650'}", "serve.address is 'http://a:4650'; write host:port, \"a:4650\""),
         ("serve: {address: '0.0.0.0:4650'}", "write an address at which Prometheus can reach `outrider serve`"),
@@ -120,9 +120,9 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
         ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another `serve.name`"),
     ],
 )
-def test_a_wrong_setting_is_one_error(text, results):
+def test_a_wrong_setting_is_one_error(text, message):
     """It names the line, the value and the remedy."""
-    with pytest.raises(SettingsError, match=rf"outrider\.yaml:3: .*{re.escape(results)}"):
+    with pytest.raises(SettingsError, match=rf"outrider\.yaml:3: .*{re.escape(message)}"):
         parse_settings(ONE + text)
 
 
@@ -135,21 +135,21 @@ def test_a_wrong_setting_is_one_error(text, results):
         ({"HOME": "/h"}, "/h/.local/state/outrider/4650"),
     ],
 )
-def test_the_state_has_a_place_by_default(environment, folder):
+def test_the_state_folder_has_a_default(environment, folder):
     """It is that of systemd or Nomad, else one for each port in the user's home."""
     assert Path(folder) == default_folder(environment, 4650)
 
 
 @pytest.mark.parametrize(("mode", "is_warned"), [(0o600, True), (0o644, False)])
-def test_build_warns_of_a_token_file_that_is_closed_to_prometheus(tmp_path, mode, is_warned):
+def test_build_warns_of_a_token_file_that_prometheus_cannot_read(tmp_path, mode, is_warned):
     """Prometheus has a user of its own, and fails every scrape if it cannot read the file."""
     token = tmp_path / "token"
     token.write_text("secret")
     token.chmod(mode)
 
-    results = "".join(build_warnings(parse_settings(f"{ONE}scrape: {{token_file: {token}}}")))
+    warnings = "".join(build_warnings(parse_settings(f"{ONE}scrape: {{token_file: {token}}}")))
 
-    assert is_warned == (f"Prometheus probably cannot read {token}: it has mode 0600" in results)
+    assert is_warned == (f"Prometheus probably cannot read {token}: it has mode 0600" in warnings)
 
 
 class Running:
@@ -210,7 +210,7 @@ def test_one_port_has_the_series_and_agents_of_each_region_and_the_runbooks(runn
     assert 404 == running.get("/runbooks/NomadNothing.md").status_code
 
 
-def test_it_says_that_it_is_outrider(running):
+def test_serve_identifies_itself_as_outrider(running):
     for path in ("/outrider", "/history?identify=1", "/report?identify=1"):
         assert running.get(path).text.startswith("Outrider: see /"), path
 
@@ -251,7 +251,7 @@ def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(
     assert [1, 0] == [value for metric, value, _ in region_state.sample(0.0) if metric is PEER_UNREACHABLE]
 
 
-def test_the_settings_of_its_alerts_reach_serve(tmp_path):
+def test_alert_settings_reach_serve(tmp_path):
     """A default, and a setting of an alert that Prometheus decides, are left out."""
     rules = "{NomadManyClientsDown: {clients: 5, share: 0.2}, NomadJobDown: {for: 10s}, NomadCommitSlow: {for: 9m}}"
     file = tmp_path / "outrider.yaml"
@@ -293,7 +293,7 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
 
 
 @pytest.mark.parametrize(
-    ("text", "results"),
+    ("text", "message"),
     [
         (ONE + "serve: {token_file: absent}", "absent: the token cannot be read"),
         ("cluster: c\ndiscovery: consul\nexpected_servers: 3\n", "region global: no server to watch"),
@@ -303,17 +303,17 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
         ),
     ],
 )
-def test_what_keeps_it_from_starting_is_one_error(tmp_path, text, results):
+def test_a_startup_failure_is_one_error_message(tmp_path, text, message):
     """Nothing listens, and there is no traceback."""
     (tmp_path / "outrider.yaml").write_text(text)
 
     done = CliRunner().invoke(serve_command, ["-f", str(tmp_path / "outrider.yaml")], env={"NOMAD_TOKEN": ""})
 
-    assert (1, True) == (done.exit_code, results in done.output), done.output
+    assert (1, True) == (done.exit_code, message in done.output), done.output
 
 
 def test_systemd_accepts_the_unit(tmp_path):
-    """It has no remark, also where a path holds a specifier."""
+    """`systemd-analyze verify` has no complaint, even if a path contains a specifier."""
     if shutil.which("systemd-analyze") is None:
         pytest.skip("there is no systemd-analyze here")
     scrape = "scrape: {scheme: https, ca_file: /ca 100%.pem, cert_file: a.pem, key_file: /a.key}\n"
@@ -329,7 +329,7 @@ def test_systemd_accepts_the_unit(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
+def test_the_command_of_the_systemd_unit_starts_reloads_and_stops(tmp_path):
     """It runs with the folders that systemd gives it. A wrong file changes nothing, and a new region is watched."""
     file, log = tmp_path / "outrider.yaml", tmp_path / "log"
     with RecordedNomad([], [stub(1)]) as nomad, log.open("wb") as out:
@@ -347,13 +347,13 @@ def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
             try:
                 url = wait_until(lambda: re.findall(r"at (http://\S+)/", log.read_text()), 90, "it listens")[1][0]
                 wait_until(lambda: "the-token" in json.dumps([each[1] for each in nomad.requests]), 60, "it asks")
-                for text, results in (
+                for text, logged in (
                     ("[", "not reloaded"),
                     (yaml.safe_dump(settings | {"regions": regions}), "c/west"),
                 ):
                     file.write_text(text)
                     process.send_signal(signal.SIGHUP)
-                    wait_until(lambda results=results: results in log.read_text(), 60, results)
+                    wait_until(lambda logged=logged: logged in log.read_text(), 60, logged)
                 assert requests.get(f"{url}/metrics?region=west", timeout=60).ok
                 process.terminate()
                 assert 0 == process.wait(60)
@@ -364,7 +364,7 @@ def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
 
 
 @pytest.mark.parametrize("test_job", ["", ", test_job: {namespace: probe, driver: docker, image: busybox}"])
-def test_only_the_test_job_gets_a_right_to_write(tmp_path, test_job):
+def test_only_the_test_job_gets_write_permission(tmp_path, test_job):
     """It is off by default. The policy then allows jobs in its namespace, and in no other."""
     file = tmp_path / "outrider.yaml"
     file.write_text(f"{ONE}serve: {{name: s{test_job}}}")

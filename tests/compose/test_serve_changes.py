@@ -11,7 +11,7 @@ from compose.settings.topology import load_consuls
 from telemetry.scrape.description import Region, Target
 
 
-def test_a_changed_file_is_due_once_it_has_settled(tmp_path):
+def test_a_changed_file_is_reloaded_once_it_has_settled(tmp_path):
     """It is due only once, even if it is wrong."""
     changes, service = Changes(tmp_path / "a"), SimpleNamespace(plan=ServePlan(None, {}))
     (tmp_path / "a").write_text("new")
@@ -22,7 +22,7 @@ def test_a_changed_file_is_due_once_it_has_settled(tmp_path):
     assert not any(changes.are_due(service) for _ in range(3))
 
 
-def test_only_a_successor_takes_a_server_off_the_list():
+def test_a_server_leaves_the_list_only_when_it_is_replaced():
     """A server that is merely gone must keep counting as lost."""
     known = {name: Target(name=name, address=f"{name}:1") for name in "abcd"}
     region = Region(name="r", expected_servers=3, servers=tuple(known.values())[:3])
@@ -31,7 +31,7 @@ def test_only_a_successor_takes_a_server_off_the_list():
         assert watched == "".join(each.name for each in successors(region, {name: known[name] for name in members}))
 
 
-def test_the_unit_hands_over_consuls_files(tmp_path, monkeypatch):
+def test_the_systemd_unit_passes_consuls_files_as_credentials(tmp_path, monkeypatch):
     """`serve` reads the copy, and a change of the original restarts it."""
     file = tmp_path / "outrider.yaml"
     file.write_text("cluster: c\nservers: [{name: s, address: 'a:1'}]\nserve: {}\nconsul_checks: {token_file: /t}\n")

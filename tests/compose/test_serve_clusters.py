@@ -110,7 +110,7 @@ def places(done):
     return [f"{row['cluster']}/{row['region']}" for row in csv.DictReader(done.stdout.splitlines())]
 
 
-def test_the_first_page_has_what_is_open_anywhere_and_a_row_for_each_region(company):
+def test_the_home_page_lists_all_open_incidents_and_a_row_for_each_region(company):
     company.service.regions[STAGING].exporter.region_state.alert_store.learn([down("web")], NOW)
     assert "web" not in company.get()
     company.sign_in("production", "staging")
@@ -124,7 +124,7 @@ def test_the_first_page_has_what_is_open_anywhere_and_a_row_for_each_region(comp
     assert "Open incidents in staging/eu" in company.get(link)
 
 
-def test_a_dark_region_is_not_asked_and_does_not_look_healthy(company):
+def test_an_unreachable_region_is_not_asked_and_does_not_look_healthy(company):
     company.set_answer(US, Answer.SILENT)
     company.sign_in("production")
 
@@ -190,7 +190,7 @@ def test_a_token_in_the_header_needs_a_named_cluster(company):
     assert ["default/web"] * 2 == names(company.get("jobs?cluster=production", **header))
 
 
-def test_the_report_covers_the_file_and_options_win_over_the_shell(company):
+def test_the_report_covers_every_configured_region_and_options_override_the_environment(company):
     of_staging, _ = company.serve("staging.yaml", "staging")
 
     for words, expected in (((), ALL), (("--cluster", "production"), ALL[:2]), (("--region", "us"), ALL[1:2])):
@@ -232,7 +232,7 @@ def test_without_settings_serve_picks_the_callers_cluster_or_refuses(company, ha
     assert "(409)" in company.report("--history", of_production).stderr
 
 
-def test_commands_that_were_stored_without_a_place_get_one(company):
+def test_stored_commands_without_an_address_get_one(company):
     arguments = "-namespace default 'nomad job stop -address x' 0"
     with_place = "nomad job status -address http://a:1 -region us bad"
     record = down(lasted=10)

@@ -38,7 +38,7 @@ def taken(records, seconds=600):
     return jobs
 
 
-def test_of_a_large_incident_a_few_jobs_are_read_and_the_culprit_first():
+def test_a_large_incident_gets_a_few_snapshots_and_the_culprit_comes_first():
     shared = SharedIncident("1f", "title", "JOB ns/job-700", 90.0, 100.0, is_page=True)
 
     jobs = taken([down(f"job-{each}", incident="1f", shared_incident=shared) for each in range(1_000)], 15)
@@ -92,7 +92,7 @@ def test_the_oldest_snapshots_go_first(monkeypatch, limit, value):
     assert ["b", "c"] == [each.job[1] for each in kept(map(about, records), records, keeps_logs=False)]
 
 
-def test_evidence_outlives_a_restart_and_goes_with_its_incident_and_logs_go_with_their_setting(tmp_path):
+def test_a_snapshot_survives_a_restart_expires_with_its_incident_and_drops_disabled_logs(tmp_path):
     file, record = tmp_path / "f", down("web")
     failed, snapshot = (
         about(record, problem="no answer"),
@@ -109,7 +109,7 @@ def test_evidence_outlives_a_restart_and_goes_with_its_incident_and_logs_go_with
     assert "exit 1" not in file.read_text()
 
 
-def test_a_released_file_opens_whole_and_keeps_its_format(tmp_path, caplog):
+def test_a_file_of_an_earlier_release_is_read_and_keeps_its_format(tmp_path, caplog):
     file, old = tmp_path / "f", json.loads(RELEASED.read_text())
     at = old["submissions"][-1][0] + 1
     old["ended"] = [

@@ -76,7 +76,7 @@ def test_only_outrider_gets_a_secret(tmp_path, ask):
 
 
 @pytest.mark.parametrize("path", ["/history", "/report"])
-def test_a_proxy_need_not_pass_another_path(path):
+def test_serve_is_identified_behind_a_proxy_that_passes_only_the_requested_path(path):
     with closing(FakeNomad("proxy")) as proxy:
         proxy.answers = {"/outrider": (403, b"forbidden"), path: (200, b"Outrider: see /, /jobs and /metrics.")}
 

@@ -74,7 +74,7 @@ def test_acls_that_were_turned_on_stay_on(serve, nomad):
     assert 502 == reported(with_jobs(serve()))
 
 
-def test_a_nomad_that_never_answered_shows_nothing_and_asks_for_nothing(serve, nomad):
+def test_pages_show_no_jobs_and_no_sign_in_if_nomad_never_answered(serve, nomad):
     nomad.close()
 
     page = get(with_jobs(serve()), "jobs")
@@ -109,7 +109,7 @@ def test_an_outage_does_not_revive_a_rejected_token(serve, nomad):
     assert [] == names(get(pages, "jobs", cookie))
 
 
-def test_rights_end_when_the_token_expires_or_loses_one(tmp_path):
+def test_rights_end_when_the_token_expires_or_any_right_is_revoked(tmp_path):
     last = LastVerified(tmp_path / "acls")
     last.note_token("secret", Token("a", "client", datetime.fromtimestamp(NOW + 60, UTC)), NOW)
     for path in "ab":

@@ -42,7 +42,7 @@ from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
 from tests.compose.why.bodies import recorded, show
 from tests.harness.waiting import wait_until
-from tests.telemetry.alerting.test_stored_facts import opened, through_older_peer
+from tests.telemetry.alerting.test_stored_details import opened, through_older_peer
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 NOW, DAY = float(int(time.time())), 86_400.0
@@ -82,7 +82,7 @@ class Pages:
         self.watched, self.site = self.service.regions["c", "global"], Site()
 
     def store(self, *records, snapshots=(), submitted=None):
-        """Store ended records. The ledger gets the open ones, and no snapshot is taken of them."""
+        """Store ended records. The alert store gets the open ones, and no snapshot is taken of them."""
         self.watched._snapshot_collector.stop()
         self.watched.exporter.region_state.alert_store.learn([each for each in records if not each.ended_at], NOW)
         self.watched.incident_history.take(records, submitted or {}, NOW, snapshots, keeps_logs=True)
@@ -155,7 +155,7 @@ def names(page):
     return [unescape(each) for each in re.findall(r'<a class="card[^>]*><b>([^<]*)', page)]
 
 
-def witnessed(pages, record):
+def take_snapshot(pages, record):
     pages.watched.exporter.region_state.alert_store.learn([record], NOW)
     wait_until(lambda: pages.service.tend() or pages.watched.incident_history.snapshots, 30, "the evidence is stored")
 
@@ -165,7 +165,7 @@ def test_an_incident_keeps_its_evidence_when_the_job_changes(serve, nomad, tmp_p
     """Logs are read only if they may be stored, and shown only to a token that may read them."""
     pages = serve(f"{{logs: {keeps_logs}}}")
     [failed] = [each["ID"][:8] for each in recorded()["bad"]["allocations"] if each["ClientStatus"] == "failed"]
-    witnessed(pages, down())
+    take_snapshot(pages, down())
     show(nomad, "room", "bad")
 
     page = pages.get(LINK)
@@ -184,7 +184,7 @@ def test_evidence_has_nothing_from_outside_the_namespace(serve, nomad):
     """`why` would suggest jobs of a similar name in any namespace."""
     pages = serve()
 
-    witnessed(pages, down("purged"))
+    take_snapshot(pages, down("purged"))
 
     assert {"default"} == {query_of(urlsplit(each).query).get("namespace") for each in nomad.seen if "/job" in each}
     assert "Outrider could not read the job" in pages.get(LINK.replace("bad", "purged"))
@@ -194,7 +194,7 @@ def test_a_refused_token_of_serve_is_named_in_place_of_the_evidence(serve, nomad
     nomad.answers["/v1/job/bad/versions"] = DENIED
     pages = serve()
 
-    witnessed(pages, down())
+    take_snapshot(pages, down())
 
     assert "Nomad refused the token of `outrider serve`" in section(pages.get(LINK), "evidence")
 
@@ -254,7 +254,7 @@ def test_the_silence_of_a_shared_incident_covers_only_what_the_visitor_sees(serv
     assert f'{{cluster="c",region="global",incident="1f"{more}}}' == unquote(link)
 
 
-def test_a_token_that_cannot_be_verified_is_not_called_wrong(serve, nomad):
+def test_a_token_that_cannot_be_verified_is_not_reported_as_invalid(serve, nomad):
     pages, form = serve(), {"cluster": "c", "token": "root"}
     nomad.close()
 
@@ -287,7 +287,7 @@ def test_visitors_do_not_wait_for_each_other():
         assert [(0, 0), (1, 1)] == sorted(threads.map(lambda view: (view.rows, view.rows), (View(), View())))
 
 
-def test_the_first_page_begins_with_what_is_open(serve):
+def test_the_home_page_lists_open_incidents_first(serve):
     pages, warning = serve(), {"alert": "NomadJobCrashLooping", "about": "Job x keeps failing."}
     pages.store(down("old", 900, 60), down(), replace(down(), **warning), replace(down("x", 10), **warning))
 
@@ -299,7 +299,7 @@ def test_the_first_page_begins_with_what_is_open(serve):
     assert "No incident" not in pages.get("", "")
 
 
-def test_jobs_are_listed_worst_first_and_paged_and_searched(serve, monkeypatch):
+def test_jobs_are_listed_worst_first_with_pagination_and_search(serve, monkeypatch):
     monkeypatch.setattr(jobs, "PAGE_JOBS", 4)
     pages = serve()
     pages.store(replace(down("warned"), alert="NomadJobCrashLooping"))
@@ -325,7 +325,7 @@ def test_jobs_are_listed_worst_first_and_paged_and_searched(serve, monkeypatch):
     assert ([], True) == (names(pages.get("jobs", "")), "Sign in" in pages.get("jobs", ""))
 
 
-def test_visitors_share_one_read_and_a_new_page_shows_at_once(serve, monkeypatch):
+def test_visitors_share_one_read_but_a_new_alert_shows_at_once(serve, monkeypatch):
     monkeypatch.setattr(month, "REUSE", 10**9)
     pages = serve()
     pages.has(entry("a"), entry("web"))
@@ -337,7 +337,7 @@ def test_visitors_share_one_read_and_a_new_page_shows_at_once(serve, monkeypatch
     assert ["default/web", "default/a"] == names(pages.get("jobs"))
 
 
-def test_a_slow_read_delays_no_visitor_and_is_renewed_without_one(serve, monkeypatch):
+def test_a_slow_read_runs_in_the_background_and_delays_no_visitor(serve, monkeypatch):
     monkeypatch.setattr(month, "TIMEOUT_SECONDS", 0.0)
     pages, began, may_end = serve(), threading.Event(), threading.Event()
     pages.has(entry("old"))
@@ -424,7 +424,7 @@ def test_the_page_of_a_periodic_job_has_its_runs(serve):
 @pytest.mark.parametrize(
     ("history", "words"), [("{enabled: false}", "serve.history.enabled"), ("{}", "cannot be read")]
 )
-def test_a_history_that_is_off_or_unreadable_is_not_an_empty_one(serve, tmp_path, history, words):
+def test_a_disabled_or_unreadable_history_is_not_shown_as_empty(serve, tmp_path, history, words):
     (tmp_path / "history@c@global.sqlite").mkdir()
     pages = serve(history)
 
@@ -442,7 +442,7 @@ def test_rights_that_cannot_be_verified_hide_the_jobs_and_say_so(serve, nomad):
     assert ([], True, False) == (names(page), "can verify your rights" in page, "knows of no job" in page)
 
 
-def test_odd_names_stay_text_and_their_links_work(serve):
+def test_odd_names_are_escaped_and_their_links_work(serve):
     pages, record = serve(), down(ODD, cause=ODD)
     pages.store(record, snapshots=[JobSnapshot(record.job, (record.opened_at,), NOW, ODD, ODD, events=(ODD,))])
     pages.has(entry(ODD, team=ODD), outages=[Outage(NOW - 130, None, 130)])

@@ -145,7 +145,7 @@ def test_a_request_beyond_a_limit_is_dropped(kinds, seconds, caplog):
     assert "" == caplog.text
 
 
-def test_responses_that_nobody_reads_make_room_for_a_new_one():
+def test_unread_responses_are_dropped_to_make_room_for_a_new_one():
     server, size = Large(("127.0.0.1", 0)), http_server.UNSENT_BYTES_MAX * 2 // 3
     server.client_seconds = 600.0
     with serving(server) as url:

@@ -61,7 +61,7 @@ def test_with_a_certificate_pages_need_tls_and_a_scrape_does_not(running, tmp_pa
     assert "serve.tls: cannot use" in running.get("/healthz").text
 
 
-def test_the_certificate_of_the_monitoring_job_is_also_that_of_the_pages():
+def test_the_pages_use_the_certificate_of_the_monitoring_job():
     settings = parse_settings(ONE + "serve: {}\ndeploy: {cert_file: c.pem, key_file: k.pem}")
 
     assert (("c.pem", "k.pem"), "https://127.0.0.1:4650") == (settings.serve.tls, settings.rules.links.serve_url)

@@ -52,7 +52,7 @@ def series(name, labels):
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("more", ["", CHOSEN], ids=["defaults", "own labels"])
-def test_every_alert_is_the_same_on_both_ways(more, tmp_path):
+def test_every_alert_is_the_same_with_direct_delivery_and_the_relay(more, tmp_path):
     relay = parse_settings(SETTINGS + more).rules
     messages = Messages(parse_settings(f"{SETTINGS}{more}delivery: direct").rules, "demo", "global", {})
     [place] = relay.links.places
@@ -78,10 +78,10 @@ def test_every_alert_is_the_same_on_both_ways(more, tmp_path):
         json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5s", "tests": [test]})
     )
 
-    results = PROMTOOLS[0].run("test", "rules", str(tmp_path / "test.yml"))
+    done = PROMTOOLS[0].run("test", "rules", str(tmp_path / "test.yml"))
 
     assert len(expectations) > 35
-    assert 0 == results.returncode, (results.stdout + results.stderr)[:5_000]
+    assert 0 == done.returncode, (done.stdout + done.stderr)[:5_000]
 
 
 def test_external_labels_are_added_as_prometheus_adds_them():

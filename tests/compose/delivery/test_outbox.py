@@ -41,7 +41,7 @@ def test_an_alert_outlives_serve_by_a_day():
     assert ["a/", "/a"] == world.wait(200).got()
 
 
-def test_a_restarted_alertmanager_gets_the_firing_alerts_and_then_a_lost_end():
+def test_a_restarted_alertmanager_gets_the_firing_alerts_before_the_resolved_ones():
     world = World().down("a", "b").wait(30).up("a").wait(1)
     world.alertmanager.restart()
     world.alertmanager.posts.clear()
@@ -50,7 +50,7 @@ def test_a_restarted_alertmanager_gets_the_firing_alerts_and_then_a_lost_end():
     assert ["a/", "b/", "/a"] == world.wait(200).got()
 
 
-def test_an_end_survives_a_restart_of_both():
+def test_a_resolved_survives_a_restart_of_serve_and_alertmanager():
     world = World().down("a").wait(30).up("a").wait(1)
     world.alertmanager.restart()
     world.serve.start()
@@ -58,7 +58,7 @@ def test_an_end_survives_a_restart_of_both():
     assert ["a/", "/a"] == world.wait(20).got()
 
 
-def test_an_alertmanager_that_was_cut_off_gets_the_end_much_later():
+def test_an_alertmanager_that_was_cut_off_gets_the_resolved_when_it_returns():
     world = World(alertmanagers=2).down("a").wait(30)
     world.alertmanager.is_up = False
     world.up("a").wait(600).alertmanager.is_up = True
@@ -120,7 +120,7 @@ def test_an_alert_that_is_turned_off_ends():
     assert ["a/", "/a"] == world.down("b").wait(100).got()
 
 
-def test_a_page_of_the_relay_goes_on_under_its_labels():
+def test_a_page_from_the_relay_keeps_its_labels():
     world = World().down("a").wait(1)
     [sent] = world.alertmanager.firing()
     relayed = replace(
@@ -145,7 +145,7 @@ def test_a_proxy_that_allows_only_posts_delivers_and_is_reported():
 
 
 @pytest.mark.parametrize(("others", "ends"), [({"serve"}, False), (set(), True)])
-def test_the_warning_of_another_process_ends_only_if_that_is_no_longer_listed(others, ends):
+def test_the_warning_of_a_peer_ends_only_if_the_peer_is_no_longer_configured(others, ends):
     world = World()
     world.findings[JOBS_UNWATCHED][0] = Finding()
     world.wait(90).findings.clear()
@@ -195,14 +195,14 @@ def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world)
     assert 2 * 20 == len(world.got("shop"))
 
 
-def test_the_first_later_job_is_announced_within_a_minute_and_the_end_at_once(world):
+def test_the_first_update_of_an_incident_comes_within_a_minute_and_its_end_at_once(world):
     assert ["a/", "a b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(45).got()
     assert ["a/", "a b/"] == world.down("c", cause=LOST).up("a").wait(200).got()
     assert ["b c/a"] == world.wait(100).got()[2:]
     assert ["/b c"] == world.up("b", "c").wait(20).got()[3:]
 
 
-def test_a_team_waits_for_no_update_and_sees_no_other_job(world):
+def test_a_team_is_notified_at_once_and_sees_only_its_own_job(world):
     world.down("a", cause=LOST).wait(5).down("b", team="shop", cause=LOST).wait(3)
 
     assert (["a/"], ["b/"]) == (world.got(), world.got("shop"))
@@ -214,7 +214,7 @@ def test_a_team_waits_for_no_update_and_sees_no_other_job(world):
     assert ["b/", "/b"] == world.up("b").wait(15).got("shop")
 
 
-def test_a_silence_on_the_first_job_holds_no_other_back(world):
+def test_a_silence_on_the_first_job_delays_no_other_job(world):
     world.alertmanager.silenced.add("a")
 
     assert ["b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(15).got()
@@ -237,7 +237,7 @@ def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
     assert {"/a", "/a b"} == set(world.up("other group", "b").wait(20).got()[2:])
 
 
-def test_a_job_that_an_update_called_over_is_announced_again_within_a_minute(world):
+def test_a_job_that_an_update_resolved_is_announced_again_within_a_minute(world):
     world.down("a", cause=LOST).wait(5).down("b", cause=LOST).up("a").wait(50)
 
     assert ["a/", "b/a", "a b/"] == world.down("a", cause=LOST).wait(45).got()
@@ -303,7 +303,7 @@ def test_a_page_does_not_wait_for_a_list_that_times_out():
 
 
 @pytest.mark.parametrize("lost_requests", range(4, 8))
-def test_a_page_of_prometheus_is_continued_whenever_the_network_returns(lost_requests):
+def test_a_page_from_prometheus_is_continued_after_lost_requests(lost_requests):
     world = World().wait(3)
     world.alertmanager.post_alerts([from_prometheus(world, "NomadNoLeader", decided_by="prometheus")])
     world.wait(3).findings[QUORUM_LOST][0] = Finding()
@@ -324,7 +324,7 @@ def test_a_stored_alert_of_another_release_ends_and_stops_no_page():
 
 
 @pytest.mark.parametrize("labels", [{"site": "b"}, {"site": "a", "region": "other"}])
-def test_the_fallback_of_another_installation_or_region_lends_no_labels(labels):
+def test_labels_are_not_copied_from_the_fallback_of_another_installation_or_region(labels):
     world = World()
     world.serve.start(text=SETTINGS + "external_labels: {site: a}")
     foreign = from_prometheus(world, "NomadQuorumLost", decided_by="prometheus")
@@ -350,7 +350,7 @@ def test_an_alert_that_a_proxy_refuses_holds_up_no_other(takes_short_form):
     assert takes_short_form != bool(world.serve.senders[0].problem)
 
 
-def test_a_single_refusal_costs_a_page_no_text():
+def test_a_page_keeps_its_full_text_after_a_single_refusal():
     def flaky(alerts):
         if alerts and refusals:
             raise refusals.pop()

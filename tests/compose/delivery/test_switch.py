@@ -65,16 +65,16 @@ def test_configure_keeps_the_relay_and_says_why(alerting, reason):
     assert reason in chosen(alerting and sending(alerting)).obstacle
 
 
-def details_with(**fields):
+def healthy_with(**fields):
     return replace(healthy(), prometheus=(replace(healthy().prometheus[0], **fields),))
 
 
-def test_check_offers_the_step_only_where_it_works():
-    [step] = step_to_direct(details_with(sending=sending(DROPS_REPLICA)), parse_settings(RELAY))
+def test_check_suggests_direct_delivery_only_where_it_works():
+    [step] = step_to_direct(healthy_with(sending=sending(DROPS_REPLICA)), parse_settings(RELAY))
 
     assert "set `external_labels.site` to 'a', and set `delivery: direct`" in step
     assert [] == list(
-        step_to_direct(details_with(sending=sending("alert_relabel_configs: [{}]")), parse_settings(RELAY))
+        step_to_direct(healthy_with(sending=sending("alert_relabel_configs: [{}]")), parse_settings(RELAY))
     )
     assert [] == list(step_to_direct(healthy(), parse_settings(SETTINGS)))
 
@@ -84,7 +84,7 @@ def test_check_names_a_serve_that_does_not_send(seconds, text):
     values = {"outrider_jobs_left_out": 0.0, "outrider_delivery_failing_seconds": seconds}
     views = [Result({"__name__": name}, ((0, value),)) for name, value in values.items() if value is not None]
     found = seen(
-        replace(details_with(exporter_views=tuple(views)), settings=parse_settings(SETTINGS).rules), "serve-sends"
+        replace(healthy_with(exporter_views=tuple(views)), settings=parse_settings(SETTINGS).rules), "serve-sends"
     )
 
     assert ([True] if text else []) == [text in each for each in found]
@@ -109,7 +109,7 @@ def test_the_relay_stays_until_serve_has_taken_over(metrics, site, refusal, monk
             switch.await_takeover(settings)
 
 
-def test_only_the_rules_of_the_relay_need_the_switch():
+def test_a_switch_is_detected_only_if_the_installed_rules_use_the_relay():
     rules = [generate.artefacts(parse_settings(text))["rules/nomad.yml"] for text in (RELAY, SETTINGS)]
 
     assert [True, False] == [switch.is_switch(parse_settings(SETTINGS), text) for text in rules]

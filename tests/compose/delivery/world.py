@@ -1,4 +1,4 @@
-"""Real ledgers, outboxes and senders on a simulated clock, and a model of Alertmanager's groups."""
+"""Real alert stores, outboxes and senders on a simulated clock, and a model of Alertmanager's groups."""
 
 from collections import defaultdict
 from types import SimpleNamespace

@@ -133,7 +133,7 @@ def outcome(service, notification=PAGE):
         (DROP, SendFailure.UNANSWERED, "closes the connection"),
     ],
 )
-def test_the_failure_of_each_http_answer(listen, answer, failure, words):
+def test_each_http_error_is_classified(listen, answer, failure, words):
     server = listen(Web, lambda _: answer)
 
     found, reason = outcome(service_at(f"json://{server.address}/s3cret?rto={0.2 if answer == HANG else 10}"))
@@ -157,7 +157,7 @@ def test_the_failure_of_each_http_answer(listen, answer, failure, words):
         ({".": DROP}, SendFailure.UNANSWERED, "closes the connection"),
     ],
 )
-def test_the_failure_of_each_smtp_answer(listen, replies, failure, words):
+def test_each_smtp_reply_is_classified(listen, replies, failure, words):
     server = listen(Mail, replies)
     timeout = "&cto=0.5" if HANG in replies.values() else ""
 
@@ -171,7 +171,7 @@ def test_the_failure_of_each_smtp_answer(listen, replies, failure, words):
     "url", ["jsons://127.0.0.1:{}/?cto=0.2", "mailto://a:b@mail.invalid:{}?smtp=127.0.0.1&cto=0.2"]
 )
 @pytest.mark.parametrize("listens", [False, True])
-def test_a_message_that_never_left_is_not_unanswered(listen, url, listens):
+def test_a_failed_connection_counts_as_unavailable(listen, url, listens):
     with closing(socket.socket()) as port:
         port.bind(("127.0.0.1", 0))
         if listens:
@@ -196,7 +196,7 @@ def test_only_a_redirect_that_keeps_the_message_is_followed(listen, status, path
 
 
 @pytest.mark.parametrize(("path", "is_ping"), [("/s3cret", True), ("/login?next=/s3cret", False)])
-def test_a_login_page_is_no_ping(listen, path, is_ping):
+def test_a_redirect_to_a_login_page_fails_the_heartbeat(listen, path, is_ping):
     target = listen(Web, lambda _: 200)
     proxy = listen(Web, lambda _: (302, f"http://{target.address}{path}"))
     heartbeat = Heartbeat(f"http://{proxy.address}/s3cret", lambda: True)
@@ -208,7 +208,7 @@ def test_a_login_page_is_no_ping(listen, path, is_ping):
 
 
 @pytest.mark.parametrize("status", [302, 307])
-def test_a_login_page_accepts_no_alert(listen, status):
+def test_a_redirect_to_a_login_page_counts_as_a_refused_alert(listen, status):
     target = listen(Web, lambda _: 200)
     proxy = listen(Web, lambda _: (status, f"http://{target.address}/login"))
 
@@ -228,7 +228,7 @@ def secured(listen, tmp_path):
 @pytest.mark.parametrize(
     ("variable", "has_proxy"), [("SSL_CERT_FILE", False), ("SSL_CERT_FILE", True), ("REQUESTS_CA_BUNDLE", False)]
 )
-def test_the_trust_store_counts(listen, secured, monkeypatch, variable, has_proxy):
+def test_a_ca_from_the_environment_is_trusted(listen, secured, monkeypatch, variable, has_proxy):
     server, authority = secured
     proxy = listen(Web, server.port)
     if has_proxy:

@@ -22,7 +22,7 @@ def fire(world, alert):
     return world
 
 
-def test_a_page_is_loud_useful_without_its_link_and_ends_quietly():
+def test_a_page_is_loud_and_self_contained_and_resolves_quietly():
     world = World().down("web").wait(60).up("web").wait(60)
 
     page, end = world.phone.got
@@ -35,7 +35,7 @@ def test_a_page_is_loud_useful_without_its_link_and_ends_quietly():
 
 
 @pytest.mark.parametrize("name", sorted(MESSAGES.rules.keys() - {alerts.PROMETHEUS_UNAVAILABLE.name}))
-def test_every_alert_has_its_volume_and_needs_no_installation(name):
+def test_every_alert_has_its_severity_and_a_text_that_needs_no_prometheus(name):
     alert = alerts.BY_NAME[name]
     world = fire(World(), alert).wait(40)
     world.findings[alert].clear()
@@ -132,7 +132,7 @@ def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch
     assert 7 == caplog.text.count("too many unsent messages")
 
 
-def test_long_blindness_pages_as_a_new_incident_and_the_end_closes_both():
+def test_long_unwatched_jobs_page_as_a_new_incident_and_the_recovery_resolves_both():
     world = fire(World(), alerts.JOBS_UNWATCHED)
     world.region_state.visibility.lose(StaleReason.DENIED)
     assert ["warning"] == world.wait(800).phone.states
@@ -142,7 +142,7 @@ def test_long_blindness_pages_as_a_new_incident_and_the_end_closes_both():
     assert tuple(message.keys[-1] for message in world.phone.got[:2]) == world.phone.got[2].keys
 
 
-def test_200_jobs_that_recover_over_ten_minutes_wake_once():
+def test_200_jobs_that_recover_over_ten_minutes_send_one_loud_notification():
     jobs = [f"job-{number}" for number in range(200)]
     world = World().down(*jobs, cause=DRIVER).wait(30)
     for job in jobs:

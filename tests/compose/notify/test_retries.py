@@ -29,7 +29,7 @@ def test_a_message_that_always_fails_delays_no_other_incident(failure):
     assert "Unsent: 1 message" in next(world.notifier.problems()).text
 
 
-def test_a_request_that_hangs_leaves_the_other_incidents_due():
+def test_a_hung_request_does_not_block_other_incidents():
     page = Notification(keys=("a",), at=0.0, state=NotificationState.CRITICAL, subject="", lines=())
     waiting = {name: [Unsent(notification=page, services=["phone"])] for name in "ab"}
     schedule = RetrySchedule()
@@ -91,7 +91,7 @@ def test_a_warning_that_always_fails_does_not_hold_up_the_page_of_its_incident(f
     assert [] == list(world.notifier.problems())
 
 
-def test_an_end_that_arrives_after_the_next_page_says_so():
+def test_a_resolved_that_arrives_after_the_next_page_says_the_job_is_down_again():
     world = World().down("web").wait(60)
     world.phone.fails = lambda notification, _: None if notification.state.is_firing else SendFailure.UNAVAILABLE
     world.up("web").wait(60).down("web").wait(60)

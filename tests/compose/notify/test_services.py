@@ -168,7 +168,7 @@ def test_two_messages_of_a_matrix_user_never_share_an_id(wire, tmp_path):
         ("workflows://teams.invalid:443/flow/signature", ["]("]),
     ],
 )
-def test_names_stay_text(wire, url, active):
+def test_markup_in_names_is_escaped(wire, url, active):
     send(url, replace(PAGE, subject=HOSTILE, lines=(HOSTILE,)))
 
     [request] = wire.requests
@@ -189,7 +189,7 @@ def test_a_large_incident_is_one_request_that_keeps_its_last_line(wire, url, fie
 
 
 @given(st.lists(st.text("ab ü_@", max_size=300), max_size=6), st.sampled_from(Markup), st.integers(140, 3000))
-def test_a_message_fits_and_has_no_part_of_a_command(texts, markup, limit):
+def test_a_message_fits_its_limit_without_cutting_a_command(texts, markup, limit):
     lines = tuple(f"{text} `nomad job revert web 12` {text}" for text in texts)
 
     title, body = fitted(replace(PAGE, lines=lines), markup, limit)
@@ -198,7 +198,7 @@ def test_a_message_fits_and_has_no_part_of_a_command(texts, markup, limit):
     assert body.count("nomad") == body.count("nomad job revert web 12")
 
 
-def test_a_rejected_text_blocks_no_later_message(wire):
+def test_a_rejected_text_is_sent_again_in_a_plain_form(wire):
     wire.answers = [400]
     send(NTFY, replace(PAGE, subject="wéb"))
 
@@ -239,7 +239,7 @@ def test_a_failure_has_a_reason_and_no_secret(wire, caplog, capsys, url, answer,
         "ntfys://ntfy.invalid",
     ],
 )
-def test_a_wrong_url_is_named_by_its_place(url):
+def test_an_invalid_url_is_named_by_its_position(url):
     with pytest.raises(SettingsError, match=r"^--notify number 2 ") as raised:
         services_of(given_urls([GOTIFY, url], None, {}))
 
@@ -251,7 +251,7 @@ def test_a_wrong_url_is_named_by_its_place(url):
     st.sampled_from(["", '"', "'"]),
     st.sampled_from(["utf-8", "utf-8-sig", "utf-16"]),
 )
-def test_a_file_as_people_save_it(tmp_path_factory, separator, quote, encoding):
+def test_a_url_file_is_read_with_any_separator_quotes_and_encoding(tmp_path_factory, separator, quote, encoding):
     urls = [f"{NTFY}?actions=view,Open,https://x.invalid", f"{SLACK}/#alerts"]
     file = tmp_path_factory.getbasetemp() / "urls"
     file.write_bytes("".join(quote + url + quote + separator for url in urls * 2).encode(encoding))

@@ -47,13 +47,13 @@ def statuses(url, login=None):
         ("{url: 'https://outrider.example.com'}", "127.0.0.1", 403),
     ],
 )
-def test_without_a_password_only_this_machine_reads_them(tmp_path, serve, host, status):
+def test_without_a_password_only_this_machine_reads_metrics_and_state(tmp_path, serve, host, status):
     with serving(tmp_path, serve, host, Standalone()) as url:
         assert {status} == statuses(url)
         assert requests.get(f"{url}/livez", timeout=60).ok
 
 
-def test_the_password_opens_them(tmp_path):
+def test_the_password_grants_access_to_metrics_and_state(tmp_path):
     (tmp_path / "password").write_text("sesame")
 
     with serving(tmp_path, f"{{password_file: {tmp_path}/password}}", "0.0.0.0", Standalone()) as url:

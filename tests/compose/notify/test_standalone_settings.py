@@ -93,7 +93,7 @@ def test_the_manuals_settings_apply_to_the_remembered_servers(plan_with):
         "serve: null\ncluster: ~\n",
     ],
 )
-def test_a_file_as_people_save_it(plan_with, text):
+def test_an_empty_or_unusually_formatted_settings_file_is_accepted(plan_with, text):
     assert [("nomad", "global")] == list(plan_with(text).regions)
 
 
@@ -132,12 +132,12 @@ def test_the_history_follows_its_own_cluster_into_the_full_installation(tmp_path
         (True, Answer.LEADER, Answer.SILENT, None),
     ],
 )
-def test_silence_pages_only_without_prometheus(has_second_opinion, first, clients, paged_at):
+def test_unresponsive_servers_page_only_without_prometheus(has_second_opinion, first, clients, paged_at):
     alert_store = AlertStore(())
     alert_store.thresholds = Thresholds(has_second_opinion=has_second_opinion)
-    evaluate = ServerEvaluator(alert_store)
+    evaluator = ServerEvaluator(alert_store)
     for now in range(200):
-        evaluate.evaluate(
+        evaluator.evaluate(
             ServerEvidence(servers=dict.fromkeys("abc", Answer.SILENT if now else first), clients=clients), now
         )
 

@@ -1,4 +1,4 @@
-"""A real ledger, outbox and notifier on a simulated clock, with services that record what they accept."""
+"""A real alert store, outbox and notifier on a simulated clock, with services that record what they accept."""
 
 from compose.serve.notify.notifications import StoredNotifications, decoded
 from compose.serve.notify.notifier import Notifier

@@ -24,7 +24,7 @@ def text(cause, argument="", job="web"):
     return labels_of(record, PLACE)[-1]
 
 
-def test_a_bad_version_gets_every_command():
+def test_the_advice_for_a_bad_version_has_the_why_revert_and_logs_commands():
     assert text("It failed. To go back, revert to version 4.", "app", "-a;b") == (
         rf"It failed. To go back, revert to version 4. `outrider why {FOR_OUTRIDER} -namespace shop -- -a\;b` shows the likely cause."
         rf" `nomad job revert {FOR_NOMAD} -namespace shop -- -a\;b 4` reverts the job."
@@ -32,7 +32,7 @@ def test_a_bad_version_gets_every_command():
     )
 
 
-def test_a_task_that_never_ran_has_no_logs():
+def test_a_task_that_never_ran_gets_no_logs_command():
     expected = f"Image ?x? does not exist. `outrider why {FOR_OUTRIDER} -namespace shop web` shows the likely cause."
 
     assert expected == text("Image `x` does not exist", "app")

@@ -37,7 +37,7 @@ def at(now, gap_seconds=1.0, ended=None, **more):
     return AlertSituation(JOB_DOWN, now, gap_seconds, ended or {}, **more)
 
 
-def test_a_finding_passes_every_wait_in_order_before_it_fires():
+def test_a_finding_passes_through_every_state_in_order_before_it_fires():
     read_times = ReadTimes()
     state, states = INACTIVE, []
     for now in range(100, 107):
@@ -58,7 +58,7 @@ def test_a_page_is_due_without_a_read_if_nomad_does_not_answer():
     assert (Due, False) == (type(due), due.is_confirmed)
 
 
-def test_a_suspicion_runs_the_timer_but_is_never_due():
+def test_a_suspected_subject_runs_its_timer_but_is_not_due():
     suspected = advance(INACTIVE, Finding(WEB, may_open=False), at(100, for_seconds=5))
     suspected = advance(suspected, Finding(WEB, may_open=False), at(105, for_seconds=5))
 
@@ -81,7 +81,7 @@ def test_a_restart_continues_the_timer_only_if_it_took_no_longer_than_the_for(no
 
 
 @pytest.mark.parametrize("event", [Unmentioned(), Finding(WEB, may_open=False), Gone(WEB)])
-def test_a_result_that_is_not_clear_keeps_the_record_open_but_unconfirmed(event):
+def test_a_result_other_than_clear_leaves_the_record_open_and_unconfirmed(event):
     state = advance(Firing(RECORD), event, at(200))
 
     assert (Firing, 200) == (type(state), state.record.unknown_since)
@@ -107,7 +107,7 @@ def test_a_finding_restarts_the_recovery_of_a_flapping_subject():
 
 
 @pytest.mark.parametrize(("event", "seconds"), [(Gone(WEB), GONE_SECONDS), (Unmentioned(), RETENTION_SECONDS)])
-def test_an_unconfirmed_record_expires_after_its_time(event, seconds):
+def test_an_unconfirmed_record_expires_after_its_time_limit(event, seconds):
     state = advance(Firing(RECORD), event, at(200))
 
     assert state == advance(state, TimePassed(may_expire=True), at(199 + seconds))
@@ -118,7 +118,9 @@ def test_an_unconfirmed_record_expires_after_its_time(event, seconds):
 @pytest.mark.parametrize(
     ("unknown_since", "is_reopened", "expected"), [(0, False, Firing), (120, False, Resolved), (0, True, Resolved)]
 )
-def test_a_peer_ends_a_confirmed_record_only_if_it_has_a_later_one(unknown_since, is_reopened, expected):
+def test_a_peer_ends_a_record_only_if_it_is_unconfirmed_or_the_peer_has_reopened_it(
+    unknown_since, is_reopened, expected
+):
     state = Firing(replace(RECORD, unknown_since=unknown_since))
 
     assert isinstance(advance(state, PeerEnded(ENDED, is_reopened), at(160)), expected)

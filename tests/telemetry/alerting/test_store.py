@@ -17,7 +17,7 @@ WEB, DB = ("shop", "web", "app"), ("shop", "web", "db")
 STOPS = (Clear(WEB, Ending.STOPPED), Clear(DB, Ending.STOPPED))
 
 
-def evaluated(alert_store, alert, seconds, *findings):
+def evaluate(alert_store, alert, seconds, *findings):
     """Evaluate at each of *seconds*; return the incident of each open record."""
     for now in seconds:
         alert_store.evaluate({alert: findings}, now)
@@ -39,29 +39,29 @@ def values(alert_store, now):
     return {metric: value for metric, value, _ in alert_store.samples(now)}
 
 
-def test_a_finding_must_last_for_the_chosen_time():
-    """A break starts the wait again."""
+def test_a_finding_fires_only_after_the_configured_for():
+    """An evaluation without the finding restarts the `for`."""
     alert_store = ExportedStore()
     alert_store.thresholds = Thresholds({(BROKER_PAUSED.name, "for"): 10})
-    evaluated(alert_store, BROKER_PAUSED, range(9), Finding())
-    evaluated(alert_store, BROKER_PAUSED, [9])
+    evaluate(alert_store, BROKER_PAUSED, range(9), Finding())
+    evaluate(alert_store, BROKER_PAUSED, [9])
 
-    assert [] == evaluated(alert_store, BROKER_PAUSED, range(10, 20), Finding())
-    assert [""] == evaluated(alert_store, BROKER_PAUSED, [20], Finding())
+    assert [] == evaluate(alert_store, BROKER_PAUSED, range(10, 20), Finding())
+    assert [""] == evaluate(alert_store, BROKER_PAUSED, [20], Finding())
 
 
 def test_each_outage_within_a_day_gets_the_next_number_also_after_a_restart():
     """The groups of a job share it, and a quick relapse keeps it."""
     alert_store = ExportedStore()
-    evaluated(alert_store, JOB_DOWN, [1], Finding(WEB))
-    evaluated(alert_store, JOB_DOWN, [2], *STOPS)
+    evaluate(alert_store, JOB_DOWN, [1], Finding(WEB))
+    evaluate(alert_store, JOB_DOWN, [2], *STOPS)
     alert_store = ExportedStore(alert_store.records())
 
-    assert ["2"] == evaluated(alert_store, JOB_DOWN, [122], Finding(DB))
-    assert ["2", "2"] == evaluated(alert_store, JOB_DOWN, [123], Finding(DB), Finding(WEB))
-    evaluated(alert_store, JOB_DOWN, [124], *STOPS)
-    assert ["2"] == evaluated(alert_store, JOB_DOWN, [243], Finding(WEB))
-    evaluated(alert_store, JOB_DOWN, [244, 245 + RETENTION_SECONDS], *STOPS)
+    assert ["2"] == evaluate(alert_store, JOB_DOWN, [122], Finding(DB))
+    assert ["2", "2"] == evaluate(alert_store, JOB_DOWN, [123], Finding(DB), Finding(WEB))
+    evaluate(alert_store, JOB_DOWN, [124], *STOPS)
+    assert ["2"] == evaluate(alert_store, JOB_DOWN, [243], Finding(WEB))
+    evaluate(alert_store, JOB_DOWN, [244, 245 + RETENTION_SECONDS], *STOPS)
     assert [] == alert_store.records()
 
 
@@ -71,30 +71,30 @@ def test_each_outage_within_a_day_gets_the_next_number_also_after_a_restart():
 def test_a_job_keeps_its_number_until_prometheus_could_resolve_its_last_page(published, again, incident):
     """Otherwise the old "resolved" follows the new page, and a flapping job sends no later one."""
     alert_store = ExportedStore()
-    evaluated(alert_store, JOB_DOWN, [1], Finding(WEB))
+    evaluate(alert_store, JOB_DOWN, [1], Finding(WEB))
     alert_store.evaluate({JOB_DOWN: [Clear(WEB)]}, 2, is_complete=False)
     alert_store = ExportedStore(alert_store.records())
-    evaluated(alert_store, JOB_DOWN, [published])
+    evaluate(alert_store, JOB_DOWN, [published])
 
-    assert [incident] == evaluated(alert_store, JOB_DOWN, [again], Finding(WEB))
+    assert [incident] == evaluate(alert_store, JOB_DOWN, [again], Finding(WEB))
 
 
 @pytest.mark.parametrize("was_paged", [False, True])
 @pytest.mark.parametrize(("age", "is_complete"), [(200, True), (5, False)])
-def test_an_old_outage_that_cannot_page_delays_no_other_resolved_after_a_gap(was_paged, age, is_complete):
+def test_an_old_outage_that_may_not_page_does_not_block_resolving_after_a_gap(was_paged, age, is_complete):
     """The job's alerts were turned off and on again during that outage."""
     alert_store = ExportedStore([AlertRecord(JOB_DOWN.name, WEB, 150, 1, ended_at=160)] * was_paged)
 
-    evaluated(alert_store, JOB_DOWN, [300], Finding(WEB, age_seconds=age, extra_for_seconds=30, may_open=False))
+    evaluate(alert_store, JOB_DOWN, [300], Finding(WEB, age_seconds=age, extra_for_seconds=30, may_open=False))
 
     assert is_complete == (ALERT_JUDGED in values(alert_store, 300))
 
 
-def test_an_old_outage_that_will_page_again_resolves_nothing_after_a_gap():
+def test_an_old_outage_that_will_page_again_blocks_resolving_after_a_gap():
     """A peer may have that page open already."""
     alert_store = ExportedStore([AlertRecord(JOB_DOWN.name, WEB, 150, 1, ended_at=160)])
 
-    evaluated(alert_store, JOB_DOWN, [300], Finding(WEB, age_seconds=200, extra_for_seconds=30))
+    evaluate(alert_store, JOB_DOWN, [300], Finding(WEB, age_seconds=200, extra_for_seconds=30))
 
     assert ALERT_JUDGED not in values(alert_store, 300)
 
@@ -103,29 +103,29 @@ def test_an_outage_that_began_unseen_is_taken_over_from_the_fall_back():
     """It has no number, and the fall-back keeps firing until the record opens."""
     alert_store = ExportedStore([AlertRecord(AT_RISK.name, (), 1, 4, "4", ended_at=2)])
 
-    evaluated(alert_store, AT_RISK, range(100, 140), Finding())
+    evaluate(alert_store, AT_RISK, range(100, 140), Finding())
     assert {ALERT_PENDING: 1} == values(alert_store, 139)
 
-    assert [""] == evaluated(alert_store, AT_RISK, [140], Finding())
+    assert [""] == evaluate(alert_store, AT_RISK, [140], Finding())
     assert {ALERT: 140, ALERT_JUDGED: 140} == values(alert_store, 140)
 
 
-def test_the_series_of_a_record_through_blindness_a_restart_and_its_end():
+def test_the_series_of_a_record_survives_missing_data_and_lingers_after_its_end():
     """Its time is never older than the last evaluation while it is open."""
     alert_store = ExportedStore()
-    evaluated(alert_store, QUORUM_LOST, [100, 50], Finding())
+    evaluate(alert_store, QUORUM_LOST, [100, 50], Finding())
     alert_store.evaluate({QUORUM_LOST: None}, 101)
 
     assert {ALERT: 100} == values(alert_store, 5_000)
     assert {} == values(ExportedStore(alert_store.records()), 102)
-    evaluated(alert_store, QUORUM_LOST, [110], Clear())
+    evaluate(alert_store, QUORUM_LOST, [110], Clear())
     assert {ALERT: 100, ALERT_JUDGED: 110} == values(alert_store, 110)
     assert {} == values(alert_store, 200)
 
 
 def opened(alert=JOB_DOWN, subject=WEB, **finding):
     alert_store = ExportedStore()
-    evaluated(alert_store, alert, [1_000], Finding(subject, "It broke.", **finding))
+    evaluate(alert_store, alert, [1_000], Finding(subject, "It broke.", **finding))
     return alert_store
 
 
@@ -141,10 +141,10 @@ def firing(alert_store, now):
 @pytest.mark.parametrize("ending", [each for each in Ending if each is not Ending.EXPIRED])
 def test_only_a_clear_ends_a_record_and_says_why(ending):
     alert_store = opened()
-    evaluated(alert_store, JOB_DOWN, range(1_001, 80_000, 500), Clear(DB))
+    evaluate(alert_store, JOB_DOWN, range(1_001, 80_000, 500), Clear(DB))
     assert ["It broke."] == firing(alert_store, 79_501)
 
-    evaluated(alert_store, JOB_DOWN, [80_000], Clear(WEB, ending))
+    evaluate(alert_store, JOB_DOWN, [80_000], Clear(WEB, ending))
 
     assert ([], [ending]) == (firing(alert_store, 80_000), [each.ending for each in alert_store.records()])
 
@@ -189,17 +189,17 @@ def test_a_job_that_keeps_relapsing_has_two_records_and_the_second_is_flapping()
     ("ending", "is_confirmed", "stays"),
     [(None, False, True), (Ending.RECOVERED, True, True), (Ending.RECOVERED, False, False)],
 )
-def test_a_peer_ends_a_record_only_with_evidence_that_this_process_lacks(ending, is_confirmed, stays):
+def test_a_peer_ends_a_record_only_if_it_saw_a_recovery_and_this_process_sees_no_fault(ending, is_confirmed, stays):
     """Release 0.3.0 stores no ending, and ends what it does not find."""
     alert_store = opened()
-    evaluated(alert_store, JOB_DOWN, [1_100], *[Finding(WEB)] * is_confirmed)
+    evaluate(alert_store, JOB_DOWN, [1_100], *[Finding(WEB)] * is_confirmed)
 
     alert_store.learn([AlertRecord(JOB_DOWN.name, WEB, 1_000, 1, ended_at=1_099, ending=ending)], 1_100)
 
     assert stays == bool(alert_store.open(JOB_DOWN))
 
 
-def test_a_record_of_another_release_is_left_out():
+def test_a_record_that_this_release_does_not_know_is_ignored():
     """Its alert is unknown, or has other labels."""
     records = [AlertRecord("NomadNew", (), 1, 1), AlertRecord(JOB_DOWN.name, ("a",), 1, 1)]
     alert_store = ExportedStore(records)
@@ -209,8 +209,8 @@ def test_a_record_of_another_release_is_left_out():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_two_processes_give_each_outage_one_new_identity(seed):
-    """The team keeps changing. One process at a time is dead or blind, and comes back with or without its state."""
+def test_two_processes_agree_on_one_new_incident_for_each_outage(seed):
+    """The team keeps changing. One process at a time is dead or cut off, and comes back with or without its state."""
     draw, stores = Random(seed), [ExportedStore(), ExportedStore()]
     away, back_at, began, until, outages = 0, 0, None, 0, []
     for now in range(1_000, 3_000):

@@ -43,7 +43,7 @@ def test_a_scale_in_is_silent(region):
     assert ([], False, []) == alerts_of(region.listed("a b", "down", SchedulingEligibility="ineligible").wait(100))
 
 
-def test_an_old_dead_client_does_not_count(region):
+def test_a_long_dead_client_does_not_count_towards_the_page(region):
     """It died long before, or before the monitoring began."""
     older = Region().listed("a", "down").listed("b c d").wait(5)
 
@@ -55,13 +55,13 @@ def test_an_old_dead_client_does_not_count(region):
     ("ahead", "pool", "pages"), [(20, "default", False), (400, "default", True), (20, "gpu", True)]
 )
 def test_clients_that_started_just_before_replace_the_lost_ones(region, ahead, pool, pages):
-    """Only in their own node pool."""
+    """They replace only clients of their own node pool."""
     region.listed("e f", NodePool=pool).wait(ahead).listed("a b", "down").wait(60)
 
     assert ([], pages, []) == alerts_of(region)
 
 
-def test_clients_that_start_together_replace_nobody():
+def test_clients_of_a_forming_cluster_are_not_replacements():
     """Those that were there before the monitoring can be replaced right after its start."""
     forming, running = Region().listed("").wait().listed("a b").wait(4), Region().listed("a b").wait(4)
 
@@ -92,7 +92,7 @@ def test_a_reinstalled_machine_is_not_down(region):
     assert ([], False, []) == alerts_of(region.listed("a", "down").listed("x", Name="a", NodePool="gpu").wait(60))
 
 
-def test_an_elastic_pool_gets_no_warning_and_still_a_page(region):
+def test_an_elastic_pool_gets_no_warning_but_still_pages(region):
     """Capacity that is not replaced is lost."""
     region.clients.elastic_pools = ("default",)
 
@@ -115,7 +115,7 @@ def test_a_warning_names_the_target_of_a_listed_client(region):
     assert ["worker-1"] == alerts_of(region.listed("a", "down", Address="10.0.0.7").wait(25))[2]
 
 
-def test_blindness_ends_nothing(region):
+def test_the_page_stays_open_without_a_list_of_clients(region):
     """There is no current list."""
     region.listed("a b", "down").wait().counts = None
 
@@ -125,7 +125,7 @@ def test_blindness_ends_nothing(region):
 
 @pytest.mark.parametrize(("reached", "zones"), [({"z2": False}, ["z2"]), ({"z2": True}, []), ({}, [])])
 def test_a_zone_is_down_before_nomad_marks_its_clients(region, reached, zones):
-    """If they were asked, and none is reached."""
+    """Its clients must have been probed, and none may answer."""
     region.clients.reached = reached
 
     assert (zones, False, []) == alerts_of(region.see("LrL", 16))
@@ -141,7 +141,7 @@ def test_a_zone_is_one_page_until_its_server_is_back(region):
 
 
 @pytest.mark.parametrize("servers", ["LLr", "nrr"])
-def test_a_single_server_or_a_lost_quorum_is_no_zone(region, servers):
+def test_a_lone_server_or_a_lost_quorum_is_not_a_zone_outage(region, servers):
     """Zone z3 has no client."""
     region.clients.reached = {"z2": False, "z3": False}
 
@@ -149,21 +149,21 @@ def test_a_single_server_or_a_lost_quorum_is_no_zone(region, servers):
 
 
 @pytest.mark.parametrize(("seconds", "zones"), [(5, []), (17, ["z2"])])
-def test_the_last_server_to_answer_after_a_cut_is_no_zone_at_once(region, seconds, zones):
+def test_a_server_that_answers_late_after_a_partition_is_not_a_zone_outage_at_once(region, seconds, zones):
     region.listed("c d", "down").see("---", 60, clients="L")
 
     assert zones == [*region.see("L-L", seconds).open(ZONE_DOWN)]
 
 
-def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes(region):
+def test_a_recovered_client_is_exported_as_0_before_its_series_disappears(region):
     """The rules of release 0.2 remember the last value."""
     seen = [region.listed("a", each).wait(100).of(verdicts.CLIENT_DOWN) for each in ("down", "ready", "ready")]
 
     assert [{("a", "a"): 1}, {("a", "a"): 0}, {}] == seen
 
 
-def test_the_named_clients_are_bounded_and_the_count_is_not():
-    """No cluster makes series without bound."""
+def test_the_series_of_down_clients_are_capped_but_their_count_is_not():
+    """No cluster can create an unbounded number of series."""
     region = Region().listed(" ".join(f"c{number}" for number in range(CLIENTS_MAX + 5)), "down").wait(41)
 
     assert CLIENTS_MAX == len(region.of(verdicts.CLIENT_DOWN)) == len(region.open(CLIENT_DOWN))
@@ -191,14 +191,14 @@ def test_clients_that_die_with_the_leader_page_before_nomad_lists_them(region, h
     assert ([], False, []) == alerts_of(region.listed("a c").wait())
 
 
-def test_a_restart_after_an_election_goes_on_probing_the_clients_in_doubt(region):
+def test_probes_of_unconfirmed_clients_continue_after_a_restart(region):
     after_an_election(region, 5, "ac").restart().view("s2", leads=True, term=2).wait(20)
     region.clients.asked(dict.fromkeys(region.clients.doubted, False), region.now, has_route=True)
 
     assert {"a", "c"} == region.wait().clients.evidence.unreachable.keys()
 
 
-def test_a_client_in_doubt_is_back_when_it_answers(region):
+def test_an_unconfirmed_client_recovers_when_it_answers_a_probe(region):
     assert ([], False, ["a"]) == alerts_of(after_an_election(region, 45, "a"))
     assert ["z1"] == [each.zone for each in region.alert_store.open(CLIENT_DOWN).values()]
     assert ([], False, []) == alerts_of(after_an_election(region, 1, ""))
@@ -269,7 +269,7 @@ def test_an_election_starts_the_probes_also_after_the_term_has_gone_back():
     assert 10 == len(region.view("s1", leads=True, term=3).wait().clients.doubted)
 
 
-def test_clients_that_wait_for_their_hung_server_are_no_zone_at_once(region):
+def test_clients_of_a_hung_server_get_time_to_reconnect_before_their_zone_is_down(region):
     """Their agents answer, and they connect to another server within 40 s."""
     region.clients.reached = {"z2": True}
     region.see("L-L", 15).listed("c d", "down")

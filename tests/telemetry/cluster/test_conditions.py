@@ -15,7 +15,7 @@ from tests.telemetry.exporting.fake_nomad import csi_plugin, csi_volume
     ("is_broken", "servers", "broken"),
     [({"a": False, "b": True}, "ab", ["b"]), ({"b": False}, "ab", ["a"]), ({"b": False}, "b", []), ({}, "ab", ["a"])],
 )
-def test_the_page_about_a_keyring_ends_when_its_server_says_so_or_is_removed(is_broken, servers, broken):
+def test_the_keyring_page_resolves_when_its_server_is_healthy_or_removed(is_broken, servers, broken):
     """Server a had lost a key."""
     alert_store = AlertStore([AlertRecord(alerts.KEYRING_BROKEN.name, ("a",), 1, 1)])
 
@@ -25,7 +25,7 @@ def test_the_page_about_a_keyring_ends_when_its_server_says_so_or_is_removed(is_
     assert broken == [name for (name,) in alert_store.open(alerts.KEYRING_BROKEN)]
 
 
-def test_the_other_conditions_name_their_subjects():
+def test_findings_about_drivers_drains_and_plugins_name_their_subjects():
     """What was not read is not evaluated."""
     nodes = NodeCounts({}, 1, drains=(Client("c", "id"),), unhealthy_drivers=(("c", "id", "docker", "no socket"),))
     found = of_clients(nodes, {"id": "web[0]"}, AlertStore())
@@ -60,7 +60,7 @@ def clients(unhealthy, **last):
     ],
     ids=["the list is cut", "it is down", "it reports no drivers", "it works", "it is out of service"],
 )
-def test_a_driver_must_be_seen_healthy(later, ending):
+def test_a_driver_alert_ends_only_if_the_driver_is_healthy_or_its_client_is_ineligible(later, ending):
     alert_store = AlertStore()
     for now in range(100, 200):
         alert_store.evaluate(of_clients(clients([59]) if now < 199 else later, {}, alert_store), now)

@@ -1,4 +1,4 @@
-"""The verdict by Raft ID, a server that hangs, five servers, and the texts of the alerts about servers."""
+"""The quorum by Raft ID, a server that hangs, five servers, and the texts of the alerts about servers."""
 
 import pytest
 
@@ -39,11 +39,11 @@ def test_a_server_that_hangs_puts_the_quorum_at_risk_as_soon_as_a_dead_one():
 
 
 @pytest.mark.parametrize("contact", [lambda read: f"{read}ms", lambda read: f"{read // 2}ms", lambda _: ""])
-def test_a_firewall_in_front_of_serve_does_not(contact):
+def test_a_firewall_in_front_of_serve_opens_no_warning(contact):
     assert [] == polled(healthy(), "LL-", 400, contact, healthy=3, voters=3).titles(*WARNINGS)
 
 
-def test_two_of_five_warn_before_autopilot_removes_them_and_stay_reported():
+def test_two_dead_servers_of_five_warn_before_and_after_autopilot_removes_them():
     region = healthy(5).see("LLLrr", 32, healthy=5, voters=5)
     assert ["Quorum at risk: 2 of 5 servers are down"] == region.titles(*WARNINGS)
 
@@ -63,13 +63,13 @@ def test_a_new_address_is_not_a_lost_server(restarts):
     assert region.see("LLr", 45, healthy=2, voters=3).titles(AT_RISK)
 
 
-def test_a_replacement_with_the_same_name_counts():
+def test_a_replacement_server_with_the_same_name_counts_as_a_voter():
     region = healthy().raft(s1="s1", s2="s2", other="new").see("LLr", 100, healthy=3, voters=3)
 
     assert (1, []) == (region.servers.tolerated, region.titles(AT_RISK))
 
 
-def test_the_page_says_who_must_come_back():
+def test_the_page_names_the_servers_that_must_come_back():
     region = healthy().view("s2", 41).view("s3", 42).view("s1", 43).see("nr-", 12)
 
     assert ["Quorum lost: 2 of 3 servers are down"] == region.titles(QUORUM_LOST)
@@ -92,13 +92,13 @@ def test_running_servers_without_a_leader_have_their_own_title():
     assert ["No leader: the servers are running, but elect none"] == healthy().see("nnn", 20).titles(alerts.NO_LEADER)
 
 
-def test_a_failover_in_a_shrunk_cluster_is_no_lost_quorum():
+def test_a_failover_in_a_shrunk_cluster_does_not_page():
     region = healthy(5).raft(s1="s1", s2="s2", s3="s3").see("LLLrr", 60, healthy=3, voters=3)
 
     assert [] == region.see("nnrrr", 5).titles(QUORUM_LOST, alerts.NO_LEADER)
 
 
-def test_a_running_server_without_a_vote_makes_no_majority():
+def test_a_non_voter_does_not_count_towards_the_majority():
     region = healthy().raft(s1="s1", s2="s2").see("LLr", 60, healthy=2, voters=2)
 
     assert ["Quorum lost: server s2 is down"] == region.see("nrn", 5).titles(QUORUM_LOST)
@@ -111,7 +111,7 @@ def test_servers_that_die_behind_proxies_lose_the_quorum(status):
 
 
 @pytest.mark.parametrize(("servers", "clients"), [("Lpp", "?"), ("ppp", "L"), ("ppp", "?")])
-def test_broken_proxies_before_healthy_servers_open_no_alert(servers, clients):
+def test_broken_proxies_in_front_of_healthy_servers_open_no_alert(servers, clients):
     region = healthy().see(servers, 300, clients=clients, healthy=3, voters=3)
 
     assert [] == region.titles(QUORUM_LOST, alerts.NO_LEADER, *WARNINGS)

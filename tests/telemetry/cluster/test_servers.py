@@ -1,4 +1,4 @@
-"""The verdicts about servers: single histories, and random ones against what really happened."""
+"""The alerts about servers: single scenarios, and random ones that are compared with what really happened."""
 
 import random
 from dataclasses import dataclass
@@ -34,7 +34,7 @@ def test_one_series_lists_the_servers_that_do_not_answer():
         ("???", "?", 15, (None, None, 1)),
     ],
 )
-def test_a_verdict_comes_after_its_patience(servers, clients, seconds, pages):
+def test_each_server_outage_is_reported_after_its_own_delay(servers, clients, seconds, pages):
     """Refusals are proof at once. Silence needs an agent that answers, and the time of a failover."""
     region = Region().see("L" * len(servers)).see(servers, seconds, clients=clients)
     before = region.pages()
@@ -44,20 +44,20 @@ def test_a_verdict_comes_after_its_patience(servers, clients, seconds, pages):
 
 
 @pytest.mark.parametrize(("servers", "clients"), [("L--", "?"), ("Lrr", "?"), ("n--", "L"), ("rrr", "L"), ("---", "L")])
-def test_one_agent_with_a_leader_shows_that_the_exporter_is_cut_off(servers, clients):
+def test_nothing_pages_while_any_agent_reports_a_leader(servers, clients):
     """A firewall between the exporter and the servers is no outage."""
     assert (0, 0, 0) == Region().see("LLL").see(servers, 300, clients=clients).pages()
 
 
-def test_addresses_that_never_answered_prove_nothing():
-    """They may be wrong. A restarted exporter also says no 0, which would resolve the page of its predecessor."""
+def test_addresses_that_never_answered_do_not_prove_a_lost_quorum():
+    """They may be wrong. A restarted exporter exports no 0 either, which would resolve its predecessor's page."""
     assert (None, None, 1) == Region().see("rrr", 300).pages()
     assert (None, None, 0) == Region().see("nrr", 120).pages()
     assert (1, 0, 0) == Region().see("nrr", 121).pages()
 
 
-def test_servers_that_are_not_listed_may_have_the_quorum():
-    """The one listed server of three is gone, by the settings or by what the leader said."""
+def test_the_quorum_is_unknown_if_unlisted_servers_may_hold_it():
+    """The only listed server is gone. The settings or the leader say that there are three."""
     assert (None, None, 1) == Region(expected=3).see("L").see("r", 300).pages()
     assert (None, None, 1) == Region().see("L", voters=3).see("r", 300).pages()
 
@@ -70,7 +70,7 @@ def test_a_lost_quorum_ends_only_with_a_leader():
     assert (0, 0, 0) == region.see("LLL").pages()
 
 
-def test_a_pause_of_the_exporter_is_no_evidence():
+def test_a_pause_of_the_exporter_does_not_count_as_time_without_a_leader():
     """Two elections that are a minute apart do not add up."""
     region = Region().see("LLL").see("nnr", 3)
     region.now += 60
@@ -83,7 +83,7 @@ def test_a_pause_of_the_exporter_is_no_evidence():
     [("LLr", 3, 1, 0), ("LL-", 2, 1, 0), ("LL-", None, 1, 0), ("LL-", 3, 0, 1), ("LLn", 2, 0, 0)],
 )
 def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, down, tolerated):
-    """The leader reaches a server that the exporter does not reach. A refusal goes before autopilot, which is late."""
+    """The leader reaches a server that the exporter does not reach. A refusal overrides autopilot, which lags."""
     region = Region().see("LLL").see(servers, 131, healthy=healthy)
 
     assert down == region.of(verdicts.SERVER_DOWN).get(("s3",))
@@ -93,7 +93,7 @@ def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, do
     )
 
 
-def test_a_server_is_not_reported_again_under_a_lost_quorum():
+def test_a_server_that_dies_with_the_quorum_is_reported_only_after_the_page():
     """One that was down before stays down. One that died with the quorum gets the time of a restart after the page."""
     region = Region().see("LLL").see("LLr", 140).see("nrr", 300).see("LrL", 120)
     under = Region().see("LLL").see("LLr", 140).see("nrr", 300).of(verdicts.SERVER_DOWN)
@@ -103,7 +103,7 @@ def test_a_server_is_not_reported_again_under_a_lost_quorum():
     assert 1 == region.see("LrL", 11).of(verdicts.SERVER_DOWN)["s2",]
 
 
-def test_a_rolling_restart_is_no_risk_and_a_crash_loop_is():
+def test_a_crash_loop_puts_the_quorum_at_risk_but_a_rolling_restart_does_not():
     """No failure is tolerated for 90 s in both."""
     rolling, looping = Region().see("LLL"), Region().see("LLL")
     for servers in ("rLL", "LrL", "LLr"):
@@ -113,7 +113,7 @@ def test_a_rolling_restart_is_no_risk_and_a_crash_loop_is():
     assert (0, 1) == (rolling.value(verdicts.QUORUM_AT_RISK), looping.value(verdicts.QUORUM_AT_RISK))
 
 
-def test_five_servers_wait_for_autopilot_to_remove_two():
+def test_five_servers_tolerate_a_failure_again_once_autopilot_removes_two_dead_ones():
     """Three voters that are left tolerate a failure again."""
     region = Region(expected=5).see("LLLLL").see("LLLrr", 70, healthy=3, voters=5)
     before = region.value(verdicts.FAILURES_TOLERATED)
@@ -124,7 +124,7 @@ def test_five_servers_wait_for_autopilot_to_remove_two():
     assert 0 == region.value(verdicts.QUORUM_AT_RISK)
 
 
-def test_a_server_that_left_is_not_down_and_one_that_autopilot_removed_is():
+def test_a_server_is_down_if_autopilot_removed_it_but_not_if_it_left():
     """Also after a restart."""
     left, removed = Region(5).see("LLLLL"), Region(5).see("LLLLL").see("LLLLr", 45, healthy=5)
     for region in (left, removed):
@@ -159,7 +159,7 @@ def test_a_region_of_five_with_three_voters_has_shrunk():
 
 
 def test_a_server_that_answers_and_is_not_healthy_is_reported():
-    """After the alerts that name a cause."""
+    """It fires later than the alerts that name a cause."""
     region = Region(5).see("LLLLL").see("LLLLn", 215, healthy=4)
 
     assert {} == region.open(alerts.SERVER_UNHEALTHY)
@@ -167,7 +167,7 @@ def test_a_server_that_answers_and_is_not_healthy_is_reported():
 
 
 def test_two_leaders_page_until_both_are_seen_to_agree():
-    """One of them that falls silent may still lead."""
+    """A server that stops answering may still act as leader."""
     region = Region().see("LLL", 16, leaders=("s1", "s3"))
 
     assert {"": "Servers that act as leader: s1, s3."} == region.see("LL-", 5, leaders=("s1",)).open(alerts.TWO_LEADERS)
@@ -195,7 +195,7 @@ class Second:
 
 
 def history(seed):
-    """Return 1,500 s in which servers die, hang and split, and the exporter loses its way to them and to the clients."""
+    """Return 1,500 s in which servers die, hang and split, and the exporter is cut off from servers and clients."""
     draw = random.Random(seed)
     size = draw.choice((3, 5))
     region, found = Region(size).see("L" * size), []
@@ -217,7 +217,7 @@ def history(seed):
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_verdicts_follow_a_random_history(seed):
+def test_pages_match_a_random_history_of_faults(seed):
     """No false page, no missed one, and no false end; a scraper that comes once a minute sees each page at any phase."""
     seconds = history(seed)
     paged = False

@@ -1,4 +1,4 @@
-"""A server of a Nomad that answers as a real one was recorded to: the status, the headers and the body, of each path."""
+"""A server that replays the recorded status, headers and body of a real Nomad for each path."""
 
 from pathlib import Path
 

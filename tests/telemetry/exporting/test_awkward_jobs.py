@@ -83,7 +83,7 @@ def test_an_ordinary_job_pages_in_time_beside_awkward_ones(nomad, world, reader,
     assert max(map(len, world.region_state.workload.scraped(world.clock.wall(), None).splitlines())) < 2_000
 
 
-def test_a_skipped_job_is_named_and_is_watched_again_with_its_allocations(nomad, world, reader):
+def test_a_skipped_job_is_named_and_is_watched_again_once_it_fits(nomad, world, reader):
     nomad.lists["/v1/namespaces"].append({"Name": "team"})
     nomad.lists["/v1/allocations"].append(ALLOCATION | {"ID": "a2", "Namespace": "team", "JobID": "big"})
     submit(nomad, "big", CONTENTS[1], is_streamed=False)
@@ -124,7 +124,7 @@ def test_checks_that_are_read_too_late_are_reported(nomad, monkeypatch, limit, i
     assert [("default", "behind")] * is_behind == [labels[:2] for labels in results(world, workload.SKIPPED)]
 
 
-def test_an_allocation_that_arrives_while_the_lists_are_read_is_not_collected(nomad, world, reader, monkeypatch):
+def test_an_allocation_that_arrives_while_the_lists_are_read_is_kept(nomad, world, reader, monkeypatch):
     monkeypatch.setattr("telemetry.exporting.polling.job_lists.PAGE_ITEMS", 1)
     reader.step()
     line = json.dumps({"Events": [{"Type": "X", "Index": 9, "Payload": {"Allocation": ALLOCATION | {"ID": "new"}}}]})

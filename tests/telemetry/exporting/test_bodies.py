@@ -1,4 +1,4 @@
-"""What the exporter understands of bodies that a real Nomad 2.0.5 answered with."""
+"""The exporter parses the recorded responses of a real Nomad 2.0.5."""
 
 import json
 import math
@@ -54,8 +54,8 @@ def test_autopilot_gives_each_server_one_state(change, state):
     assert ("s1.global", body["Servers"][0]["ID"], state) in bodies.autopilot(body).members
 
 
-def test_statuses_nobody_knows_are_one_series():
-    """A newer server cannot make series without bound."""
+def test_unknown_statuses_share_one_series():
+    """A newer server cannot create an unbounded number of series."""
     found = bodies.statuses([{"Status": f"new-{number}"} for number in range(100)], bodies.JOB_STATUSES)
 
     assert {"pending": 0, "running": 0, "dead": 0, "other": 100} == found
@@ -73,7 +73,7 @@ def test_statuses_nobody_knows_are_one_series():
         ("12ns", 1.2e-8),
     ],
 )
-def test_contact_is_read_in_seconds(text, seconds):
+def test_last_contact_is_parsed_into_seconds(text, seconds):
     """Go's durations, and Raft's words for a leader and for never."""
     assert seconds == pytest.approx(bodies.contact_seconds(text))
 
@@ -92,7 +92,7 @@ def test_contact_is_read_in_seconds(text, seconds):
         *((bodies.contact_seconds, text, "not a duration") for text in ("soon", "-3s", "5", "1m banana")),
     ],
 )
-def test_what_is_no_such_body_is_an_error_with_its_place(understand, body, place):
+def test_a_malformed_body_raises_an_error_that_names_the_field(understand, body, place):
     """The error names the field, or what was expected. Statistics are strings, and still must be numbers."""
     with pytest.raises(bodies.BodyError, match=place):
         understand(body)
@@ -113,7 +113,7 @@ for _ in range(30):
 """
 
 
-def test_the_first_bodies_may_come_at_the_same_moment():
+def test_threads_can_decode_their_first_bodies_concurrently():
     """Each server has a thread, and all read their first answer at once: the process survives that."""
     finished = subprocess.run([sys.executable, "-c", _AT_ONCE, GOLDEN / "agent-self.json"], check=False)
 

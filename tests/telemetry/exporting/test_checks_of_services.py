@@ -16,8 +16,8 @@ from tests.telemetry.exporting.workload_life import Life
 
 
 @pytest.mark.parametrize(("passes_seconds", "state"), [(0, "replacing"), (10, "down")])
-def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(passes_seconds, state):
-    """One that has not passed yet is a slow start."""
+def test_the_grace_ends_when_a_check_of_the_replacement_passes_and_then_fails(passes_seconds, state):
+    """A check that has not passed yet means a slow start."""
     stage = Stage(has_check=True)
     stage.nomad.replace(is_drain=False)
     stage.after(passes_seconds)
@@ -26,7 +26,7 @@ def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(pa
     assert state == stage.state_after(40)[0]
 
 
-def test_a_service_whose_checks_pass_no_more_is_down():
+def test_a_service_is_down_when_its_checks_fail_on_every_allocation():
     """All allocations are asked before it counts as failing."""
     stage = Stage(count=3, has_check=True)
     stage.nomad.check_passes = False
@@ -47,7 +47,7 @@ def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
 
 
 def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
-    """Not for an exporter that has no earlier result either."""
+    """This exporter has no earlier result."""
     stage = Stage(has_check=True)
     stage.nomad.check_passes = None
     stage.watcher = Watcher(stage.nomad)
@@ -56,7 +56,7 @@ def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
 
 
 def test_an_old_result_of_a_check_opens_no_page():
-    """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
+    """The check failed, the reads stopped, and the first scrape afterwards comes before the next read."""
     stage = Stage(has_check=True)
     stage.nomad.check_passes = False
     stage.after(10)
@@ -75,7 +75,7 @@ def test_a_service_whose_checks_never_passed_is_a_warning():
 
 
 @pytest.mark.parametrize("provider", ["nomad", "consul"])
-def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
+def test_primary_and_replica_services_are_evaluated_separately(provider):
     """Each allocation fails one check, which is healthy until no allocation is the primary."""
     life = Life()
     life.workload.configure((), has_consul=True)
@@ -141,11 +141,11 @@ def test_a_catalog_that_cannot_be_read_is_reported_until_it_can(make):
             world.read_all()
             region_state.visibility.lost, region_state.visibility.confirmed_at = None, clock.wall()
             reader.step()
-            results = region_state.workload.samples(clock.wall(), region_state.visibility)
-            assert expected == [each.labels[:2] for each in results if each.metric is series.SKIPPED]
+            samples = region_state.workload.samples(clock.wall(), region_state.visibility)
+            assert expected == [each.labels[:2] for each in samples if each.metric is series.SKIPPED]
 
 
-def test_unreadable_jobs_do_not_keep_another_jobs_services_unread(make):
+def test_unreadable_jobs_do_not_block_reading_the_services_of_other_jobs(make):
     server, broken = FakeNomad("s1", leads=True), [("aaa", name) for name in "abc"]
     server.answers = {f"/v1/job/{name}/services": (500, b"broken") for _, name in broken}
     world = make(server, timeout_seconds=30.0)

@@ -64,8 +64,8 @@ def test_a_paused_broker_and_a_missing_key_are_exported(make):
 
 
 @pytest.mark.parametrize("answer", [(500, b"No cluster leader"), (404, b""), (200, b"<html>")])
-def test_another_error_says_nothing_about_the_keyring(make, answer):
-    """The last result stands for a minute. Then the series is absent, and never a made-up 0."""
+def test_other_errors_keep_the_last_keyring_result_for_a_minute(make, answer):
+    """After that, the series is absent, and never a made-up 0."""
     server = FakeNomad("s1", leads=True)
     server.answers = {Source.KEYRING.path: NO_KEY}
     world = make(server, timeout_seconds=30.0)
@@ -135,8 +135,8 @@ def test_a_drain_names_the_allocations_that_are_left(make):
     assert {} == world.of(conditions.DRAIN_ALLOCATIONS)
 
 
-def tell(life, at, name, status, kind, message, **more):
-    """Tell of an allocation whose task has this last event."""
+def report(life, at, name, status, kind, message, **more):
+    """Report an allocation whose task has this last event."""
     life.index += 1
     time, state = int((START + at) * 1e9), "dead" if status in {"failed", "complete"} else status
     started = moment(at) if kind == "Started" else None
@@ -162,12 +162,12 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
     """That holds between two attempts too, however long Nomad waits. Other missing inputs do not blame Vault."""
     life = Life()
     life.job(kind=kind, TaskGroups=[TaskGroup("g", Tasks=[Task("t")])])
-    tell(life, 1.0, "a1", status, event, message)
+    report(life, 1.0, "a1", status, event, message)
     before = life.results(2_000.0)
 
-    tell(life, 2_001.0, "a1" if status == "pending" else "a2", "running", "Started", "")
+    report(life, 2_001.0, "a1" if status == "pending" else "a2", "running", "Started", "")
     if kind == "batch":
-        tell(life, 2_002.0, "a1" if status == "pending" else "a2", "complete", "Started", "")
+        report(life, 2_002.0, "a1" if status == "pending" else "a2", "complete", "Started", "")
 
     name = workload.WITHOUT_SECRETS.name.removeprefix("outrider_job_")
     assert (1 if is_vault else None) == before.get(name)
@@ -178,7 +178,7 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
 
 
 @pytest.mark.parametrize(("message", "is_lost"), [("Cannot connect to any Podman socket.", True), ("disabled", False)])
-def test_a_driver_that_a_client_had_is_unhealthy_while_it_is_undetected(message, is_lost):
+def test_a_previously_detected_driver_is_unhealthy_while_it_is_undetected(message, is_lost):
     """The client and the exporter both restart in between. No client ever had Java."""
     server = FakeNomad("s1", leads=True)
     node, saved_state = {"ID": "n", "Name": "c", "SchedulingEligibility": "eligible"}, None
@@ -193,7 +193,7 @@ def test_a_driver_that_a_client_had_is_unhealthy_while_it_is_undetected(message,
     assert [("c", "n", "podman", message)] * is_lost == list(world.of(conditions.DRIVER_UNHEALTHY))
 
 
-def test_the_end_of_the_own_token_stays_known_after_nomad_refuses_it():
+def test_the_expiry_of_the_token_is_still_exported_after_nomad_refuses_it():
     server = FakeNomad("s1", leads=True)
     world = World(server, token="secret", timeout_seconds=30)
     token = b'{"CreateTime": "1970-01-01T00:00:00Z", "ExpirationTime": "1970-01-01T01:00:00Z"}'

@@ -76,8 +76,8 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_results(server, consul, case):
-    """An instance fails with a critical check of itself, its proxy or its node, but not in maintenance mode."""
+def test_an_instance_fails_if_its_own_proxy_or_node_check_is_critical(server, consul, case):
+    """Maintenance mode does not count."""
     checks, expected = CASES[case]
     serve(server, [of_node(), *checks])
 
@@ -107,7 +107,7 @@ def test_a_new_token_is_used_at_once(server, consul, token):
 
 
 @pytest.mark.parametrize(
-    ("checks", "headers", "results"),
+    ("checks", "headers", "message"),
     [
         ([of_service()], {"X-Consul-Results-Filtered-By-ACLs": "true"}, "hide some checks"),
         ([], {}, "no check"),
@@ -115,13 +115,13 @@ def test_a_new_token_is_used_at_once(server, consul, token):
         ([of_node()], {}, "no service"),
     ],
 )
-def test_hidden_checks_are_an_error(server, consul, checks, headers, results):
+def test_hidden_checks_are_an_error(server, consul, checks, headers, message):
     """Consul answers 200 when ACLs hide results. Every read then fails and names the rights that the token needs."""
     serve(server, checks, headers=headers)
     server.answers[SERVICES] = (200, b"{}")
 
     for _ in range(2):
-        with pytest.raises(ApiFailure, match=f"{results}.*service_prefix"):
+        with pytest.raises(ApiFailure, match=f"{message}.*service_prefix"):
             consul.read()
 
 
@@ -137,7 +137,7 @@ def test_old_results_do_not_hide_a_failure(server, consul, answer):
 
 
 @pytest.mark.parametrize("text", [None, "", "SecretID: a\nSecretID: b"])
-def test_a_token_file_that_cannot_be_used(consul, token, text):
+def test_an_unusable_token_file_is_an_error(consul, token, text):
     """The error names the file and the setting."""
     token.unlink()
     if text is not None:
@@ -147,7 +147,7 @@ def test_a_token_file_that_cannot_be_used(consul, token, text):
         consul.read()
 
 
-def test_a_reader_that_follows_changes_finds_what_a_new_one_does(server, consul):
+def test_incremental_reads_match_a_full_read(server, consul):
     """Checks come, go and fail at random, and so does a node."""
     random, nodes = Random(1), [of_node(), of_node(node="n2")]
     for index in range(1, 60):

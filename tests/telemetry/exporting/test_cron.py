@@ -41,12 +41,12 @@ def test_the_next_time_is_found(spec, due):
     assert at(due) == Cron(spec).next(at("2026-03-04T10:15:30"))
 
 
-def test_a_time_zone_counts():
-    """Three in the morning is where the job says."""
+def test_a_schedule_uses_its_time_zone():
+    """The job runs at 03:00 in its own time zone."""
     assert at("2026-07-02T03:00", "Europe/Vienna") == Cron("0 3 * * *", "Europe/Vienna").next(at("2026-07-01T10:00"))
 
 
-def test_every_recorded_answer_of_nomad_is_matched():
+def test_next_times_match_the_recorded_answers_of_nomad():
     """A thousand drawn schedules, many of them close to a change of daylight saving time."""
     answers = [line.rpartition("\t")[2] for line in ANSWERS.read_text().splitlines()]
     asked = list(questions(1, 1_000))
@@ -86,7 +86,7 @@ def test_daylight_saving_skips_an_omitted_time_and_repeats_a_doubled_one():
         ("0 0 * * L", "the day of the week 'l' is not valid"),
     ],
 )
-def test_what_is_not_understood_is_refused(spec, problem):
+def test_an_invalid_schedule_is_refused(spec, problem):
     """The error names the field, the value and what to write."""
     with pytest.raises(CronError, match=problem):
         Cron(spec)
@@ -98,6 +98,6 @@ def test_an_unknown_time_zone_is_refused():
         Cron("0 0 * * *", "Mars/Olympus")
 
 
-def test_what_is_never_due_is_infinitely_late():
+def test_an_impossible_date_is_never_due():
     """The thirtieth of February."""
     assert float("inf") == Cron("0 0 30 2 *").next(at("2026-03-04T10:15"))

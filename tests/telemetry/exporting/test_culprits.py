@@ -107,7 +107,7 @@ def test_a_named_root_is_always_upstream_and_broke_first(seed):
         assert named in roots(name), (needs, failures)
 
 
-def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
+def test_jobs_that_fail_again_page_at_once_and_cancel_the_unsent_resolved():
     """Alertmanager would otherwise send that "resolved" after the new page, while the jobs are down."""
 
     def incidents(again):
@@ -126,7 +126,7 @@ def test_jobs_that_fail_again_page_at_once_and_withdraw_the_waiting_resolved():
 
 
 @pytest.mark.parametrize(("first", "is_flapping"), [("da", True), ("abc", False)])
-def test_jobs_flap_with_their_dependency_but_not_after_another_cause(first, is_flapping):
+def test_jobs_count_as_flapping_only_if_they_fail_again_for_the_same_cause(first, is_flapping):
     region = Region({"d": "", "a": "d", "b": "", "c": ""})
     region.until(140, dict.fromkeys(first, 100))
     for name in first:
@@ -147,7 +147,7 @@ def drained(region, *, at):
 
 
 @pytest.mark.parametrize(("eligible", "cause"), [({"a"}, "Cause: Client c2 was drained."), ({"a", "n2"}, "Missing")])
-def test_a_loss_that_was_mended_does_not_explain_a_later_drain(eligible, cause):
+def test_a_lost_client_is_not_blamed_for_a_later_drain(eligible, cause):
     region = Region({})
     region.evidence.expected = eligible
     region.job(name="a", count=2)
@@ -173,7 +173,7 @@ def test_a_bad_version_is_named_with_the_one_to_revert_to(is_current):
     assert (named if is_current else "Its allocation failed.") == cause
 
 
-def test_a_wave_of_bad_versions_says_so():
+def test_the_title_says_when_several_jobs_fail_with_new_versions():
     region = Region(dict.fromkeys("abc", ""))
     region.evidence.bad_versions = {("default", e): {"g": BadVersion(3, 1, 1 + 2 * n)} for n, e in enumerate("abc")}
 
@@ -210,7 +210,7 @@ def test_a_missing_image_does_not_blame_the_registry(message, reason, cause):
         ("vault: server is sealed", "missing variable or secret"),
     ],
 )
-def test_a_word_in_a_name_is_no_cause(message, kind):
+def test_a_keyword_inside_a_name_does_not_decide_the_cause(message, kind):
     state = bodies.TaskState("dead", Events=[bodies.TaskEvent("Driver Failure", 1, DisplayMessage=message)])
     [fault] = diagnose(bodies.Allocation("a", "ns", "j", "g", "n", "failed", "run", TaskStates={"t": state}))
 
@@ -254,7 +254,7 @@ def test_lost_clients_are_named(names, text):
         ('{{ range printf "%s-db" "a" | service }}{{ service (printf "%s" "db") }}', []),
     ],
 )
-def test_templates_name_their_services(template, services):
+def test_service_dependencies_are_parsed_from_templates(template, services):
     assert services == [" ".join(each) for each in services_read(template)]
 
 

@@ -79,8 +79,8 @@ def run(servers):
         running.close()
 
 
-def test_every_series_is_in_the_catalogue_and_every_entry_is_a_series(run, servers):
-    """Kinds and labels are the catalogue's, and what it says the exporter exports is there once all was read."""
+def test_the_exported_series_match_the_catalogue(run, servers):
+    """Kinds and labels match, and every catalogued series appears once all sources have been read."""
     servers[0].lists |= {
         "/v1/plugins": [csi_plugin("ebs", nodes=(2, 3))],
         "/v1/volumes": [csi_volume("db", "ebs", schedulable=False)],
@@ -111,22 +111,19 @@ def test_every_series_is_in_the_catalogue_and_every_entry_is_a_series(run, serve
 
 
 def test_a_hung_server_does_not_hold_up_the_others(run, servers):
-    """While one server hangs for longer than the test, another's new leader is told."""
+    """While one server hangs, the exporter still reports a new leader."""
     servers[0].hangs = True
     running = run(poll_seconds=1.0, timeout_seconds=30.0)
     wait_until(lambda: len(running.of(outrider.SERVER_HAS_LEADER)) == 2, FOREVER, "two servers answer")
 
     servers[1].leads = True
 
-    wait_until(lambda: running.of(outrider.SERVER_IS_LEADER).get("s2") == 1.0, FOREVER, "the new leader is told")
+    wait_until(lambda: running.of(outrider.SERVER_IS_LEADER).get("s2") == 1.0, FOREVER, "the new leader is exported")
     assert {"s1": 0.0, "s2": 1.0, "s3": 1.0} == running.of(exporter.SERVER_REACHABLE)
 
 
-def test_it_answers_before_any_server_did(run, servers):
-    """
-    The first scrape of an exporter whose servers hang says that, and no value that nobody read; the answer to another path
-    says where the series are.
-    """
+def test_the_exporter_answers_before_any_server_has(run, servers):
+    """The first scrape shows the hung servers as unreachable, and invents no value. A wrong path points to /metrics."""
     for server in servers:
         server.hangs = True
     running = run(timeout_seconds=30.0)
@@ -146,7 +143,7 @@ def test_it_answers_before_any_server_did(run, servers):
 
 
 def test_other_servers_can_be_watched_without_a_restart(run, servers):
-    """From then on there are the new one's series and no others."""
+    """Afterwards only the new server has series."""
     running = run(servers[0])
     wait_until(lambda: running.of(outrider.SERVER_HAS_LEADER), FOREVER, "the first answers")
 
@@ -169,7 +166,7 @@ class FailingOnce(SystemClock):
         return super().monotonic()
 
 
-def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, caplog):
+def test_an_unexpected_error_is_counted_and_the_reader_continues(run, servers, caplog):
     """An error in a reader is logged with the task's name, counted, and the next step is taken."""
     running = run(servers[0], clock=FailingOnce())
 
@@ -198,8 +195,8 @@ def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, ca
     assert "task failed task=server" in caplog.text
 
 
-def test_health_is_that_of_the_readers(run, servers):
-    """An exporter whose readers ended says so: it would serve old series until they are dropped, and none after."""
+def test_livez_fails_when_the_readers_have_stopped(run, servers):
+    """Otherwise the exporter would serve stale series and look healthy."""
     running = run(servers[0])
     running.exporter.region.stop()
 
@@ -211,8 +208,8 @@ def test_health_is_that_of_the_readers(run, servers):
     wait_until(lambda: health() == 503, FOREVER, "it says so")
 
 
-def test_more_connections_than_it_holds_are_closed(run):
-    """The oldest is closed for a new one, so a scrape still works."""
+def test_the_oldest_connection_is_closed_at_the_limit(run):
+    """So a scrape still works."""
     running = run()
     opened = [socket.create_connection(running.exporter.address, timeout=10) for _ in range(CONNECTIONS_MAX + 1)]
 
@@ -238,7 +235,7 @@ def test_a_port_in_use_is_an_error(run):
 
 
 @pytest.mark.parametrize(
-    ("options", "results"),
+    ("options", "message"),
     [
         ({"servers": ()}, "no server to watch"),
         ({"servers": (("a", "h:1"), ("a", "h:2"))}, "the name 'a' is listed twice"),
@@ -248,9 +245,9 @@ def test_a_port_in_use_is_an_error(run):
         ({"timeout_seconds": 0.0}, "timeout is 0s"),
     ],
 )
-def test_settings_that_cannot_be_are_refused(options, results):
+def test_invalid_settings_are_refused(options, message):
     """The message has the value and the remedy."""
     servers = options.pop("servers", (("a", "h:1"),))
 
-    with pytest.raises(ValueError, match=results):
+    with pytest.raises(ValueError, match=message):
         ExporterSettings(servers=tuple(Target(name=name, address=address) for name, address in servers), **options)

@@ -51,7 +51,7 @@ def parts(pages):
         ((100, 101, 102, 200, 201, 202), "abc def"),
     ],
 )
-def test_three_jobs_within_30_s_are_one_incident_which_absorbs_nothing_later(times, incidents):
+def test_three_jobs_within_30_s_share_an_incident_that_later_jobs_do_not_join(times, incidents):
     assert incidents == parts(live(dict(zip("abcdef", times, strict=False))))
 
 
@@ -96,7 +96,7 @@ def test_a_team_with_a_webhook_sees_no_other_job_and_every_other_job_is_still_na
 
 
 @pytest.mark.parametrize("status", ["failed", "lost"])
-def test_a_job_that_runs_again_at_the_first_message_and_then_fails_is_named(status):
+def test_a_job_that_fails_again_after_the_first_page_is_still_named(status):
     life = Life()
     for name in "abcd":
         life.job(name=name)
@@ -171,7 +171,7 @@ def test_no_cause_is_named_without_evidence(evidence):
         (Kind.PREEMPTED, "", "Allocations were preempted"),
     ],
 )
-def test_a_cause_in_an_event_quotes_only_the_registry(kind, text, cause):
+def test_a_cause_quotes_only_the_registry_from_a_task_event(kind, text, cause):
     found = cause_in(Fault(kind=kind, text=text))
 
     assert cause == (found and found.text)
@@ -230,8 +230,8 @@ def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one(
 
 
 @pytest.mark.parametrize(("earlier", "quiet", "alone"), [(1, 60, 1), (1, 200, 0), (3, 60, 0)])
-def test_a_job_whose_own_page_has_just_ended_stays_out_of_a_wave(earlier, quiet, alone):
-    """The end of that page may arrive late, and would be the last word about the job. Three such jobs are a wave."""
+def test_a_job_whose_own_page_has_just_ended_does_not_join_a_shared_incident(earlier, quiet, alone):
+    """The end of that page may arrive late, and would be the last message about the job. Three such jobs are a wave."""
     alert_store = AlertStore()
     found = [Finding(("ns", name, "g")) for name in "abcde"]
     for count in range(earlier + 1):

@@ -1,4 +1,4 @@
-"""The exporter follows the jobs of a cluster: lists once, then events, and anew when the stream breaks."""
+"""The exporter follows a cluster's jobs: it reads the lists, then events, and starts again if the stream breaks."""
 
 import json
 
@@ -48,7 +48,7 @@ def nomad():
 
 @pytest.fixture
 def world(nomad):
-    """An exporter's board that knows the server."""
+    """An exporter that has polled the server."""
     made = World(nomad)
     made.poll()
     yield made
@@ -57,7 +57,7 @@ def world(nomad):
 
 @pytest.fixture
 def reader(world, monkeypatch):
-    """What reads its jobs."""
+    """The reader of its jobs."""
     monkeypatch.setattr("telemetry.exporting.polling.job_reader.WAIT_SECONDS", 0.02)
     monkeypatch.setattr("telemetry.jobs.workload.WARM_UP_SECONDS", 0.0)
     made = JobsReader(world.settings, world.reading)
@@ -92,8 +92,8 @@ def add_job(nomad, namespace, name):
 @pytest.mark.parametrize(
     "status", [b"HTTP/1.1 200 OK", b"HTTP/0.0 200 OK", b"HTTP/1.1 200 OK\r\nContent-Encoding: gzip"]
 )
-def test_events_change_what_the_lists_said(nomad, world, reader, status):
-    """Also from a build of Nomad that answers the stream with a version of HTTP that there is not, or compresses it."""
+def test_events_update_the_state_from_the_lists(nomad, world, reader, status):
+    """Some builds of Nomad answer the stream with an invalid HTTP version, or compress it."""
     nomad.stream_status = status
     reader.step()
     assert {("default", "a/b", "g"): 1} == running(world)
@@ -103,7 +103,7 @@ def test_events_change_what_the_lists_said(nomad, world, reader, status):
     wait_until(lambda: reader.step() == 0.0 and running(world) == {("default", "a/b", "g"): 2}, 10, "two run")
 
 
-def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
+def test_the_lists_of_a_server_that_replays_its_log_are_ignored(nomad, world, reader):
     """Its lists show a past in which a job ran that is down, or did not exist."""
     nomad.behind = 10
     reader.step()
@@ -115,8 +115,8 @@ def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
     assert {("default", "a/b", "g"): 1} == running(world)
 
 
-def test_clients_get_time_to_report_also_if_a_returning_server_first_denies_the_token():
-    """It does until it has applied the token again."""
+def test_clients_get_time_to_report_even_if_a_returning_server_first_denies_the_token():
+    """A restarted server denies the token until it has replayed its log."""
     visibility, watched = Visibility(), frozenset({"default"})
     visibility.confirm(watched, 100.0)
     visibility.lose(StaleReason.NO_LEADER)
@@ -129,7 +129,7 @@ def test_clients_get_time_to_report_also_if_a_returning_server_first_denies_the_
     assert [False, False, True] == seen
 
 
-def test_a_stream_that_breaks_is_begun_anew(nomad, world, reader):
+def test_a_broken_stream_is_reopened(nomad, world, reader):
     """The lists are read again, and of the jobs only those that changed."""
     reader.step()
     nomad.events.append(None)
@@ -158,7 +158,7 @@ def test_a_stopped_job_is_watched_only_if_a_revert_stopped_it(nomad, world, read
     assert reads == nomad.paths().count("/v1/job/a%2Fb/versions")
 
 
-def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
+def test_a_hung_server_makes_the_jobs_stale(nomad, world, monkeypatch):
     """A probe notices it long before the silence of the stream does; the last counts stay."""
     monkeypatch.setattr("telemetry.exporting.polling.job_reader.PROBE_TIMEOUT_SECONDS", 1.0)
     reader = JobsReader(world.settings, world.reading)
@@ -183,7 +183,7 @@ def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
         ("/v1/jobs", (500, b"out of order"), "unreadable"),
     ],
 )
-def test_what_cannot_be_read_is_said_until_it_can(nomad, world, reader, path, answer, reason):
+def test_a_failing_read_is_reported_until_it_succeeds(nomad, world, reader, path, answer, reason):
     """No namespace counts as seen meanwhile, and the jobs are not forgotten."""
     reader.step()
     nomad.answers[path] = answer
@@ -200,7 +200,7 @@ def test_what_cannot_be_read_is_said_until_it_can(nomad, world, reader, path, an
     assert {("default",): world.clock.wall()} == results(world, workload.NAMESPACE_SEEN)
 
 
-def test_a_token_that_never_worked_is_said(nomad, world, reader):
+def test_a_token_that_never_worked_is_reported(nomad, world, reader):
     """There are no series of jobs, and two that say why."""
     nomad.answers["/v1/jobs"] = (403, b"Permission denied")
 
@@ -221,7 +221,7 @@ def test_a_namespace_that_is_created_later_is_watched(nomad, world, reader):
     assert 2 == nomad.paths().count("/v1/event/stream")
 
 
-def test_a_token_for_some_namespaces_watches_those_and_says_so(nomad, world, reader, caplog):
+def test_a_token_for_some_namespaces_watches_those_and_reports_the_limit(nomad, world, reader, caplog):
     """There is no stream for it, so a change comes from the lists."""
     add_job(nomad, "secret", "vault")
     nomad.allowed = {"default"}
@@ -236,7 +236,7 @@ def test_a_token_for_some_namespaces_watches_those_and_says_so(nomad, world, rea
     assert "only some namespaces" in caplog.text
 
 
-def test_a_namespace_that_the_token_loses_is_blindness(nomad, world, reader):
+def test_a_namespace_that_the_token_can_no_longer_read_is_stale(nomad, world, reader):
     """Nomad just leaves its jobs out of the lists. They stay as they were, and the others are still seen."""
     add_job(nomad, "shop", "web")
     reader.step()
@@ -252,7 +252,7 @@ def test_a_namespace_that_the_token_loses_is_blindness(nomad, world, reader):
 
 
 @pytest.mark.parametrize(("refused", "partial"), [({"*"}, {(): 1.0}), ({"*", "default"}, {})])
-def test_a_stream_that_is_refused_in_silence_is_replaced_by_lists(nomad, world, reader, monkeypatch, refused, partial):
+def test_a_silently_refused_stream_is_replaced_by_polling(nomad, world, reader, monkeypatch, refused, partial):
     """If the stream of one namespace opens, another namespace is denied; if none does, the server has no streams."""
     monkeypatch.setattr("telemetry.exporting.polling.event_stream.OPEN_SECONDS", 0.7)
     nomad.streams_silently = refused.__contains__
@@ -281,7 +281,7 @@ def test_a_change_that_the_stream_lost_is_found_and_counted(nomad, world, reader
     assert ({("default", "a/b", "g"): 2}, {(): differences}) == (running(world), world.of(exporter.DIFFERENCES_TOTAL))
 
 
-def test_a_reload_keeps_what_is_known(nomad, world, reader):
+def test_a_reload_keeps_the_known_jobs(nomad, world, reader):
     """The new reader goes on with the same jobs, and reads none of them again."""
     reader.step()
     known, again = world.region_state.workload, JobsReader(world.settings, world.reading)
@@ -305,7 +305,7 @@ PURGE = {"Namespace": "default", "JobID": "a/b", "TriggeredBy": "job-deregister"
         pytest.param(84, 0, (500, "broken"), 1, id="unreadable evaluations"),
     ],
 )
-def test_a_job_that_the_leader_lacks_is_lost_unless_it_left_a_trace(
+def test_a_missing_job_is_lost_unless_an_evaluation_shows_a_purge(
     nomad, world, reader, index, behind, evaluations, lost
 ):
     status, body = evaluations
@@ -333,7 +333,7 @@ def with_checks(nomad, count):
             nomad.answers[f"/v1/client/allocation/{allocation}/checks"] = (200, result)
 
 
-def test_checks_are_read_while_the_view_settles(nomad, world, reader):
+def test_checks_are_read_while_jobs_are_still_stale_after_an_election(nomad, world, reader):
     """Their results come from the clients, so they are current before the servers have all news."""
     with_checks(nomad, 1)
     reader.step()
@@ -346,7 +346,7 @@ def test_checks_are_read_while_the_view_settles(nomad, world, reader):
     assert 1 == sum(path.endswith("/checks") for path in nomad.paths())
 
 
-def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reader):
+def test_unreadable_checks_are_reported_and_do_not_page(nomad, world, reader):
     """After a minute the service is named as not watched."""
     with_checks(nomad, 1)
     reader.step()
@@ -364,7 +364,7 @@ def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reade
     assert ({("checks",): 1.0}, {}) == (results(world, workload.BLIND), results(world, workload.DOWN))
 
 
-def test_a_minority_without_a_leader_does_not_speak_for_the_cluster(nomad):
+def test_a_leaderless_minority_is_reported_as_an_unreachable_cluster(nomad):
     """The exporter may be cut off with it, so it says that it cannot reach the servers."""
     gone = [FakeNomad(name) for name in ("s2", "s3")]
     world = World(nomad, *gone)

@@ -99,8 +99,8 @@ def test_two_failures_are_no_crash_loop():
 
 
 @pytest.mark.parametrize(("is_enabled", "expected"), [(True, alerts.CRASH_LOOPING), (False, alerts.DEPLOYMENT_FAILED)])
-def test_a_crash_loop_reports_the_deployment_that_it_fails(is_enabled, expected):
-    """It also reports the missing allocation. A warning that is turned off hides no other."""
+def test_a_crash_loop_suppresses_the_warning_about_its_failed_deployment(is_enabled, expected):
+    """It also covers the missing allocation. A warning that is turned off hides no other."""
     life = serving()
     life.workload.alert_store.thresholds = Thresholds({(alerts.CRASH_LOOPING.name, "enabled"): is_enabled})
     life.deployment(90, "running")
@@ -159,7 +159,7 @@ def test_an_allocation_that_starts_ends_its_warning_although_another_is_missing(
     assert [alerts.ALLOCATIONS_MISSING] == [*warned(life, 600, 660)]
 
 
-def test_kills_that_a_page_has_reported_open_no_warning_after_the_recovery():
+def test_oom_kills_that_have_paged_open_no_warning_after_the_recovery():
     life = serving(1)
     crash(life, 100, 1, details=OOM)
     assert [alerts.JOB_DOWN] == [*warned(life, 100, 200)]
@@ -272,7 +272,7 @@ def test_a_periodic_job_is_bad_until_its_next_success_and_longer_after_a_relapse
     assert states == seen
 
 
-def test_a_run_that_a_drain_kills_has_failed():
+def test_a_run_that_a_drain_kills_counts_as_failed():
     """Nomad marks it as complete."""
     batch = Batch(Periodic=HOURLY)
     killed = {"main": bodies.TaskState("dead", Events=[bodies.TaskEvent("Killing"), bodies.TaskEvent("Killed")])}
@@ -281,7 +281,7 @@ def test_a_run_that_a_drain_kills_has_failed():
     assert "killed by a drain" in of_runs(batch, 3_720)[alerts.RUN_FAILED]
 
 
-def test_a_collected_run_that_nobody_saw_is_not_missed():
+def test_a_run_that_was_collected_unseen_does_not_count_as_missed():
     """The job's summary counts one child more than the state does."""
     batch = Batch(Periodic=HOURLY)
     first = batch.run(3_600, 3_605)

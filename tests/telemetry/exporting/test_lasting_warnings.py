@@ -67,7 +67,7 @@ def test_a_collected_failure_ends_with_the_next_version_or_deployment(failed, ve
 
 
 @pytest.mark.parametrize("later", [[], [deployment(30)]], ids=["without a deployment", "with one"])
-def test_a_collected_revert_warns_for_an_hour(failed, later):
+def test_a_reverted_deployment_warns_for_an_hour_even_after_garbage_collection(failed, later):
     workload = failed(REVERTED, 30, later)
 
     assert [True, True, False] == [warns(workload, at, 30, deployment(10), *later) for at in (5, 3_590, 3_610)]

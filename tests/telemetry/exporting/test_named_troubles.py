@@ -1,4 +1,4 @@
-"""Common troubles get a title that names them, and a message of Nomad reveals no secret."""
+"""Common failures get a title that names them, and a quoted message of Nomad reveals no secret."""
 
 import json
 
@@ -41,7 +41,7 @@ def with_database(task=None, meta=None, service=None):
 
 
 def report(region, job, at, status, event, name=""):
-    """Tell of an allocation whose task has *event*. With a *name*, it is a replacement that has never run."""
+    """Report an allocation whose task has *event*. With a *name*, it is a replacement that has never run."""
     region.index += 1
     nanoseconds = int((START + at) * 1e9)
     events = [bodies.TaskEvent(event[0], nanoseconds, DisplayMessage=event[1], FailsTask=status == "failed")]
@@ -89,7 +89,7 @@ def report(region, job, at, status, event, name=""):
         (None, {"outrider_depends_on": "other/d"}, False),
     ],
 )
-def test_dependencies_are_found_where_people_write_them(task, meta, is_found):
+def test_dependencies_are_found_in_env_config_templates_and_meta(task, meta, is_found):
     pages = with_database(task, meta).until(150, {"d": 100, "a": 103, "b": 104})
 
     named = "Job default/d is down, and 2 jobs that depend on it"
@@ -97,7 +97,7 @@ def test_dependencies_are_found_where_people_write_them(task, meta, is_found):
     assert "hunter2" not in repr(group_with(task))
 
 
-def test_a_computed_name_comes_from_the_catalog():
+def test_an_interpolated_service_name_is_resolved_from_the_catalog():
     region = with_database(
         meta={"outrider_depends_on": "db-eu"}, service={"Name": "db-${meta.site}", "Provider": "nomad"}
     )
@@ -184,7 +184,7 @@ def test_jobs_that_fail_with_one_message_get_it_as_their_title(kind, message, ti
     assert (title is None) == ("does not exist" in pages["blog"].cause)
 
 
-def test_the_message_of_one_job_is_not_quoted():
+def test_an_error_message_is_not_quoted_for_a_single_job():
     region = Region({"a": "", "b": ""})
     for job, at in (("a", 100), ("b", 300)):
         region.until(at)
@@ -206,7 +206,7 @@ def test_the_message_of_one_job_is_not_quoted():
         ("Template failed: cannot parse hunter2", "", True),
     ],
 )
-def test_one_job_gets_the_root_error_which_outranks_a_changed_variable(message, reason, is_variable_blamed):
+def test_a_specific_template_error_outranks_a_changed_variable(message, reason, is_variable_blamed):
     region = Region({"a": ""})
     region.until(100)
     region.evidence.variables = {("default", "a"): Cause(CauseKind.VARIABLE, "db", START + 99, namespace="default")}
@@ -246,7 +246,7 @@ def test_a_database_is_not_blamed_if_its_dependants_fail_with_its_message():
     st.lists(st.sampled_from(["failed", "to", "open:", "can't", "(x)", '"q"', "\n", "done."]), max_size=40),
     st.integers(0, 40),
 )
-def test_a_quotation_is_short_and_has_no_value(form, words, place):
+def test_a_quoted_message_is_short_and_hides_values(form, words, place):
     words.insert(place, form.format("swordfish"))
 
     text = plain_words(" ".join(words))
@@ -271,7 +271,7 @@ def test_a_quotation_is_short_and_has_no_value(form, words, place):
         ('{{ keyOrDefault "a" "b" }}', "", True),
     ],
 )
-def test_what_a_template_needs(text, variables, watches_consul):
+def test_a_template_reports_its_required_variables_and_its_use_of_consul(text, variables, watches_consul):
     template = Template(EmbeddedTmpl=text)
 
     assert (tuple(variables), watches_consul) == (template.variables, template.watches_consul)

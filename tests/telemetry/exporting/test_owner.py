@@ -1,12 +1,12 @@
-"""What owners say in the `meta` of their jobs."""
+"""The alert settings in a job's `meta`."""
 
 import pytest
 
 from telemetry.jobs.owner import Default, Owner, owner_of, problems
 
 
-def test_the_job_goes_before_defaults_and_later_defaults_before_earlier():
-    """By namespace and job pattern."""
+def test_job_meta_overrides_defaults_and_later_defaults_override_earlier_ones():
+    """Defaults match by namespace and job pattern."""
     defaults = (
         Default(settings={"team": "platform", "down_after": "1m"}),
         Default(namespace="shop", settings={"team": "shop"}),
@@ -33,7 +33,7 @@ def test_the_job_goes_before_defaults_and_later_defaults_before_earlier():
         ("owner", "me", "use one of outrider_team, outrider_severity, outrider_runbook, outrider_down_after"),
     ],
 )
-def test_a_value_that_cannot_be_understood_changes_nothing_and_is_named(name, value, wanted):
+def test_an_invalid_value_is_ignored_and_reported(name, value, wanted):
     """The problem says which setting, its value and what to write."""
     meta = {f"outrider_{name}": value}
 
@@ -44,7 +44,7 @@ def test_a_value_that_cannot_be_understood_changes_nothing_and_is_named(name, va
     assert wanted in problem
 
 
-def test_good_values_have_no_problem():
+def test_valid_values_are_accepted():
     """Every setting once."""
     meta = {
         "outrider_team": "shop",

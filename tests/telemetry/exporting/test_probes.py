@@ -1,4 +1,4 @@
-"""The probes on real sockets: what a refusal, a hang and a client's answer do to the statuses."""
+"""The probes on real sockets: how a refusal, a hang and a client's answer change the alerts about servers."""
 
 import json
 from contextlib import closing
@@ -30,7 +30,7 @@ def world(make):
 
 
 def probe(world, seconds):
-    """Take the probes' steps once a second; return the statuses quorum lost and unknown."""
+    """Take the probes' steps once a second; return the values of the series for a lost and an unknown quorum."""
     probes = [ServerProbe(server.target, world.settings, world.reading) for server in world.servers]
     probes.append(ClientsProbe(world.settings, world.reading))
     for _ in range(seconds):
@@ -65,7 +65,7 @@ def test_servers_that_refuse_connections_have_lost_the_quorum(world, caplog):
         ((403, b"Forbidden"), (None, 1)),
     ],
 )
-def test_a_client_from_nomads_list_tells_an_outage_from_isolation(world, client, answer, expected):
+def test_probing_a_client_distinguishes_an_outage_from_isolation(world, client, answer, expected):
     """It is asked only while no server answers, and never gets the token."""
     listed = world.servers[0].lists["/v1/nodes"][0]
     listed["Status"] = "ready"
@@ -82,8 +82,8 @@ def test_a_client_from_nomads_list_tells_an_outage_from_isolation(world, client,
     assert {HEALTH, LEADER} == client.asked_with(None) == set(client.paths())
 
 
-def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(world):
-    """A server that has just started lists nothing. Once the last good list is old, the status is unknown."""
+def test_the_empty_list_of_a_leaderless_server_does_not_clear_a_down_client(world):
+    """A server that has just started lists nothing. Once the last good list is old, the series are absent."""
     world.servers[0].lists["/v1/nodes"][0] |= {"Status": "down", "SchedulingEligibility": "eligible"}
     down = world.read_all().of(verdicts.CLIENT_DOWN)
     for server in world.servers:
@@ -98,7 +98,7 @@ def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(wo
 
 @pytest.mark.parametrize("status", [400, 401, 403])
 def test_servers_that_refuse_the_login_have_not_lost_the_quorum(world, status):
-    """The status is 0, so the rule on failed scrapes stays quiet too."""
+    """The series is 0, so the rule on failed scrapes stays quiet too."""
     probe(world, 1)
     for server in world.servers:
         server.answers[LEADER] = (status, b"no")
@@ -107,7 +107,9 @@ def test_servers_that_refuse_the_login_have_not_lost_the_quorum(world, status):
 
 
 @pytest.mark.parametrize(("by_server", "directly", "reached"), [(200, 0, True), (404, 200, True), (404, 0, False)])
-def test_a_zone_is_dead_only_if_neither_way_reaches_a_client(world, client, monkeypatch, by_server, directly, reached):
+def test_a_zone_is_unreachable_only_if_direct_and_forwarded_probes_both_fail(
+    world, client, monkeypatch, by_server, directly, reached
+):
     """The client gets no token."""
     found = {}
     world.servers[0].answers["/v1/node/n1"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
@@ -121,8 +123,8 @@ def test_a_zone_is_dead_only_if_neither_way_reaches_a_client(world, client, monk
     assert client.asked_with(None) == set(client.paths())
 
 
-def test_unanswered_probes_count_until_the_server_has_dropped_them(world):
-    """One frozen client does not take the room of the others."""
+def test_unanswered_probes_are_capped_until_the_server_has_dropped_them(world):
+    """One frozen client does not use up the connections for the others."""
     server = world.servers[0]
     server.answers["/v1/client/stats"] = (0, b"")
 
@@ -137,7 +139,7 @@ def test_unanswered_probes_count_until_the_server_has_dropped_them(world):
     assert ask("same")
 
 
-def test_beside_many_frozen_clients_checks_are_read_only_from_clients_that_answer(world, client):
+def test_many_frozen_clients_do_not_block_the_checks_of_a_healthy_one(world, client):
     server, path = world.servers[0], "/v1/client/allocation/{}/checks".format
     server.answers |= {path(each): (0, b"") for each in range(30)} | {path("well"): (200, b"{}")}
     server.answers["/v1/node/well"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())

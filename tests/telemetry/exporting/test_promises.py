@@ -305,7 +305,7 @@ def status(results):
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_an_exporter_that_keeps_restarting_has_the_same_verdicts_and_records():
+def test_an_exporter_that_keeps_restarting_has_the_same_statuses_and_records():
     """With its state, compared with one that never restarts, until Nomad drops the first task event."""
     compared = Counter()
     for seed in SEEDS:

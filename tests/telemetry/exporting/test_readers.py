@@ -1,4 +1,4 @@
-"""Reading real sockets: what each kind of trouble does to the series, and to nobody else's."""
+"""The readers on real sockets: each kind of failure affects only the series of its own server or source."""
 
 import logging
 import threading
@@ -25,11 +25,8 @@ def three():
     return FakeNomad("s1", leads=True), FakeNomad("s2"), FakeNomad("s3")
 
 
-def test_every_server_says_its_own_view(make):
-    """
-    Each has a leader, one is it, and all were reached; nothing is said of certificates that are not there. A server without
-    a leader would hold every read that is not stale for five seconds.
-    """
+def test_every_server_exports_its_own_view(make):
+    """The reads are stale reads, because a server without a leader would block any other read for five seconds."""
     world = make(*three())
 
     pauses = world.poll()
@@ -43,8 +40,8 @@ def test_every_server_says_its_own_view(make):
 
 
 @pytest.mark.parametrize("hangs", [True, False])
-def test_a_server_that_hangs_or_refuses_costs_only_its_own_series(make, hangs):
-    """A hung server is given up after the timeout, and its old values are not shown for fresh."""
+def test_a_server_that_hangs_or_refuses_loses_only_its_own_series(make, hangs):
+    """The read of a hung server times out, and its old values are dropped."""
     world = make(*three())
     world.poll()
     world.hang(0, hangs=hangs)
@@ -59,7 +56,7 @@ def test_a_server_that_hangs_or_refuses_costs_only_its_own_series(make, hangs):
 
 
 def test_ages_grow_from_the_last_success(make):
-    """The age of what was read of a server tells for how long it could not be."""
+    """The age shows for how long a server could not be read."""
     world = make(FakeNomad("s1"), FakeNomad("s2"))
     world.poll()
     world.hang(1)
@@ -71,8 +68,8 @@ def test_ages_grow_from_the_last_success(make):
     assert 7.0 == world.of(exporter.AGE_SECONDS)["s2", "leader"]
 
 
-def test_a_view_that_no_reader_renews_is_dropped(make):
-    """Should a reader be stuck, its server says nothing after two polls and their timeouts."""
+def test_a_stale_view_of_a_server_is_dropped(make):
+    """If a reader is stuck, the series of its server disappear after two polls and their timeouts."""
     world = make(FakeNomad("s1"))
     world.poll()
 
@@ -86,7 +83,7 @@ def test_a_view_that_no_reader_renews_is_dropped(make):
 
 
 def test_without_a_leader_servers_are_asked_every_second(make):
-    """All say so, and the end of a fail-over is not missed for a whole poll."""
+    """Otherwise the end of a failover could go unnoticed for a whole poll interval."""
     world = make(FakeNomad("s1", leader=""), FakeNomad("s2", leader=""))
 
     pauses = world.poll()
@@ -96,9 +93,7 @@ def test_without_a_leader_servers_are_asked_every_second(make):
 
 
 def test_a_change_of_leader_is_seen_at_the_next_poll(make, caplog):
-    """
-    The one that led says no, the new one says yes, and autopilot's word is the new one's; the log tells both, once.
-    """
+    """Autopilot's series move to the new leader, and both changes are logged once."""
     world = make(*three())
     world.poll()
     world.autopilot.step()
@@ -117,11 +112,11 @@ def test_a_change_of_leader_is_seen_at_the_next_poll(make, caplog):
     # While autopilot's body is its predecessor's, a new leader says nothing of healthy voters.
     assert {"s1": 2.0, "s3": 2.0} == between
     assert {"s1": 2.0, "s2": 2.0, "s3": 2.0} == world.of(outrider.RAFT_VOTERS_HEALTHY)
-    told = [record.getMessage() for record in caplog.records]
-    assert ["server leads no longer server=s1 term=2", "server leads server=s2 term=2"] == told
+    logged = [record.getMessage() for record in caplog.records]
+    assert ["server leads no longer server=s1 term=2", "server leads server=s2 term=2"] == logged
 
 
-def test_an_unhealthy_autopilot_is_an_answer(make):
+def test_an_unhealthy_autopilot_is_not_a_read_failure(make):
     """429 carries the usual body: not healthy, one healthy voter of two."""
     world = make(FakeNomad("s1", leads=True))
     world.servers[0].healthy = False
@@ -135,7 +130,7 @@ def test_an_unhealthy_autopilot_is_an_answer(make):
 
 
 def test_without_a_leader_autopilot_is_not_asked(make):
-    """It would hang for five seconds, and what it said of the former leader is let go."""
+    """The read would hang for five seconds. The series of the former leader are dropped."""
     world = make(FakeNomad("s1", leads=True))
     world.poll()
     world.autopilot.step()
@@ -150,7 +145,7 @@ def test_without_a_leader_autopilot_is_not_asked(make):
 
 
 def test_the_leader_is_preferred_and_another_server_takes_over(make):
-    """Lists come from the leader; when it fails at one, a follower gives it and is said to."""
+    """If the leader fails to return a list, a follower returns it, and the series get the follower's name."""
     follower, leader = FakeNomad("s1"), FakeNomad("s2", leads=True)
     world = make(follower, leader)
     world.poll()
@@ -179,7 +174,7 @@ def test_lists_are_read_at_most_every_thirty_seconds(make):
 
 
 def test_a_list_that_did_not_change_is_not_read_again(make):
-    """One item tells the index; only a new one makes the exporter read the whole."""
+    """A request for one item shows the index. The whole list is read only if the index is new."""
     world = make(FakeNomad("s1", leads=True))
     world.poll()
     world.lists.step()
@@ -215,10 +210,10 @@ def test_a_long_list_is_read_page_by_page(make):
     assert 4 == world.servers[0].paths().count("/v1/nodes")
 
 
-def test_a_csi_plugin_that_fails_is_told_with_its_volumes(make):
-    """
-    Only what is missing has a series; more healthy than expected is no trouble. All volumes of a plugin fail together, so
-    that they are one series. Their index stays the same, and the list is read again all the same.
+def test_a_failing_csi_plugin_is_exported_with_its_volumes(make):
+    """Only missing instances have a series, and all volumes of a plugin share one.
+
+    The list of volumes is read again although its index stays the same.
     """
     server = FakeNomad("s1", leads=True)
     server.lists["/v1/plugins"] = [csi_plugin("ebs"), csi_plugin("nfs", nodes=(4, 3))]
@@ -249,7 +244,7 @@ def test_a_csi_plugin_that_fails_is_told_with_its_volumes(make):
 
 
 def test_csi_series_are_bounded(make):
-    """However many plugins fail, 50 of them are told of, the same ones each time."""
+    """However many plugins fail, the same 50 are exported each time."""
     server = FakeNomad("s1", leads=True)
     names = [f"plugin-{number:03}" for number in range(200)]
     server.lists["/v1/plugins"] = [csi_plugin(name, controllers=(0, 1), nodes=(0, 3)) for name in reversed(names)]
@@ -263,8 +258,8 @@ def test_csi_series_are_bounded(make):
 
 
 @pytest.mark.parametrize("answer", [(404, b""), (400, b"no filters here")])
-def test_evaluations_are_counted_here_where_the_server_cannot(make, answer):
-    """The counts are the same, whoever counts."""
+def test_evaluations_are_counted_locally_if_the_server_cannot_count_them(make, answer):
+    """Both ways give the same counts."""
     world = make(FakeNomad("s1", leads=True))
     world.poll()
     world.lists.step()
@@ -279,10 +274,8 @@ def test_evaluations_are_counted_here_where_the_server_cannot(make, answer):
     assert 5 == len(counted_there)
 
 
-def test_what_the_token_does_not_allow_is_said_once(make, caplog):
-    """
-    403 is told once with the rule that is needed, whichever servers say it; what is open to all is still exported.
-    """
+def test_a_missing_permission_is_logged_once(make, caplog):
+    """The line names the policy rule that is needed. Data that needs no token is still exported."""
     caplog.set_level(logging.INFO)
     world = make(*three())
     for server in world.servers:
@@ -291,16 +284,16 @@ def test_what_the_token_does_not_allow_is_said_once(make, caplog):
     world.poll()
     world.poll()
 
-    told = [record.getMessage() for record in caplog.records]
-    assert 1 == len(told)
-    assert 'agent { policy = "read" }' in told[0]
+    logged = [record.getMessage() for record in caplog.records]
+    assert 1 == len(logged)
+    assert 'agent { policy = "read" }' in logged[0]
     assert {"s1": 1.0, "s2": 1.0, "s3": 1.0} == world.of(outrider.SERVER_HAS_LEADER)
     assert {} == world.of(outrider.SERVER_IS_LEADER)
     assert 1.0 == world.of(exporter.SOURCE_DENIED)["self"]
 
 
-def test_a_denied_list_is_asked_of_one_server(make):
-    """Another one would say the same."""
+def test_a_denied_list_is_not_retried_on_other_servers(make):
+    """They would deny it too."""
     world = make(*three())
     for server in world.servers:
         server.answers["/v1/nodes"] = DENIED
@@ -313,8 +306,8 @@ def test_a_denied_list_is_asked_of_one_server(make):
     assert {} != world.of(exporter.JOBS)
 
 
-def test_a_reader_that_was_told_to_end_takes_nothing_down(make):
-    """What a former reader brings late does not stand for what its successor read."""
+def test_a_stopped_reader_discards_its_results(make):
+    """A late result must not overwrite what its successor has read."""
     world = make(FakeNomad("s1", leads=True))
     stop = threading.Event()
     reading = Reading(world.region_state, Journal(), world.clock, stop)
@@ -337,18 +330,18 @@ def test_a_reader_that_was_told_to_end_takes_nothing_down(make):
     assert {} == world.of(outrider.NODES_DRAINING)
 
 
-def test_every_server_is_spoken_to_with_the_settings_of_all():
+def test_requests_to_a_server_use_the_shared_settings_without_region_and_namespace():
     """Scheme, token and timeouts are kept; region and namespace of the environment are not."""
     api = ApiSettings(token="t", region="far", namespace="mine", ca_cert="ca.pem")
     settings = ExporterSettings(servers=(Target(name="a", address="h:1"),), scheme="https", api=api)
 
     found = settings.api_of(settings.servers[0], 7.0)
 
-    results = attrgetter("address", "token", "region", "namespace", "ca_cert", "timeout_seconds")(found)
-    assert ("https://h:1", "t", "", "", "ca.pem", 7.0) == results
+    fields = attrgetter("address", "token", "region", "namespace", "ca_cert", "timeout_seconds")(found)
+    assert ("https://h:1", "t", "", "", "ca.pem", 7.0) == fields
 
 
-def test_trouble_is_told_when_it_begins_and_when_it_is_over(make, caplog):
+def test_a_hung_server_is_logged_once_and_again_when_it_recovers(make, caplog):
     """Three polls of a server that hangs are one line, and its return is another."""
     caplog.set_level(logging.INFO)
     world = make(FakeNomad("s1"))
@@ -359,12 +352,12 @@ def test_trouble_is_told_when_it_begins_and_when_it_is_over(make, caplog):
 
     world.poll()
 
-    told = [
+    logged = [
         record.getMessage().partition(" error=")[0]
         for record in caplog.records
         if "server leads" not in record.getMessage()
     ]
-    assert ["server does not answer server=s1", "server answers again server=s1"] == told
+    assert ["server does not answer server=s1", "server answers again server=s1"] == logged
 
 
 @pytest.mark.parametrize(
@@ -376,8 +369,8 @@ def test_trouble_is_told_when_it_begins_and_when_it_is_over(make, caplog):
         (b'{"stats": {}}', {}),
     ],
 )
-def test_a_malformed_answer_is_a_failure_of_that_source_alone(make, body, known):
-    """The leader is still known, and the failure counted; but for a client, which knows of a leader by hearsay."""
+def test_a_malformed_answer_fails_only_its_own_source(make, body, known):
+    """The leader is still known, unless the agent is a client. The failure is counted."""
     world = make(FakeNomad("s1"))
     world.servers[0].answers["/v1/agent/self"] = (200, body)
 
@@ -402,8 +395,8 @@ def test_the_token_is_sent_and_never_logged(make, caplog):
     assert "a-secret" not in repr(world.settings)
 
 
-def test_servers_can_change(make):
-    """What is known of a server that stays is kept, one that goes is gone, and a new one begins at nothing."""
+def test_changing_the_servers_keeps_the_state_of_those_that_stay(make):
+    """A removed server loses its series, and a new one starts as unreachable."""
     first, second, third = three()
     world = make(first, second)
     world.poll()
@@ -419,8 +412,8 @@ def test_servers_can_change(make):
     }
 
 
-def test_an_expired_certificate_is_told_of_and_so_is_a_renewed_one(make, tmp_path):
-    """The API is refused once a certificate has expired, and its end is still said; a minute later the new one's."""
+def test_certificate_expiry_is_exported_before_and_after_a_renewal(make, tmp_path):
+    """An expired certificate makes the API unreachable, but is still read. A renewal shows within a minute."""
     authority = Authority(tmp_path)
     context = plain_context(authority.expired("server"), server_side=True)
     own = authority.certificate("cli")

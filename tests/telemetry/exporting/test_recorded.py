@@ -1,10 +1,11 @@
-"""The exporter reads the answers of a real Nomad 2.0.5 off a socket, with their status and headers, as they were recorded.
+"""The exporter reads the recorded responses of a real Nomad 2.0.5 from a socket, with their status and headers.
 
-Recorded of what it reads: at rest all seven sources, the count of evaluations and the first page of a list; without a
-leader who leads, the server's own view, autopilot's refusal, nodes and jobs; with ACLs and no token who leads, and the
-refusals of all but deployments. Not recorded, and made up from what is in `test_readers`: deployments and evaluations
-without a leader, the refusal of deployments, the count of one status, autopilot's 429, the pages after the first, and the
-lists of CSI.
+Recorded in an idle cluster: all seven sources, the count of evaluations and the first page of a list. Without a leader:
+the leader's address, the server's own view, autopilot's error, nodes and jobs. With ACLs and no token: the leader's
+address, and every refusal except that of deployments.
+
+Not recorded, and made up as in `test_readers`: deployments and evaluations without a leader, the refusal of
+deployments, the count of one status, autopilot's 429, the later pages, and the CSI lists.
 """
 
 from contextlib import closing
@@ -58,11 +59,8 @@ def shown(values):
     return {labels[-1]: value for labels, value in values.items() if value}
 
 
-def test_a_leader_at_rest_is_understood_whole(make):
-    """
-    Every source is read without a failure, and each figure is the recorded one; 18 evaluations, whatever the filter. Each
-    status and each state of a node has a series, be it 0.
-    """
+def test_every_source_of_an_idle_leader_is_exported(make):
+    """The recording counts 18 evaluations for any filter. Each status has a series, even if it is 0."""
     world = make(RecordedNomad("s2", AT_REST)).read_all()
 
     indexes = outrider.RAFT_LAST_INDEX, outrider.RAFT_COMMIT_INDEX, outrider.RAFT_APPLIED_INDEX
@@ -98,11 +96,8 @@ def test_evaluations_are_read_as_a_list_where_the_server_does_not_count(make):
     assert {"blocked": 1.0, "complete": 16.0, "pending": 1.0} == shown(world.of(exporter.EVALUATIONS))
 
 
-def test_a_server_without_a_leader_is_understood(make):
-    """
-    It says that it has none, its term, and since when; what it still knows of nodes and jobs is read, and autopilot,
-    which would hang, is not asked.
-    """
+def test_a_server_without_a_leader_exports_its_own_view(make):
+    """Its term, last contact, nodes and jobs are read. Autopilot is not asked, because it would hang."""
     world = make(RecordedNomad("s1", NO_LEADER)).read_all()
 
     assert {"s1": 0.0} == world.of(outrider.SERVER_HAS_LEADER) == world.of(outrider.SERVER_IS_LEADER)
@@ -118,8 +113,8 @@ def test_a_server_without_a_leader_is_understood(make):
     assert {"deployments", "evaluations", "plugins", "volumes"} == world.failed()
 
 
-def test_autopilot_without_a_leader_says_nothing_of_health(make):
-    """A server that still calls another one its leader, while autopilot's answer is that there is none."""
+def test_autopilot_health_is_absent_without_a_leader(make):
+    """The server still names a leader, but autopilot answers that there is none."""
     world = make(RecordedNomad("s2", AT_REST | {Source.AUTOPILOT.path: NO_LEADER[Source.AUTOPILOT.path]})).read_all()
 
     assert {"autopilot"} == world.failed()
@@ -127,8 +122,8 @@ def test_autopilot_without_a_leader_says_nothing_of_health(make):
     assert {"s2": 3.0} == world.of(outrider.RAFT_VOTERS)
 
 
-def test_what_a_token_does_not_allow_is_known_as_that(make):
-    """Without one only the leader is known; every other source is denied, and no series is made up for it."""
+def test_sources_that_need_a_token_are_reported_as_denied(make):
+    """Without a token, only the leader is known. A denied source gets no series."""
     world = make(RecordedNomad("s2", NO_TOKEN)).read_all()
 
     denied = {source.value: float(source in {Source.SELF, Source.AUTOPILOT, *LISTS}) for source in Source}
@@ -139,7 +134,7 @@ def test_what_a_token_does_not_allow_is_known_as_that(make):
 
 
 @pytest.mark.parametrize("source", LISTS[:-2], ids=lambda source: source.value)
-def test_the_index_that_tells_of_a_change_is_in_each_list(source):
+def test_each_list_has_an_index_header(source):
     """Without it every list would be read whole each time."""
     with closing(RecordedNomad("s2", AT_REST)) as server, NomadApi(ApiSettings(address=server.url)) as api:
         found = api.get(source.path, {"per_page": 1}, stale=True)
@@ -148,7 +143,7 @@ def test_the_index_that_tells_of_a_change_is_in_each_list(source):
     assert found.known_leader is True
 
 
-def test_a_page_says_where_the_next_one_begins():
+def test_pagination_follows_the_next_token():
     """The recorded first page of two jobs names the third, and the client asks on from there."""
     server = RecordedNomad("s2", {"/v1/jobs": "api/jobs-paged"})
     with closing(server), NomadApi(ApiSettings(address=server.url)) as api:

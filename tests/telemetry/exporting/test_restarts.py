@@ -172,7 +172,7 @@ def test_the_reboot_is_named_although_nomad_has_dropped_its_events():
     assert "Client nuc was rebooted" in machine.wait(40).pages()["a"].cause
 
 
-def test_a_failure_long_before_the_boot_gets_the_time_but_not_the_name():
+def test_a_failure_long_before_a_reboot_gets_the_grace_but_is_not_blamed_on_it():
     machine = Machine().exit("a", 1).wait(5).reboot(3_600)
 
     assert {} == machine.wait(119).pages()

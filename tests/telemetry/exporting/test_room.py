@@ -68,32 +68,32 @@ class Nomad:
         ({"NodePool": "gpu"}, {}, ""),
     ],
 )
-def test_only_a_client_that_could_run_the_job_is_named(other, group, hint):
+def test_the_hint_names_only_a_client_that_could_run_the_job(other, group, hint):
     allocations = [taking(700), taking(150, ClientStatus="complete")]
 
     assert TOO_LITTLE + hint == Nomad([client("c1"), client("c2", **other)], allocations, **group).text()
 
 
 @pytest.mark.parametrize(("namespace", "holder"), [("shop", "Job shop/db"), ("bank", "A job in another namespace")])
-def test_the_holder_of_a_port_is_named_within_the_namespace(namespace, holder):
+def test_the_job_that_holds_a_port_is_named_only_within_its_namespace(namespace, holder):
     networks = [{"ReservedPorts": [{"Value": 443}]}]
     nomad = Nomad([client("c1")], [taking(10, 443, Namespace=namespace)], Networks=networks)
 
     assert f"{holder} holds port 443 on c1." == nomad.text()
 
 
-def test_a_prestart_task_shares_the_room_of_the_main_tasks_and_a_sidecar_does_not():
+def test_a_sidecar_adds_to_the_needed_cpu_but_a_prestart_task_does_not():
     prestart = {"Hook": "prestart"}
     tasks = [task(400), task(300, Lifecycle=prestart), task(100, Lifecycle=prestart | {"Sidecar": True})]
 
     assert TOO_LITTLE == Nomad([client("c1")], [taking(700)], Tasks=tasks).text()
 
 
-def test_a_part_of_the_allocations_gives_no_figure_for_the_free_room():
+def test_free_capacity_is_omitted_if_there_are_too_many_allocations():
     assert "It needs 500 MHz of CPU." == Nomad([client("c1")], [taking(1)] * (ALLOCATIONS_MAX + 1)).text()
 
 
-def test_serve_reads_only_while_a_job_lacks_room_and_keeps_no_outdated_figure(monkeypatch, caplog):
+def test_serve_reads_capacity_only_while_a_job_is_unplaced_and_drops_stale_figures(monkeypatch, caplog):
     nomad = Nomad([client("c1")], [taking(700)])
     monkeypatch.setattr(room_reader, "Reader", lambda _: nomad)
     monkeypatch.setattr(room_reader, "answering_server", lambda *_: "s1")

@@ -21,7 +21,7 @@ def key(metric):
     return metric.name.removeprefix("outrider_job_")
 
 
-def test_a_failed_run_counts_for_an_hour_or_until_a_later_run_succeeds():
+def test_a_failed_run_counts_until_a_later_run_succeeds():
     """Children count under their parent, and the last result stays for as long as it is the last."""
     batch = Batch(Periodic=HOURLY)
     batch.run(1.0, 10.0)
@@ -48,7 +48,7 @@ def test_a_periodic_job_is_late_when_its_time_passes_without_a_run():
     assert "late_seconds" not in batch.results(3_701.0)
 
 
-def test_a_start_that_fell_into_a_run_is_not_missed():
+def test_a_launch_skipped_by_prohibit_overlap_is_not_late():
     """With prohibit_overlap Nomad skips it; the next one after the run's end counts."""
     batch = Batch(Periodic=HOURLY_ALONE)
     batch.run(3_600.0, 8_000.0)
@@ -75,7 +75,7 @@ def test_a_first_run_without_a_client_waits_with_nomads_reason(spec):
 
 
 def test_a_running_prestart_task_does_not_hide_a_pending_main_task():
-    """Nomad calls the allocation running. A poststop task that waits for its turn is no trouble."""
+    """Nomad calls the allocation running. A poststop task that waits for its turn does not count as waiting."""
     batch = Batch()
     waiting = TaskState("pending", Events=[TaskEvent("Template", DisplayMessage="Missing: a variable")])
     states = {"before": TaskState("running", StartedAt=moment(2.0)), "main": waiting}
@@ -89,7 +89,7 @@ def test_a_running_prestart_task_does_not_hide_a_pending_main_task():
     assert "run_waiting_seconds" not in batch.results(611.0)
 
 
-def test_an_allocation_that_its_client_never_reports_waits():
+def test_an_allocation_that_its_client_never_reports_counts_as_waiting():
     """It has no task states at all."""
     batch = Batch()
     batch.allocation(1.0, "job", "pending", created=1.0, states={})
@@ -99,7 +99,7 @@ def test_an_allocation_that_its_client_never_reports_waits():
     ]
 
 
-def test_a_run_that_works_through_its_allocations_does_not_wait():
+def test_a_run_does_not_count_as_waiting_while_one_of_its_allocations_runs():
     """Only some of them fit at a time. The wait begins when the last one that fitted has ended."""
     batch = Batch(count=3)
     batch.allocation(1.0, "job", "running", created=1.0)
@@ -144,7 +144,7 @@ def test_a_run_without_a_client_makes_the_next_start_late():
     assert 100.0 == batch.results(7_300.0)["late_seconds"]
 
 
-def test_a_first_run_that_hangs_blocks_from_the_first_skipped_start():
+def test_a_hung_first_run_counts_as_blocking_from_the_first_skipped_launch():
     """Registering the job again does not reset the age. Stopping the run ends it."""
     batch = Batch(Periodic=HOURLY_ALONE)
     run = batch.run(3_600.0, 3_601.0, "running")
@@ -288,7 +288,7 @@ def test_the_earliest_of_several_schedules_counts():
 
 
 def test_results_outlive_collected_runs():
-    """A failure does not resolve with the garbage. A new exporter does not take the missing runs for missed ones."""
+    """Garbage collection resolves no failure. A new exporter does not take the missing runs for missed ones."""
     batch = Batch(Periodic=HOURLY)
     runs = [batch.run(3_600.0 * hour, 3_600.0 * hour + 5, "complete" if hour < 4 else "failed") for hour in range(1, 5)]
     before = batch.results(14_500.0)
@@ -334,8 +334,8 @@ def test_collected_runs_take_no_memory():
     assert len(seen) < 300
 
 
-def test_a_job_with_alerts_off_has_no_series_of_trouble():
-    """Its last start and duration stay for the dashboards."""
+def test_a_job_with_alerts_off_exports_only_its_last_start_and_duration():
+    """The dashboards need both."""
     batch = Batch(Periodic=HOURLY)
     batch.run(1.0, 10.0, "failed")
 

@@ -108,7 +108,7 @@ def test_a_dead_sidecar_is_named_and_pages_nobody():
     assert (1, "sidecar") == (stage.results[series.SIDECARS_DOWN].value, stage.results[series.SIDECARS_DOWN].labels[3])
 
 
-def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
+def test_a_sidecar_that_fails_every_allocation_causes_one_page_that_names_it():
     """With Nomad's default restarts, the main task of each replacement runs for a little over 30 s."""
     stage = Stage(others=["sidecar"], attempts=2, restart_delay=17)
     nomad, results = stage.nomad, []
@@ -129,7 +129,7 @@ def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
     assert "Task sidecar failed: exit code 1." in results[paged.index(True)][1]
 
 
-def test_a_sidecar_that_never_ends_its_allocation_keeps_a_page_open_for_45_s_more():
+def test_a_restarting_sidecar_delays_the_recovery_by_45_s():
     """From then on it is a warning."""
     stage = Stage(others=["sidecar"], attempts=99, restart_delay=40)
     stage.crash()
@@ -192,7 +192,7 @@ def test_a_replacement_that_is_stopped_during_its_start_does_not_end_the_grace()
     assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 16, 32)]
 
 
-def test_short_runs_never_join_into_service_whichever_events_nomad_has_dropped():
+def test_short_runs_never_count_as_serving_even_if_nomad_has_dropped_events():
     """The exporter starts at each second of a crash loop of a group that has never served."""
     for second in range(70, 110):
         nomad = SimulatedGroup(Random(0))
@@ -290,7 +290,7 @@ def test_a_restart_remembers_a_stop_that_nomad_has_forgotten():
 
 
 @pytest.mark.parametrize(("served", "has_check", "fires"), [(40, False, False), (20, False, True), (40, True, True)])
-def test_a_recovery_during_blindness_ends_the_page_in_the_next_grace(served, has_check, fires):
+def test_a_proven_unseen_recovery_ends_the_page_during_the_next_grace_period(served, has_check, fires):
     """Nomad's times prove it, unless it was short or depends on checks, of which Nomad keeps no history."""
     stage = Stage(has_check=has_check, restart_delay=50)
     nomad, watcher = stage.nomad, stage.watcher
@@ -304,7 +304,7 @@ def test_a_recovery_during_blindness_ends_the_page_in_the_next_grace(served, has
     assert fires == watcher.fires(stage.after(15))
 
 
-def test_a_recovery_during_blindness_ends_no_page_if_the_job_has_failed_again():
+def test_an_unseen_recovery_does_not_end_the_page_if_the_job_has_failed_again():
     """The replacement crashed a few seconds ago, so its own page is not due yet."""
     stage = Stage(restart_delay=50)
     nomad, watcher = stage.nomad, stage.watcher
@@ -320,7 +320,7 @@ def test_a_recovery_during_blindness_ends_no_page_if_the_job_has_failed_again():
 
 
 def test_a_group_that_first_becomes_healthy_after_a_crash_loop_is_not_paged():
-    """Nomad's word that it is healthy is about the present run."""
+    """Nomad's healthy mark applies only to the present run."""
     stage = Stage(restart_delay=15, lifetime=1)
     stage.nomad.lifetime = NEVER
     stage.after(25)
@@ -329,8 +329,8 @@ def test_a_group_that_first_becomes_healthy_after_a_crash_loop_is_not_paged():
 
 
 @pytest.mark.parametrize(("created", "is_known"), [(1, False), (0, True)])
-def test_a_purge_of_which_only_an_evaluation_tells_ends_the_job(created, is_known):
-    """Unless the job was registered again after it."""
+def test_a_deregister_evaluation_alone_removes_the_job(created, is_known):
+    """A job that was registered again afterwards stays."""
     life = Life()
     life.job()
     purge = bodies.Evaluation("default", "web", CreateIndex=created, TriggeredBy="job-deregister")
@@ -382,7 +382,7 @@ def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_r
     assert [True, False] == [stage.watcher.fires(stage.after(seconds)) for seconds in (19, 4)]
 
 
-def test_a_stopped_allocation_does_not_finish_the_recovery_that_a_crashed_one_began():
+def test_a_stopped_allocation_does_not_count_towards_a_recovery():
     """Together they run for more than 30 s."""
     stage = Stage(count=2, restart_delay=40)
     nomad = stage.nomad
@@ -397,7 +397,7 @@ def test_a_stopped_allocation_does_not_finish_the_recovery_that_a_crashed_one_be
     assert "down" == stage.state_after(8)[0]
 
 
-def test_a_stop_from_before_the_outage_that_is_read_late_does_not_end_a_page():
+def test_a_stop_before_the_outage_does_not_end_the_page_when_it_is_read_late():
     """The versions are read only when a group is in trouble, here while the exporter waits for clients to report."""
     stage = Stage()
     nomad, watcher = stage.nomad, stage.watcher
@@ -416,7 +416,7 @@ def test_a_stop_from_before_the_outage_that_is_read_late_does_not_end_a_page():
     assert watcher.fires(stage.after(1))
 
 
-def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
+def test_a_stopped_allocation_on_a_dead_client_does_not_count_as_serving():
     """Nomad leaves it "running", also when the client is down."""
     life = Life()
     life.job()
@@ -427,7 +427,7 @@ def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
 
 
 @pytest.mark.parametrize(("healthy", "down"), [(True, 1.0), (None, None)])
-def test_a_short_first_run_is_service_if_nomad_called_it_healthy(healthy, down):
+def test_a_short_first_run_counts_as_serving_if_nomad_marked_it_healthy(healthy, down):
     """The job's `min_healthy_time` may be a second."""
     life = Life()
     life.job()
@@ -452,7 +452,7 @@ def test_time_on_a_disconnected_client_does_not_end_a_page():
 
 
 def test_the_labels_of_an_open_page_do_not_change():
-    """With another team, the first one would be told "resolved"."""
+    """If the team changed, the first team would get a "resolved"."""
     life = Life()
     life.job(meta={"outrider_team": "shop"})
     life.allocation(1.0, "running")

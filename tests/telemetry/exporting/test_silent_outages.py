@@ -193,7 +193,7 @@ def test_a_replacement_that_fails_ends_the_grace_even_if_the_old_task_still_ran(
 
 
 @pytest.mark.parametrize("goes_on", [False, True])
-def test_a_template_loop_that_has_paged_warns_only_if_it_goes_on(goes_on):
+def test_a_template_loop_that_has_paged_warns_only_if_it_continues(goes_on):
     def state(ago, events):
         status = "running" if events[-1].Type == "Started" else "pending"
         return allocation(OLD, events, status, changed=ago)
@@ -219,7 +219,7 @@ def test_a_template_loop_that_has_paged_warns_only_if_it_goes_on(goes_on):
 
 
 @pytest.mark.parametrize("old", [ended(DesiredStatus="evict"), DRAINED, ended(DesiredDescription=LOST)])
-def test_an_old_allocation_that_a_restarted_client_reports_again_is_no_cause(old):
+def test_an_old_allocation_is_not_blamed_when_a_restarted_client_reports_it_again(old):
     old = replace(old, ModifyTime=(NOW - 60) * NS, NextAllocation="later")
     state = replace(task([event("Started", 800)]), State="dead", FinishedAt=datetime.fromtimestamp(NOW - 61, UTC))
     later = allocation(801, [], "complete", changed=61, TaskStates={"app": state}, DesiredStatus="stop")
@@ -275,7 +275,7 @@ def test_a_job_that_vanishes_with_nomads_data_pages_until_it_serves_again(restar
 
 
 @pytest.mark.parametrize(("index", "stays"), [(1, True), (NOW, False)], ids=["data is lost", "purged"])
-def test_only_a_purge_ends_an_open_page(index, stays):
+def test_a_purge_ends_an_open_page_but_data_loss_does_not(index, stays):
     workload = watched(SCENES["crash"][0])
     before = alerts(workload)
 

@@ -22,7 +22,7 @@ from tests.telemetry.exporting.world import World
 
 @pytest.fixture
 def world():
-    """An exporter's board."""
+    """An exporter with one server."""
     nomad = FakeNomad("s1", leads=True)
     made = World(nomad)
     yield made
@@ -43,8 +43,8 @@ def test_the_state_is_written_when_the_exporter_stops(world, tmp_path):
     assert [("shop", "backup")] == [each.subject for each in read_saved_state(path).records]
 
 
-@pytest.mark.parametrize(("has_file", "results"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
-def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, tmp_path, has_file, results):
+@pytest.mark.parametrize(("has_file", "metric"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
+def test_a_check_that_fails_across_two_restarts_pages_only_with_the_state_file(world, tmp_path, has_file, metric):
     """Deployments do not wait for it. The first restart ends before the check has been read."""
     stage, path = Stage(has_check=True), tmp_path / "state.json"
     nomad, watcher = stage.nomad, stage.watcher
@@ -58,13 +58,15 @@ def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, 
         watcher.start(read_saved_state(path) if has_file else None)
         watcher.compare()
 
-    assert {results} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
+    assert {metric} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
 
 
 @pytest.mark.parametrize(
     ("has_file", "is_stopped", "is_paged"), [(True, False, True), (False, False, False), (True, True, False)]
 )
-def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tmp_path, has_file, is_stopped, is_paged):
+def test_a_group_whose_allocations_were_collected_pages_only_with_the_state_file(
+    world, tmp_path, has_file, is_stopped, is_paged
+):
     """It has no deployments, and its allocation is collected while no exporter runs. A stop makes it a new group."""
     stage, path = Stage(), tmp_path / "state.json"
     nomad, watcher = stage.nomad, stage.watcher
@@ -98,7 +100,7 @@ def test_a_stop_and_start_that_no_exporter_saw_ends_the_page(is_stopped, fires):
 
 
 @pytest.mark.parametrize(("passes_again", "fires"), [(False, True), (True, False)])
-def test_a_restart_does_not_begin_the_wait_for_a_failing_check_again(world, tmp_path, passes_again, fires):
+def test_a_restart_does_not_reset_the_timer_of_a_failing_check(world, tmp_path, passes_again, fires):
     """It fails for 25 s before two restarts. If it passes at the first read after them, a new failure starts from zero."""
     stage, path = Stage(has_check=True), tmp_path / "state.json"
     nomad, watcher = stage.nomad, stage.watcher
@@ -117,7 +119,7 @@ def test_a_restart_does_not_begin_the_wait_for_a_failing_check_again(world, tmp_
     assert fires == watcher.fires(stage.after(12))
 
 
-def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
+def test_the_saved_state_keeps_jobs_that_this_process_has_not_seen():
     """The job may be stopped, or in a namespace that the token cannot read now."""
     stage = Stage(has_check=True)
     stage.nomad.check_passes = False
@@ -133,7 +135,7 @@ def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
     [b"cluster: production", b'{"version": 3, "passed": []}', b"\xff", b'{"a":' + b"[" * 100_000],
     ids=range(4),
 )
-def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content):
+def test_a_file_that_is_not_a_state_file_is_refused(tmp_path, content):
     """The error names it."""
     (tmp_path / "other").write_bytes(content)
 
@@ -157,7 +159,7 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
 
 
 @pytest.mark.parametrize("fault", ["crash", "check", "collected"])
-def test_without_its_state_a_page_goes_on_if_nomad_has_called_the_group_healthy(fault):
+def test_a_page_survives_a_lost_state_if_nomad_had_marked_the_group_healthy(fault):
     """There is no second in which the rule sees its end."""
     stage = Stage(has_check=True)
     nomad, watcher = stage.nomad, stage.watcher

@@ -28,7 +28,7 @@ def started_with_a_failing_check():
 
 
 @pytest.mark.parametrize(("passes", "state"), [(True, "down"), (False, "serving")])
-def test_nomads_word_proves_that_a_check_passed_during_blindness(passes, state):
+def test_a_healthy_allocation_proves_that_its_check_passed_unseen(passes, state):
     """The check fails before and after. Nomad calls the allocation healthy only if it passed in between."""
     stage = started_with_a_failing_check()
     nomad = stage.nomad

@@ -19,7 +19,7 @@ WITHOUT_LIST = 'namespace "*" { policy = "read" }'
     ],
     ids=["the shipped policy", "no right to list", "a closer namespace", "other paths"],
 )
-def test_a_variable_that_was_never_listed(rules, is_warned):
+def test_a_missing_variable_warns_only_if_the_token_could_list_it(rules, is_warned):
     with living(1) as world:
         world.region.policy = rules
         Job(world.region, "web", variable="nomad/jobs/web").submit()

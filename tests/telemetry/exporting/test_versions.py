@@ -1,4 +1,4 @@
-"""The exporter reads what the leader of each version of Nomad answers with.
+"""The exporter parses the leader's responses of each version of Nomad.
 
 `nomad-bodies/VERSION.json` has the bodies of a healthy cluster of three servers and two clients by path. Of lists it has
 the first item, of `agent/self` the statistics and the member.

@@ -1,4 +1,4 @@
-"""What the exporter makes of the life of jobs: events in, series out."""
+"""The exporter turns Nomad's events about jobs into series."""
 
 import gzip
 from pathlib import Path
@@ -36,13 +36,13 @@ def life():
     return made
 
 
-def test_a_group_that_runs_has_its_counts_and_no_more(life):
-    """Wanted, running and pending; nothing of trouble."""
+def test_a_healthy_group_exports_only_its_counts(life):
+    """The counts are wanted, running and pending."""
     assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.results(60.0)
 
 
-def test_a_job_that_went_with_the_garbage_is_forgotten(life):
-    """Nomad collects a finished job that nobody stopped, and tells it by another word than an operator's purge."""
+def test_a_garbage_collected_job_is_forgotten(life):
+    """Nomad collects a finished job that nobody stopped. The event has another type than that of a purge."""
     gone = Job(ID="web", Namespace="default", Type="service", JobModifyIndex=1)
     life.workload.apply([Event("JobBatchDeregistered", 99, Payload(job=gone))], START + 200.0)
 
@@ -50,14 +50,14 @@ def test_a_job_that_went_with_the_garbage_is_forgotten(life):
 
 
 def test_a_group_whose_last_allocation_died_is_down_after_half_a_minute(life):
-    """0 at once, so that other alerts give way, and 1 when it lasts."""
+    """The series is 0 at once, which suppresses other alerts, and 1 once the outage has lasted."""
     life.allocation(100.0, "failed", failed=(100.0,))
 
     assert [0.0, 0.0, 1.0] == [life.results(at)["down"] for at in (101.0, 129.0, 131.0)]
 
 
-def test_failures_that_were_an_outage_end_with_it(life):
-    """A crash loop that was told as an outage is not told again once the job runs."""
+def test_the_failures_of_an_outage_are_cleared_when_it_ends(life):
+    """A crash loop that has paged is not reported again once the job runs."""
     life.allocation(100.0, "pending", failed=(100.0, 102.0, 104.0))
     assert 1.0 == life.results(131.0)["down"]
 
@@ -100,7 +100,7 @@ def test_a_task_that_lives_for_seconds_between_crashes_is_down(life):
 
 
 @pytest.mark.parametrize("count", [0, 1])
-def test_a_group_that_nobody_wants_is_not_down(life, count):
+def test_a_stopped_or_scaled_to_zero_group_is_not_down(life, count):
     """Scaling to zero and stopping the job are no outage."""
     life.job(99.0, count=0, stop=bool(count))
     life.allocation(100.0, "complete", desired="stop")
@@ -145,8 +145,8 @@ def test_a_drain_may_replace_the_only_allocation(life):
     assert 1.0 == life.results(432.0)["down"]
 
 
-def test_failures_count_over_restarts_and_replacements_until_it_runs_well(life):
-    """One row of failures for each place of the group, whatever allocation has it; five good minutes end it."""
+def test_failures_add_up_across_restarts_and_replacements_until_five_healthy_minutes(life):
+    """Consecutive failures are counted for each slot of the group, across its allocations."""
     life.job(90.0, count=2)
     life.allocation(90.0, "running", name="b1", slot=1)
     life.allocation(100.0, "pending", failed=(100.0,))
@@ -171,8 +171,8 @@ def test_a_task_out_of_memory_is_counted_for_an_hour(life):
     assert "oom_kills" not in life.results(3_701.0)
 
 
-def test_an_allocation_that_never_starts_grows_old():
-    """Its age counts from its placement, and it is missed once it should have started."""
+def test_an_allocation_that_never_starts_is_pending_and_then_missing():
+    """Its age counts from its placement. It is missing once it should have started."""
     life = Life()
     life.job()
     life.allocation(1.0, "pending", created=1.0)
@@ -182,7 +182,7 @@ def test_an_allocation_that_never_starts_grows_old():
     assert {("service",): 1.0} == life.results(302.0)["missing"]
 
 
-def test_allocations_lost_with_their_client_say_so(life):
+def test_missing_allocations_are_labelled_if_their_client_is_lost(life):
     """So that a lost client is one notification and not one for each job."""
     life.job(99.0, count=2)
     life.allocation(100.0, "running", name="a2", slot=1)
@@ -195,8 +195,8 @@ def test_allocations_lost_with_their_client_say_so(life):
     assert {("service",): 1.0} == life.results(131.0)["missing"]
 
 
-def test_a_failed_allocation_of_a_system_job_is_missed():
-    """Once for each client, however often Nomad tried."""
+def test_a_failed_allocation_of_a_system_job_counts_as_missing():
+    """It counts once for each client, however often Nomad tried."""
     life = Life()
     life.job(kind="system")
     life.allocation(1.0, "running", NodeID="n1")
@@ -209,8 +209,8 @@ def test_a_failed_allocation_of_a_system_job_is_missed():
     assert {("system",): 1.0} == results["missing"]
 
 
-def test_a_deployment_says_since_when_it_makes_no_progress(life):
-    """Under way, waiting for promotion, failed; a good one says nothing."""
+def test_a_deployment_exports_its_time_without_progress(life):
+    """It may be running, waiting for promotion or failed. A successful deployment has no series."""
     life.deployment(100.0, "running")
     assert {("running",): 10.0} == life.results(110.0)["deployment_seconds"]
 
@@ -224,8 +224,8 @@ def test_a_deployment_says_since_when_it_makes_no_progress(life):
     assert "deployment_seconds" not in life.results(211.0)
 
 
-def test_a_deployment_that_was_rolled_back_is_told_for_an_hour(life):
-    """The good one that Nomad makes of the former version does not hide it; the owner's next one does."""
+def test_a_rolled_back_deployment_is_exported_for_an_hour(life):
+    """The successful deployment of the revert does not hide it, but the owner's next deployment does."""
     life.deployment(100.0, "failed", description="Failed due to progress deadline - rolling back to job version 0")
     life.deployment(110.0, "successful", name="d2", created=2, healthy=1)
 
@@ -248,8 +248,8 @@ def test_an_exporter_that_starts_late_knows_since_when_a_job_is_down():
     assert [0.0, 1.0] == [late.results(at)["down"] for at in (9.0, 11.0)]
 
 
-def test_a_group_at_its_autoscalers_maximum_says_since_when(life):
-    """From the job's change that brought it there, until it is smaller or may be larger."""
+def test_a_group_exports_its_time_at_the_autoscalers_maximum(life):
+    """The time counts from the change that reached the maximum, until the count is below it again."""
     life.job(100.0, count=2, scaling=Limits(Max=2, Enabled=True))
     life.job(150.0, count=3, scaling=Limits(Max=2, Enabled=True))
     assert 100.0 == life.results(200.0)["at_maximum_seconds"]
@@ -259,8 +259,8 @@ def test_a_group_at_its_autoscalers_maximum_says_since_when(life):
     assert "at_maximum_seconds" not in life.results(211.0)
 
 
-def test_the_owner_of_a_job_decides():
-    """Team, severity and page are labels, the patience is theirs, and `off` leaves the counts alone."""
+def test_job_meta_sets_the_team_and_delay_and_can_turn_alerts_off():
+    """Team and severity become labels. With alerts off, only the counts remain."""
     life = Life(defaults=(Default(job="w*", settings={"team": "web", "severity": "page"}),))
     life.job(meta={"outrider_team": "shop", "outrider_down_after": "5m", "outrider_severity": "?"})
     life.allocation(1.0, "running", healthy=True)
@@ -290,8 +290,8 @@ OF_TROUBLE = (
 )
 
 
-def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
-    """Three series a group, and at most twenty more in trouble."""
+def test_a_failing_group_exports_every_series_within_the_promised_limit():
+    """Each group has three series, and at most twenty more while it fails."""
     life, seen = Life(), {}
 
     def look(at):
@@ -319,8 +319,8 @@ def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_no_more_groups_are_followed_than_promised():
-    """Jobs beyond are counted; one that is stopped makes room."""
+def test_jobs_beyond_the_group_limit_are_counted_as_left_out():
+    """A stopped job makes room, but a skipped job returns only with the next lists."""
     life = Life()
     for number in range(GROUPS_MAX + 2):
         life.job(name=f"job-{number}")
@@ -347,8 +347,8 @@ def test_a_name_is_exported_while_it_differs_from_the_id(kind):
     assert "name" not in life.results(902.0)
 
 
-def test_a_label_is_left_out_where_it_says_nothing(life):
-    """Prometheus' text format, with the signs of names escaped."""
+def test_empty_labels_are_omitted_and_values_are_escaped(life):
+    """The output is in Prometheus' text format."""
     life.job(50.0, name='a"b')
 
     text = life.workload.text(1_800_000_060.0)

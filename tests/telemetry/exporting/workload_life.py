@@ -1,4 +1,4 @@
-"""Jobs, allocations and deployments as events have them, for tests that let a workload live."""
+"""Feeds a workload with events about jobs, allocations and deployments."""
 
 from datetime import UTC, datetime
 
@@ -48,7 +48,7 @@ class Life:
         self._apply(at, Payload(job=job), "JobDeregistered" if stop else "JobRegistered")
 
     def allocation(self, at, status, *, name="a1", created=0.0, started=None, failed=(), job="web", slot=0, **more):
-        """Tell of an allocation; *failed* are the times at which its task ended with code 1."""
+        """Report an allocation; *failed* are the times at which its task ended with code 1."""
         self.index += 1
         events = [
             event

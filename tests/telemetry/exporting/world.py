@@ -1,4 +1,4 @@
-"""An exporter's readers around servers that are faked: the test takes their steps."""
+"""An exporter's readers against fake servers. The test runs each step."""
 
 from dataclasses import replace
 

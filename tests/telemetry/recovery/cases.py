@@ -357,7 +357,7 @@ def first_run_hangs(region, network, name):
     run.live()[0].finish()
 
 
-# Outrider's own blindness.
+# What Outrider cannot watch.
 
 
 def _denial(network, source):

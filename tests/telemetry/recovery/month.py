@@ -172,8 +172,8 @@ def expect_level(days):
     filled = days[FILLING_DAYS - 1 :]
     longest = max(filled, key=lambda each: each.uptime_days)
     unbroken = [each for each in filled if 0 <= longest.number - each.number <= longest.uptime_days - FILLING_DAYS / 2]
-    for what, interval in (("state_bytes", filled), ("memory_bytes", unbroken)):
-        sizes = [getattr(each, what) for each in interval]
+    for what, compared in (("state_bytes", filled), ("memory_bytes", unbroken)):
+        sizes = [getattr(each, what) for each in compared]
         if (third := len(sizes) // 3) >= MEDIAN_DAYS_MIN:
             early, late = median(sizes[:third]), median(sizes[-third:])
             assert late - early <= GROWTH_MAX[what], f"{what} grows from {early:,.0f} to {late:,.0f}"

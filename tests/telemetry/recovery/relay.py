@@ -18,7 +18,7 @@ class Prometheus:
         """The time, the value and the last increase of each series of `outrider_alert`."""
         self._recent = deque()
         self._evaluated = {}
-        """The time and the value of each judgement that is older than the overlap, by alert and process."""
+        """The time and the value of each evaluation that is older than the overlap, by alert and process."""
 
     def scrape(self, instance, samples, now):
         evaluated = {}
@@ -38,11 +38,13 @@ class Prometheus:
         firing = {}
         for (instance, values), (at, value, increase) in sorted(self._records.items(), key=lambda each: each[1][1]):
             is_own = BY_NAME[values[0]].is_own
-            results = (
+            evaluations = (
                 self._evaluated.get((values[0], each), (0, 0)) for each in ([instance] if is_own else self._instances)
             )
-            evaluated = max((each for at, each in results if now - at < RETENTION_SECONDS + OVERLAP_SECONDS), default=0)
-            if value >= evaluated or (at == now and increase > 0 and not is_own):
+            evaluated_at = max(
+                (each for at, each in evaluations if now - at < RETENTION_SECONDS + OVERLAP_SECONDS), default=0
+            )
+            if value >= evaluated_at or (at == now and increase > 0 and not is_own):
                 labels = dict(zip(ALERT.labels, values, strict=True), instance=instance * is_own, argument="", text="")
                 cause = labels.pop("cause")
                 firing[frozenset(each for each in labels.items() if each[1])] = cause

@@ -65,7 +65,7 @@ class Subject:
     grace_until: float = 0.0
     is_released: bool = False
     patience: float = 0.0
-    """The extra time that the service's last trouble may cost."""
+    """The extra time that the service's last problem may cost."""
 
     @property
     def outage(self):
@@ -120,10 +120,10 @@ class Judge:
         for subject in self._subjects.values():
             self._measure(subject, can_see=sees_quorum if subject.name == QUORUM else is_running and has_leader)
         for message in self.world.person.received[self._read :]:
-            self._evaluate_message(message)
+            self._judge_message(message)
         self._read = len(self.world.person.received)
         for subject in self._subjects.values():
-            self._evaluate_silence(subject, is_running=is_running)
+            self._judge_silence(subject, is_running=is_running)
 
     def finish(self):
         world = self.world
@@ -161,14 +161,14 @@ class Judge:
         if outage.watched_seconds >= NOTICED_SECONDS and outage.open_seconds is None:
             outage.open_seconds = 0.0
 
-    def _evaluate_message(self, message):
+    def _judge_message(self, message):
         is_first = message.key not in self._keys
         self._keys.add(message.key)
         for alert in message.alerts:
             if subject := self._subjects.get(_subject_of(alert)):
-                self._evaluate_alert(subject, alert, message, is_first=is_first)
+                self._judge_alert(subject, alert, message, is_first=is_first)
 
-    def _evaluate_alert(self, subject, alert, message, *, is_first):
+    def _judge_alert(self, subject, alert, message, *, is_first):
         least = 0.0 if subject.name == QUORUM else PAGE_SECONDS - TICK_SECONDS
         pageable = [
             each for each in subject.outages if min(each.ended + STEADY_SECONDS, message.at) - each.counts_from >= least
@@ -183,7 +183,7 @@ class Judge:
         if outage and not alert.is_firing and subject.serving_since == math.inf and not self._has_page(subject):
             assert message.key not in outage.page_keys, f'false "resolved": {subject.name} is still down'
 
-    def _evaluate_silence(self, subject, *, is_running):
+    def _judge_silence(self, subject, *, is_running):
         """Assert that no outage waits longer for its message than the way to the person allows."""
         problem = self._problem(subject)
         waiting = [each for each in subject.outages if each.open_seconds is not None and self._lacks(subject, each)]
@@ -221,7 +221,7 @@ class Judge:
         return not outage.is_reported or (outage is subject.outage and subject.serving_since == math.inf)
 
     def _problem(self, subject):
-        """Return the extra time that the present trouble may cost after its end, or None if a message can pass."""
+        """Return the extra time that the present problem may cost after its end, or None if a message can pass."""
         world, service = self.world, self.world.service
         if world.delivery is Delivery.DIRECT:
             is_away = not (world.alertmanager.is_running and world.alertmanager.is_reachable)

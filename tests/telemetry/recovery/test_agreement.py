@@ -151,7 +151,7 @@ def check_intervals(past, job):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_four_readers_agree(tmp_path, seed):
+def test_the_page_the_report_why_and_ok_to_stop_agree(tmp_path, seed):
     seen = Counter()
     with recording(tmp_path, seed) as past:
         services = [Service(past.world, f"web-{number}") for number in range(6)]

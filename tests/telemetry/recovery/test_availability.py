@@ -67,7 +67,7 @@ def near(seconds, slack=0.1):
     return pytest.approx(seconds, abs=slack)
 
 
-def test_an_outage_counts_from_its_start_until_the_run_that_recovered(past):
+def test_an_outage_counts_from_its_start_until_the_job_runs_again(past):
     job = past.job(meta={"outrider_team": "shop"})
     job.live()[0].crash(delay=100)
     past.run(50)
@@ -91,7 +91,7 @@ def test_an_interruption_too_short_to_page_counts_even_without_alerts(past):
     assert near(2) == past.of(job).down_seconds
 
 
-def test_a_replacement_is_forgiven_only_if_it_succeeds(past):
+def test_a_replacement_counts_as_down_time_only_if_it_fails(past):
     job = past.job(progress_seconds=200)
     job.submit()
     past.run(60)
@@ -106,7 +106,7 @@ def test_a_replacement_is_forgiven_only_if_it_succeeds(past):
 
 
 @pytest.mark.parametrize(("ran", "down"), [(5, 60 + 5 + 40), (15, 40)])
-def test_a_replacement_that_crashes_at_its_start_has_not_succeeded(past, ran, down):
+def test_a_replacement_that_crashes_at_its_start_counts_as_down_time(past, ran, down):
     job = past.job()
     job.submit(waits_for="a variable")
     past.run(60)
@@ -118,7 +118,7 @@ def test_a_replacement_that_crashes_at_its_start_has_not_succeeded(past, ran, do
     assert (near(down), 1) == (past.of(job).down_seconds, past.of(job).outages)
 
 
-def test_an_outage_that_paged_stays_when_its_checks_are_forgotten(past):
+def test_an_outage_that_paged_still_counts_after_its_check_is_removed(past):
     job = past.job(provider="nomad")
     job.passes = never
     past.run(200)
@@ -172,7 +172,7 @@ def test_a_short_wait_for_room_is_down_time(past):
     assert near(26) == past.of(job).down_seconds
 
 
-def test_a_replacement_that_is_given_up_has_not_succeeded(past):
+def test_a_replacement_that_is_stopped_before_it_starts_counts_as_down_time(past):
     job = past.job()
     job.submit(waits_for="a variable")
     past.run(60)
@@ -184,7 +184,7 @@ def test_a_replacement_that_is_given_up_has_not_succeeded(past):
 
 @pytest.mark.parametrize(("is_watched", "versions", "unknown"), [(True, 1, 0), (False, 1, 60), (False, 2, 160)])
 def test_the_time_before_a_job_existed_is_not_unknown(past, is_watched, versions, unknown):
-    """Only a job's first version tells its age. Otherwise it may be as old as the last view without it."""
+    """Only a job's first version shows its age. Otherwise it may be as old as the last view without it."""
     if not is_watched:
         past.world.first.stop()
     past.run(100)
@@ -234,7 +234,7 @@ def test_a_job_that_never_served_has_no_availability(past):
 
 
 @pytest.mark.parametrize("source", ["token", "network", "namespace"])
-def test_time_without_a_view_is_unknown(past, source):
+def test_time_without_access_to_nomad_is_unknown(past, source):
     job = past.job()
     past.world.network.deny(source)
     past.run(100)
@@ -258,7 +258,7 @@ def test_a_job_on_a_disconnected_client_is_unknown(past):
     assert (0, near(190, 15)) == (past.of(job).down_seconds, past.of(job).unknown_seconds)
 
 
-def test_a_replacement_whose_client_disconnects_before_it_serves_is_not_forgiven(past):
+def test_a_replacement_whose_client_disconnects_before_it_serves_does_not_count_as_up(past):
     job = past.job(provider="nomad", disconnects=True, progress_seconds=140)
     job.submit()
     job.passes = never
@@ -350,7 +350,7 @@ def test_a_stop_on_a_dead_client_does_not_hide_the_crash_of_the_last_allocation(
     assert [near(crashed_at)] == [each.start for each in past.outages(job)]
 
 
-def test_a_client_that_dies_after_it_confirmed_the_stop_leaves_the_grace(past):
+def test_the_grace_remains_if_the_client_dies_after_it_confirmed_the_stop(past):
     job = past.job()
     [old] = job.live()
     past.region.change(old.client, is_eligible=False)
@@ -370,7 +370,7 @@ def test_checks_that_cannot_be_read_are_unknown(past):
 
 
 @pytest.mark.parametrize("provider", ["nomad", "consul"])
-def test_a_failing_check_stays_down_after_a_restart_during_its_recovery(past, provider):
+def test_the_down_time_of_a_failing_check_survives_a_restart_during_its_recovery(past, provider):
     job = past.job(provider=provider)
     job.passes = never
     past.run(100)
@@ -419,7 +419,7 @@ def test_a_restart_during_a_recovery_keeps_the_end_of_the_outage(past, provider)
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_restart_during_a_slow_deployment_pages_nobody(past, count):
-    """The new process judges the job before it has read a check."""
+    """The new process evaluates the job before it has read a check."""
     job = past.job(provider="nomad", count=count)
     past.run(300)  # A younger job would still have the grace of its first allocation.
     job.submit(passes=never)
@@ -458,7 +458,7 @@ def test_a_job_that_nomad_lost_is_down(past):
     assert (AvailabilityState.DOWN, near(0, SLACK)) == (past.of(job).state, past.of(job).up_seconds)
 
 
-def test_a_deleted_file_gets_every_job_again_and_the_lost_time_is_unknown(past):
+def test_a_deleted_history_file_is_rebuilt_and_the_lost_time_is_unknown(past):
     calm, job = past.job("calm"), past.job()
     job.live()[0].crash(delay=1_000)
     past.run(100)
@@ -469,9 +469,9 @@ def test_a_deleted_file_gets_every_job_again_and_the_lost_time_is_unknown(past):
     assert (near(100, 2 * SLACK), AvailabilityState.UP) == (past.of(calm).unknown_seconds, past.of(calm).state)
 
 
-def test_an_evaluation_passes_only_the_jobs_that_changed(past):
+def test_an_evaluation_gives_the_history_only_the_jobs_that_changed(past):
     jobs, passed = [past.job(f"web-{number}") for number in range(3)], set()
-    past.world.first.region_state.workload.recorder = lambda evaluated: passed.update(evaluated.jobs)
+    past.world.first.region_state.workload.recorder = lambda evaluation: passed.update(evaluation.jobs)
     jobs[0].live()[0].crash()
     past.run(120)
 
@@ -513,7 +513,7 @@ def test_a_run_is_listed_while_it_runs_and_when_it_is_killed(past):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_down_time_is_true_in_all_time_that_was_seen(tmp_path, seed):
+def test_down_time_matches_the_real_outages_in_the_observed_time(tmp_path, seed):
     with recording(tmp_path, seed) as past:
         random, world = past.world.random, past.world
         jobs = [past.job(f"web-{number}", restarts=1_000) for number in range(3)]
@@ -553,7 +553,7 @@ def test_down_time_is_true_in_all_time_that_was_seen(tmp_path, seed):
 
 
 @pytest.mark.parametrize("is_restarted", [True, False])
-def test_an_outage_whose_start_nomad_has_forgotten_leaves_the_time_before_it_up(past, is_restarted):
+def test_an_outage_is_not_dated_back_when_nomad_drops_its_first_event(past, is_restarted):
     """Nomad keeps ten events for each task, so the old failure of another task outlasts the outage's first one."""
     job = past.job(tasks=("main", "proxy"), restarts=1_000)
     job.live()[0].crash("proxy")
@@ -572,7 +572,7 @@ def test_an_outage_whose_start_nomad_has_forgotten_leaves_the_time_before_it_up(
     assert past.world.records({"alert": "NomadJobDown"})
 
 
-def test_a_late_report_about_a_replaced_allocation_is_no_newer_success(past):
+def test_a_late_report_of_a_replaced_allocation_does_not_resolve_a_newer_failed_run(past):
     """Its client returns after the next run has failed."""
     job = Job(past.region, "sync", "batch", period=86_400.0, restarts=0).submit()
     first = job.run()

@@ -130,7 +130,7 @@ def test_a_buffered_recovery_resolves_on_time(world, scene):
     assert [False] == scene.pages()
 
 
-def test_a_failing_read_holds_a_page_for_two_seconds_and_is_logged(world, scene, monkeypatch, caplog):
+def test_a_failing_read_delays_a_page_by_two_seconds_and_is_logged(world, scene, monkeypatch, caplog):
     scene.start()
     monkeypatch.setattr(JobLists, "indexes", fail)
 

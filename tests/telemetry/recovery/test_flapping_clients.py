@@ -24,7 +24,7 @@ def outage(world, seconds=25):
     world.run(20)
 
 
-def test_the_third_outage_names_the_client(world):
+def test_the_third_outage_opens_a_warning_that_names_the_client(world):
     outage(world)
     outage(world)
     assert {} == world.firing
@@ -51,7 +51,7 @@ def _rare(world):
 
 
 @pytest.mark.parametrize("act", [_planned, _notified, _rare])
-def test_some_outages_do_not_count(world, act):
+def test_planned_notified_and_rare_outages_do_not_count(world, act):
     for _ in range(3):
         act(world)
         world.run(20)

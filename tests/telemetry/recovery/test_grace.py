@@ -167,7 +167,7 @@ def test_a_drain_that_waits_for_a_dead_replacement_until_its_deadline_gets_no_gr
 
 @pytest.mark.parametrize("fails", FAILURES)
 @pytest.mark.parametrize("shares_client", [True, False])
-def test_the_failure_of_an_earlier_drain_leaves_the_grace(past, fails, shares_client):
+def test_a_failure_in_an_earlier_drain_does_not_cancel_the_grace(past, fails, shares_client):
     _, first, last = pair(past, shares_client=shares_client, provider="nomad")
     mark(fails(past, drained, first), is_healthy=False)
     past.run(90)
@@ -176,7 +176,7 @@ def test_the_failure_of_an_earlier_drain_leaves_the_grace(past, fails, shares_cl
 
 
 @pytest.mark.parametrize("fails", FAILURES)
-def test_a_fix_is_a_new_rollout(past, fails):
+def test_a_new_rollout_after_a_failed_one_gets_a_grace_period(past, fails):
     job, first, last = pair(past, provider="nomad")
     begin_rollout(job)
     fails(past, updated, first)
@@ -185,7 +185,7 @@ def test_a_fix_is_a_new_rollout(past, fails):
     assert ([], 0) == take_last(past, updated, last)
 
 
-def test_a_fix_keeps_its_grace_while_the_earlier_rollout_goes_on_crashing(past):
+def test_a_new_rollout_keeps_its_grace_while_the_earlier_one_keeps_crashing(past):
     job, first, last = pair(past, restarts=1_000)
     begin_rollout(job)
     job.crashes = lambda allocation: allocation.slot == first.slot
@@ -196,7 +196,7 @@ def test_a_fix_keeps_its_grace_while_the_earlier_rollout_goes_on_crashing(past):
     assert ([], 0) == take_last(past, updated, last)
 
 
-def test_a_replacement_that_became_healthy_after_its_crash_leaves_the_grace(past):
+def test_a_replacement_that_became_healthy_after_its_crash_does_not_cancel_the_grace(past):
     job, first, last = pair(past, provider="nomad")
     new = crashes(past, drained, first)
     new.start()
@@ -208,7 +208,7 @@ def test_a_replacement_that_became_healthy_after_its_crash_leaves_the_grace(past
     assert ([], 0) == take_last(past, drained, last)
 
 
-def test_a_second_attempt_that_became_healthy_has_a_grace_when_it_is_drained_in_turn(past):
+def test_a_rescheduled_replacement_that_became_healthy_gets_a_grace_period_when_drained(past):
     job = past.job(restarts=0, reschedule_seconds=2)
     new = drained(job.live()[0])
     past.run(5)
@@ -221,7 +221,7 @@ def test_a_second_attempt_that_became_healthy_has_a_grace_when_it_is_drained_in_
     assert [] == take_last(past, drained, second)[0]
 
 
-def test_a_replacement_that_is_still_starting_leaves_the_grace(past):
+def test_a_replacement_that_is_still_starting_does_not_cancel_the_grace(past):
     job, first, last = pair(past)
     job.waits_for = SLOW
     drained(first)
@@ -266,7 +266,7 @@ def test_a_replacement_that_had_to_wait_for_a_client_gets_no_grace(past, waits, 
 
 
 @pytest.mark.parametrize("disconnects", [True, False])
-def test_the_run_after_a_client_has_returned_unseen_is_no_down_time(past, disconnects):
+def test_a_client_that_returns_unseen_causes_no_down_time(past, disconnects):
     """The history of `search` in the random drill 955513.
 
     Its client hangs during an election, and returns while `serve` is denied. The task runs throughout, and crashes 25 s

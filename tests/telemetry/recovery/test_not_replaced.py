@@ -58,7 +58,7 @@ def test_the_warning_and_why_say_that_no_replacement_comes(settings, rest):
         assert not warning.shared_incident, "the message of the client's incident would hide the sentence"
 
 
-def test_a_system_job_has_no_replacement_to_wait_for():
+def test_the_warning_about_a_system_job_does_not_mention_a_replacement():
     with living(1) as world:
         _, warning = disconnected(world, {"Disconnect": {"LostAfter": SIX_HOURS}}, "system")
 

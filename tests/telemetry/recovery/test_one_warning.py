@@ -6,7 +6,7 @@ from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import World
 
 
-def test_the_collected_allocation_of_a_failed_deployment_is_no_new_fault():
+def test_collecting_the_allocation_of_a_failed_deployment_opens_no_second_warning():
     world = World(1)
     with world.network.installed():
         world.first.start()
@@ -27,7 +27,7 @@ def test_the_collected_allocation_of_a_failed_deployment_is_no_new_fault():
         assert world.records({"alert": "NomadJobAllocationsMissing"})
 
 
-def test_a_kill_of_the_only_task_warns_once_the_group_has_served_again_for_30_seconds():
+def test_an_oom_kill_of_the_only_task_warns_once_the_group_has_served_again_for_30_s():
     """Limit 10 of the promises. Until then, the outage could still become a page."""
     world = World(1)
     with world.network.installed():

@@ -148,7 +148,7 @@ def test_a_deliberate_act_ends_the_alert_of_a_client(act):
         incident.expect_end(ending, ACT_SECONDS)
 
 
-def test_a_plugin_whose_jobs_are_purged_loses_its_alert():
+def test_the_alert_of_a_plugin_ends_when_the_plugin_is_removed():
     with living(FIRST) as world:
         incident = Incident(world, named("plugin_fails"))
         incident.open()

@@ -9,7 +9,7 @@ from tests.telemetry.recovery.world import living
 
 @pytest.mark.parametrize("reads_peer", [True, False], ids=["with the peer's state", "after a timeout"])
 @pytest.mark.parametrize("seconds", [5, 25, 45, 60])
-def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_peer, seconds):
+def test_a_returning_serve_does_not_warn_of_failures_that_have_paged(monkeypatch, reads_peer, seconds):
     with living(1) as world:
         world.second.start()
         job = Job(world.region, "web", restarts=1_000, restart_seconds=10).submit()
@@ -29,7 +29,7 @@ def test_it_does_not_warn_of_the_failures_that_have_paged(monkeypatch, reads_pee
 
 
 @pytest.mark.parametrize("seconds", [25, 35])
-def test_it_accepts_the_recovery_that_ended_the_page(seconds):
+def test_a_returning_serve_accepts_the_recovery_that_ended_the_page(seconds):
     """Otherwise the next short failure would count as part of the old outage."""
     with living(1) as world:
         world.second.start()

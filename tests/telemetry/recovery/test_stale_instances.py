@@ -32,7 +32,7 @@ def warnings(world):
 
 @each_provider
 @pytest.mark.parametrize("act", [Job.submit, Job.stop, Job.purge, lambda job: job.region.drop(job)])
-def test_the_warning_has_one_command_for_the_one_instance(world, provider, act):
+def test_the_warning_has_the_command_that_removes_the_instance(world, provider, act):
     allocation = sticky(world, provider)
 
     act(allocation.job)
@@ -78,7 +78,7 @@ def test_a_job_without_alerts_is_silent_also_after_its_stop(world, provider):
 
 
 @pytest.mark.parametrize(("provider", "count"), [("nomad", 1), ("consul", 0)])
-def test_an_allocation_that_was_never_seen_may_be_of_another_cluster_in_consul(world, provider, count):
+def test_an_instance_of_an_unknown_allocation_warns_in_nomad_but_not_in_consul(world, provider, count):
     world.first.stop()
     world.region.drop(sticky(world, provider).job)
     world.first.start()
@@ -86,7 +86,7 @@ def test_an_allocation_that_was_never_seen_may_be_of_another_cluster_in_consul(w
     assert count == len(warnings(world))
 
 
-def test_a_critical_instance_gets_no_traffic(world):
+def test_a_critical_instance_gets_no_warning(world):
     job = sticky(world, "consul").job
 
     job.stop()
@@ -96,7 +96,7 @@ def test_a_critical_instance_gets_no_traffic(world):
 
 
 @pytest.mark.parametrize("has_consul_survived", [False, True])
-def test_a_lost_client_keeps_its_instances_in_consul(world, has_consul_survived):
+def test_the_consul_instances_of_a_lost_client_get_no_warning(world, has_consul_survived):
     client = sticky(world, "consul").client
 
     world.region.kill_client(client)
@@ -107,7 +107,7 @@ def test_a_lost_client_keeps_its_instances_in_consul(world, has_consul_survived)
 
 
 @pytest.mark.parametrize("act", [Job.submit, Job.purge])
-def test_a_large_catalog_costs_neither_requests_nor_time(world, monkeypatch, act):
+def test_a_large_catalog_needs_few_requests_and_delays_no_warning(world, monkeypatch, act):
     for number in range(80):
         Job(world.region, f"a-{number}", provider="nomad").submit()
     act(sticky(world, "nomad").job)

@@ -26,9 +26,9 @@ class Pool:
 
     def ask(self, **options):
         """Return the exit code, and the effects that the answer names."""
-        self.status = ok_to_stop(self.region, self.first, **options)
-        text = " ".join((self.status.reason, *self.status.notes))
-        return self.status.code, *(each for each in Effect if each.value in text)
+        self.verdict = ok_to_stop(self.region, self.first, **options)
+        text = " ".join((self.verdict.reason, *self.verdict.notes))
+        return self.verdict.code, *(each for each in Effect if each.value in text)
 
     def drain(self, job):
         job.live()[0].migrate()
@@ -58,7 +58,7 @@ def test_a_job_needs_a_second_allocation_unless_only_the_agent_restarts(pool, pr
     ("passing", "answer"),
     [({0}, (Code.NO, Effect.GOES_DOWN)), ({1}, YES), ({0, 1}, YES), ((), (Code.YES, Effect.ALREADY_DOWN))],
 )
-def test_only_a_passing_allocation_counts_before_and_after(pool, provider, passing, answer):
+def test_only_allocations_with_passing_checks_count(pool, provider, passing, answer):
     job = pool.job(count=9, provider=provider)
     job.passes = lambda allocation: allocation.slot in passing
 
@@ -68,7 +68,7 @@ def test_only_a_passing_allocation_counts_before_and_after(pool, provider, passi
 def test_checks_that_cannot_be_read_matter_only_if_the_answer_depends_on_them(pool):
     job = pool.job(count=2, provider="consul")
     assert (Code.UNKNOWN, Effect.UNKNOWN) == pool.ask(consul=None)
-    assert "`consul_checks`" in pool.status.reason
+    assert "`consul_checks`" in pool.verdict.reason
 
     pool.network.deny("consul")
     assert ((Code.UNKNOWN, Effect.UNKNOWN), YES) == (pool.ask(), pool.ask(ignores_consul=True))
@@ -77,7 +77,7 @@ def test_checks_that_cannot_be_read_matter_only_if_the_answer_depends_on_them(po
     assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
 
 
-def test_an_allocation_in_maintenance_gets_no_traffic(pool):
+def test_an_allocation_in_maintenance_does_not_count(pool):
     pool.job(count=2, provider="consul")
     mark = {"Node": "c2", "CheckID": "_node_maintenance", "Status": "critical", "ServiceName": ""}
     pool.network.more_consul_checks = [mark]
@@ -91,7 +91,7 @@ def test_an_allocation_on_a_dead_client_does_not_count_although_nomad_lists_it(p
     pool.region.kill_client(pool.second)
 
     assert (Code.NO, Effect.GOES_DOWN) == pool.ask()
-    assert "client c2 does not answer" in pool.status.reason
+    assert "client c2 does not answer" in pool.verdict.reason
 
 
 @pytest.mark.parametrize(("passes", "answer"), [(never, (Code.NO, Effect.UNPROVEN)), (always, YES)])
@@ -118,7 +118,7 @@ def test_an_allocation_that_has_just_failed_does_not_count(pool, task, delay):
     assert YES == pool.ask()
 
 
-def test_a_job_that_never_worked_blocks_at_no_moment_of_its_crash_loop(pool):
+def test_a_crash_looping_job_that_never_worked_never_blocks_a_stop(pool):
     pool.job("system", crashes=always, restarts=1_000)
 
     for _ in range(20):
@@ -154,7 +154,7 @@ def test_a_service_that_is_named_after_its_client_needs_no_second_instance(pool)
     assert YES == pool.ask()
 
 
-def test_a_restarting_task_does_not_rely_on_a_dead_client(pool):
+def test_a_restarting_task_blocks_a_stop_if_the_other_allocation_is_on_a_dead_client(pool):
     pool.job(count=2).live()[0].crash()
     assert YES == pool.ask()
 
@@ -162,7 +162,7 @@ def test_a_restarting_task_does_not_rely_on_a_dead_client(pool):
     assert (Code.NO, Effect.STARTING) == pool.ask()
 
 
-def test_a_restarted_task_has_time_to_pass_its_check(pool):
+def test_a_restarted_task_blocks_a_stop_while_it_has_time_to_pass_its_check(pool):
     job = pool.job(provider="nomad")
     job.passes = never
     job.live()[0].crash()
@@ -250,7 +250,7 @@ def test_an_accepted_job_needs_its_namespace(pool, name, code):
     pool.job()
 
     assert (code, Effect.GOES_DOWN) == pool.ask(accepted=[name])
-    assert (code is Code.NO) == any("matches no job" in note for note in pool.status.notes)
+    assert (code is Code.NO) == any("matches no job" in note for note in pool.verdict.notes)
 
 
 def test_a_batch_run_is_accepted_by_the_name_of_its_parent(pool):

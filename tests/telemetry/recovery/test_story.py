@@ -21,7 +21,7 @@ def _no_log(caplog):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_the_person_gets_every_page_and_no_false_end(seed):
+def test_the_person_gets_every_page_and_no_false_resolved(seed):
     assert tell(seed).outages_to_report >= 5
 
 

@@ -1,4 +1,4 @@
-"""The spans of a group, and what follows from comparing each allocation with its own job version."""
+"""The intervals of a group, and what follows from comparing each allocation with its own job version."""
 
 import pytest
 
@@ -39,7 +39,7 @@ def drain_without_room(job):
         ({"provider": "nomad"}, lambda job: setattr(job, "is_registered", False), "UNREACHABLE"),
     ],
 )
-def test_each_span_has_its_reason_and_knows_no_deadline(world, options, action, reasons):
+def test_each_interval_has_its_reason_regardless_of_deadlines(world, options, action, reasons):
     job = submitted(world, progress_seconds=60, **options)
     action(job)
     world.run(80)
@@ -156,7 +156,7 @@ def test_tasks_that_end_together_are_one_failure(world, rounds, is_loop):
     assert ([True] if is_loop else []) == ["3 times in a row" in each.cause for each in warnings]
 
 
-def test_why_reads_consul_and_does_not_call_a_job_healthy_without_it(world):
+def test_why_calls_a_job_healthy_only_after_reading_its_consul_checks(world):
     job = submitted(world, provider="consul")
     job.passes = never
 

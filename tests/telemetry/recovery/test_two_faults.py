@@ -1,4 +1,4 @@
-"""A warning ends with the repair of its own fault, if another alert reports what else its group lacks."""
+"""A warning ends with the repair of its own fault, if another alert reports the group's remaining faults."""
 
 import pytest
 
@@ -32,7 +32,7 @@ def disconnected(world):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_job_that_is_down_on_a_reconnected_client_is_not_on_a_disconnected_one(world, restarts):
+def test_the_disconnect_warning_ends_on_reconnect_even_if_the_job_is_down(world, restarts):
     job, client = disconnected(world)
     if restarts:
         state = world.first.saved()
@@ -47,7 +47,7 @@ def test_a_job_that_is_down_on_a_reconnected_client_is_not_on_a_disconnected_one
 
 
 @pytest.mark.parametrize("status", ["lost", "unknown"])
-def test_an_allocation_that_nomad_gives_up_has_not_reconnected(world, status):
+def test_the_disconnect_warning_stays_when_nomad_gives_up_the_allocation(world, status):
     job, _ = disconnected(world)
     job.live()[0].write("PlanResult", ClientStatus=status, DesiredStatus="stop")
     assert UNKNOWN in firing(world, 90)
@@ -64,7 +64,7 @@ def test_an_allocation_that_nomad_gives_up_has_not_reconnected(world, status):
         (1, "without an alert", {SIDECAR}),
     ],
 )
-def test_the_warning_about_sidecars_waits_for_their_slots_and_for_the_other_alert(world, dead, fault, expected):
+def test_the_sidecar_warning_ends_only_if_another_alert_covers_the_remaining_fault(world, dead, fault, expected):
     job = Job(world.region, "web", count=3, tasks=("proxy", "main")).submit()
     world.run(90)
     first, second, _ = job.live()

@@ -39,7 +39,7 @@ class TestASlowStartThatWasNotWatchedThroughout:
         past.run(60)
         return job
 
-    def test_it_is_unknown_whether_it_succeeded_before_its_crash(self, past, provider, blind):
+    def test_the_time_before_a_crash_is_unknown_if_the_start_may_have_succeeded(self, past, provider, blind):
         job = self.deploy(past, provider)
         with blind(past):
             past.run(60)
@@ -51,7 +51,7 @@ class TestASlowStartThatWasNotWatchedThroughout:
         assert near(120, 2 * SLACK) == past.of(job).unknown_seconds
 
     @pytest.mark.parametrize(("passes", "state"), [(always, AvailabilityState.DOWN), (never, AvailabilityState.UP)])
-    def test_its_grace_ends_if_nomad_has_found_it_healthy(self, past, provider, blind, passes, state):
+    def test_the_grace_ends_if_nomad_has_marked_the_allocation_healthy(self, past, provider, blind, passes, state):
         job = self.deploy(past, provider)
         with blind(past):
             past.run(30)

@@ -93,7 +93,7 @@ def test_a_fallback_that_has_paged_by_itself_resolves_although_serve_returns(wor
     assert not has_fallback(world)
 
 
-def test_a_peer_that_reads_between_two_requests_continues_the_fallback_too(world):
+def test_a_peer_that_reads_between_two_posts_joins_the_incident_of_the_fallback(world):
     def post_and_let_the_peer_read(alerts):
         post_alerts(alerts)
         if alerts and waiting:
@@ -125,7 +125,7 @@ def test_a_short_restart_of_serve_repeats_no_page(world):
     assert ["firing"] == got(world)
 
 
-def test_an_alertmanager_without_their_route_gets_no_inhibitors(world):
+def test_inhibitors_are_not_sent_to_an_alertmanager_without_their_route(world):
     world.alertmanager.process().config.original = "route: {receiver: theirs}"
 
     lose_quorum(world)
@@ -250,7 +250,7 @@ def unseen(world, act):
 
 
 @pytest.mark.parametrize("is_paged", [False, True], ids=["healthy", "paged"])
-def test_a_job_that_a_restore_loses_is_down_whatever_is_written_afterwards(world, is_paged):
+def test_a_job_lost_in_a_restore_pages_even_after_later_writes(world, is_paged):
     job = paged(world) if is_paged else serving(world)
 
     unseen(world, lambda: world.region.restore_without(job))
@@ -292,7 +292,7 @@ def test_a_restore_of_a_version_that_did_not_run_ends_no_page(world, pause):
     assert ["firing", "resolved"] == got(world)
 
 
-def test_a_purge_whose_evaluation_is_collected_pages_nobody_if_a_later_job_is_still_there(world):
+def test_a_purge_without_its_evaluation_does_not_page_if_a_newer_job_remains(world):
     job = serving(world)
     Job(world.region, "later").submit()
     world.run(60)
@@ -302,7 +302,7 @@ def test_a_purge_whose_evaluation_is_collected_pages_nobody_if_a_later_job_is_st
     assert [] == got(world)
 
 
-def test_a_peer_that_saw_the_purge_tells_a_returning_process(world):
+def test_a_returning_process_learns_of_a_purge_from_its_peer(world):
     world.second.start()
     job = serving(world)
 

@@ -41,7 +41,7 @@ def through_older_peer(records):
 
 
 @pytest.mark.parametrize("cause", CAUSES)
-def test_facts_survive_storage_and_an_incident_stores_them_once(cause):
+def test_details_survive_storage_and_an_incident_stores_them_once(cause):
     records = opened(cause)
 
     content = encoded(SavedState(records))
@@ -62,7 +62,7 @@ def test_older_records_keep_their_advice_and_incident(cause):
     ]
 
 
-def test_a_name_that_looks_like_our_sentences_changes_no_advice():
+def test_a_cause_text_that_looks_like_advice_adds_no_command():
     [record] = opened(None, ["a"], "Task driver failure. To go back, revert to version 7.")
 
     text = labels_of(decoded(encoded(SavedState([record]))).records[0], PLACE)[-1]

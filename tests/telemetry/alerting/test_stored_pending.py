@@ -46,15 +46,15 @@ def opened_at(*lives, healthy=()):
     ],
     ids=["just before it is due", "twice", "blind in between", "away for longer than the wait"],
 )
-def test_the_wait_goes_on_after_a_restart(lives, expected):
+def test_an_alert_stays_pending_across_a_short_restart(lives, expected):
     assert expected == opened_at(*lives)
 
 
-def test_the_wait_begins_again_if_the_new_process_sees_a_healthy_job():
+def test_the_for_restarts_if_the_new_process_sees_a_healthy_job():
     assert 391 == opened_at(range(300, 320), range(330, 500), healthy={330})
 
 
-def test_a_wait_does_not_change_the_state_file_every_second():
+def test_a_pending_alert_does_not_change_the_state_file_every_second():
     alert_store = AlertStore()
     states = set()
 
@@ -65,7 +65,7 @@ def test_a_wait_does_not_change_the_state_file_every_second():
     assert 3 == len(states)
 
 
-def test_the_board_stores_the_waits_and_takes_them_back():
+def test_the_region_state_saves_and_restores_pending_alerts():
     settings = ExporterSettings(servers=(Target(name="s1", address="s1.invalid:4646"),))
     region_state = RegionState(settings, 0.0)
     region_state.alert_store.evaluate({ALERT: [MISSING]}, 300)
