@@ -1,4 +1,4 @@
-"""What the readers have found out about clients, variables and versions. The evaluators of jobs look for causes in it."""
+"""Evidence about clients, variables and versions, in which the evaluators of jobs look for causes."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

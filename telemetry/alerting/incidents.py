@@ -112,9 +112,9 @@ class Grouping:
             is_notified = is_of_job and each.is_page and (cause is not None or is_named)
             is_notified &= is_private or not each.is_unlisted
             if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
-                is_told = self._alert is JOB_DOWN and is_named and each.incident in self._open
+                was_announced = self._alert is JOB_DOWN and is_named and each.incident in self._open
                 self._open.add(each.incident)
-                return (is_told and self._unfinished(each, finding)) or each
+                return (was_announced and self._unfinished(each, finding)) or each
         others = self._candidates.get(key, [])
         first, last = (
             bisect_left(others, (since - window,)),

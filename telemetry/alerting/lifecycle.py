@@ -21,13 +21,13 @@ from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subje
 from telemetry.alerting.results import Clear, Finding, Gone, Result
 
 GAP_SECONDS = 10.0
-"""A process counts as blind after this long without an evaluation. The fall-back rules take over a little later."""
+"""A longer time without an evaluation counts as a gap. The fall-back rules take over a little later."""
 RENEWAL_SECONDS = 300.0
 """How often a peer's confirmation renews a record that this process cannot confirm. Each renewal is saved."""
 
 
 class Timer(NamedTuple):
-    """Measures the alert's `for`. *is_start_seen* is False if the finding began while this process was blind."""
+    """Measures the alert's `for`. *is_start_seen* is False if the finding began during a gap in the evaluations."""
 
     since: float
     is_start_seen: bool

@@ -463,7 +463,7 @@ class ClientEvaluator:
     def _age(self, client: ListedClient, now: float) -> float:
         """Return the initial age of a finding: the heartbeat timeout for a client that was just lost, or else 0.
 
-        A client that is still missing when a page resolves may be starting, so it gets the full wait.
+        A client that is still missing when a page resolves may be starting, so it gets the full `for`.
         """
         return HEARTBEAT_SECONDS if now - self._lost_at(client) <= GAP_SECONDS else 0.0
 

@@ -33,7 +33,7 @@ def of_clients(nodes: NodeCounts | None, left: Mapping[str, str], alert_store: A
     draining = {node_id for _, node_id in nodes.drains}
     return {
         alerts.DRIVER_UNHEALTHY: [
-            *(results for each in drivers.values() for results in _of_driver(each, clients.get(each.subject[1]))),
+            *(result for each in drivers.values() for result in _of_driver(each, clients.get(each.subject[1]))),
             *(
                 Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.", cause=Cause(CauseKind.DRIVER, each[2]))
                 for each in nodes.unhealthy_drivers

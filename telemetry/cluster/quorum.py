@@ -1,7 +1,7 @@
-"""The verdict on a region's servers, from their own answers. `serve` and every command use it. Pure.
+"""The quorum of a region's servers, from their own answers. `serve` and every command use it. Pure.
 
-A server is known by its Raft ID. Autopilot can only lower the verdict, because it reports a dead server as healthy for
-up to 66 s.
+A server is known by its Raft ID. Autopilot can only lower the failure tolerance, because it reports a dead server
+as healthy for up to 66 s.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -115,7 +115,7 @@ class Quorum:
         return not server.is_removed and (not (server.raft_id and self.peers) or server.raft_id in self.voters)
 
     def has_quorum_without(self, servers: Collection[str]) -> bool:
-        """Return whether the other servers can elect a leader. Every verdict on that question comes from here."""
+        """Return whether the other servers can elect a leader. Only this method decides that."""
         return self._votes_without(servers) >= self.needed
 
     def _votes_without(self, absent: Collection[str]) -> int:
@@ -207,7 +207,7 @@ def quorum_of(
     clients: Answer = Answer.UNCLEAR,
     autopilot: Autopilot | None = None,
 ) -> Quorum:
-    """Return the verdict. *voters* and *peers* are used if no server shows its Raft configuration.
+    """Return the quorum. *voters* and *peers* are used if no server shows its Raft configuration.
 
     *clients* is the best answer from a few client agents, which forward the request to the servers.
     """

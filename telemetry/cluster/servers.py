@@ -1,4 +1,4 @@
-"""Turns the verdict on a region's servers into alerts. It adds what takes time to see: waits, and earlier answers."""
+"""Evaluates the alerts about a region's servers, from the quorum, its earlier states and how long they lasted."""
 
 import math
 from collections.abc import Mapping
@@ -40,7 +40,7 @@ _VIEW_SECONDS = 5.0
 _UNHEARD_SECONDS = 9.0
 """Autopilot asks each server for its state every 2 s. Three equal reads are no coincidence."""
 _HEAD_START_SECONDS = 10.0
-"""Shortens the wait of NomadQuorumAtRisk in a large region, so that it opens before autopilot removes a server."""
+"""Shortens the `for` of NomadQuorumAtRisk in a large region, so that it opens before autopilot removes a server."""
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _AUTOPILOT, _RAFT = "autopilot", "raft"
@@ -159,7 +159,7 @@ class ServerEvaluator:
 
     def _server(self, name: str, evidence: ServerEvidence) -> Server:
         known, answer = self.known.get(name) or KnownServer("", ""), evidence.servers[name]
-        # A process that reboots with the only server has no other witness than its own saved state.
+        # A process that reboots with the only server has no evidence except its saved state.
         has_answered = name in self._answered_at or (name in self.known and len(evidence.servers) == 1)
         return Server(
             name,

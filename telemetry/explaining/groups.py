@@ -58,16 +58,16 @@ def reports_of(evidence: JobEvidence, job: Job) -> list[GroupReport]:
     reports = []
     for spec in job.TaskGroups or ():
         if spec.Count:
-            evaluated = group_of(evidence, spec)
-            reports.append(_report(GroupEvidence(evidence, job, evaluated.timeline), evaluated))
+            task_group = group_of(evidence, spec)
+            reports.append(_report(GroupEvidence(evidence, job, task_group.timeline), task_group))
     return sorted(reports, key=lambda report: report.rank, reverse=True)
 
 
-def _report(group: GroupEvidence, evaluated: Group) -> GroupReport:
-    past = sorted(_past_faults(group, evaluated), key=lambda fault: fault.at)
+def _report(group: GroupEvidence, task_group: Group) -> GroupReport:
+    past = sorted(_past_faults(group, task_group), key=lambda fault: fault.at)
     unplaced = unplaced_of(group, past)
     past = [fault for fault in past if fault.kind is not Kind.DRAIN]
-    ongoing = _ongoing_faults(group, evaluated, past)
+    ongoing = _ongoing_faults(group, task_group, past)
     if unplaced.fault and unplaced.is_waiting:
         # Keep only task failures. If a client is still lost, the placement failure already names it.
         ongoing = [unplaced.fault, *(fault for fault in ongoing if fault.task)]
@@ -78,7 +78,7 @@ def _report(group: GroupEvidence, evaluated: Group) -> GroupReport:
     of_services = list(service_faults(group))
     fault = max(ongoing or of_services or past, key=lambda each: each.at, default=None)
     onset = onset_of(group, fault, past) if fault else Onset()
-    status = evaluated.status
+    status = task_group.status
     if status.state.is_paged and status.served_from:
         onset = onset._replace(at=status.stopped_at)
 
@@ -124,10 +124,10 @@ def _wanted(group: GroupEvidence, *, is_waiting: bool) -> int:
     return wanted - sum(allocation.is_paused for allocation in group.timeline.allocations)
 
 
-def _past_faults(group: GroupEvidence, evaluated: Group) -> Iterator[Fault]:
+def _past_faults(group: GroupEvidence, task_group: Group) -> Iterator[Fault]:
     for allocation in group.allocations:
         for fault in diagnose(allocation):
-            if _is_harmless_restart(fault, evaluated):
+            if _is_harmless_restart(fault, task_group):
                 continue
             if fault.reason == BY_TEMPLATE and (names := templates_of(group.timeline.spec, fault.task)):
                 yield replace(fault, text=f'Task "{fault.task}" was {BY_TEMPLATE}: {names}.')
@@ -135,21 +135,21 @@ def _past_faults(group: GroupEvidence, evaluated: Group) -> Iterator[Fault]:
                 yield fault
 
 
-def _is_harmless_restart(fault: Fault, evaluated: Group) -> bool:
-    if fault.kind is not Kind.RESTART or _is_in_loop(fault, evaluated):
+def _is_harmless_restart(fault: Fault, task_group: Group) -> bool:
+    if fault.kind is not Kind.RESTART or _is_in_loop(fault, task_group):
         return False
-    is_in_outage = evaluated.status.state.is_paged and fault.at >= evaluated.status.since
+    is_in_outage = task_group.status.state.is_paged and fault.at >= task_group.status.since
     has_run_briefly = fault.ran > 0 and not is_steady(fault.ran)
     return not is_in_outage and not has_run_briefly
 
 
-def _is_in_loop(fault: Fault, evaluated: Group) -> bool:
-    loop = evaluated.failures.loop
+def _is_in_loop(fault: Fault, task_group: Group) -> bool:
+    loop = task_group.failures.loop
     return fault.reason == BY_TEMPLATE and loop is not None and fault.at >= loop.first_at
 
 
-def _ongoing_faults(group: GroupEvidence, evaluated: Group, past: list[Fault]) -> list[Fault]:
-    lasting = [fault for fault in past if _is_in_loop(fault, evaluated) or _goes_on(group, fault)]
+def _ongoing_faults(group: GroupEvidence, task_group: Group, past: list[Fault]) -> list[Fault]:
+    lasting = [fault for fault in past if _is_in_loop(fault, task_group) or _goes_on(group, fault)]
     return [*lasting, *_slow_prestart_tasks(group), *_killed_runs(group)]
 
 

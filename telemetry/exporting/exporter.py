@@ -2,7 +2,7 @@
 
 It reads the API of a region's servers, and writes only the optional test job. It omits values that it cannot read: a
 stale value would look fresh, and 0 would look like a lost leader. The rules then fall back to Nomad's metrics. Jobs are
-the exception: their last statuses stay, and another series reports that the exporter is blind.
+the exception: their last statuses stay, and another series reports that they are stale.
 """
 
 import threading

@@ -1,4 +1,4 @@
-"""What one evaluation of the jobs tells the history. Pure."""
+"""What one evaluation of the jobs passes to the history. Pure."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ class EvaluatedJobs:
     confirmed_at: float = 0.0
     """When the servers last confirmed the view."""
     namespaces: frozenset[str] = frozenset()
-    """The namespaces with a current view, or `EVERY_NAMESPACE`. Empty while the exporter is blind."""
+    """The namespaces with a current view, or `EVERY_NAMESPACE`. Empty while all jobs are stale."""
     jobs: Mapping[JobKey, JobState | Skip | VanishedGroup | None] = field(default_factory=dict)
     """None stands for a job that was stopped, purged or collected."""
     missed_after_seconds: float = 0.0

@@ -29,7 +29,7 @@ GroupKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class Group:
-    """Record the news in *observed*, call `evaluate`, and then read the results."""
+    """Record new observations in *observed*, call `evaluate`, and then read the results."""
 
     observed: Observations
     down_after_seconds: float = DOWN_AFTER_SECONDS

@@ -1,6 +1,6 @@
 """The runs of a batch job, including the children of a periodic or parameterized job. Pure.
 
-Verdicts and ages come from Nomad's timestamps, so a restarted exporter gets the same results for every run that Nomad
+Results and ages come from Nomad's timestamps, so a restarted exporter gets the same results for every run that Nomad
 still has. The last results are also stored, because Nomad collects finished runs.
 """
 

@@ -302,7 +302,7 @@ class Workload(JobTable):
     def evaluate(
         self, now: float, visibility: Visibility | None = None, evidence: ClusterEvidence | None = None
     ) -> float:
-        """Evaluate the jobs that can be seen; return when the next page is due. Without *visibility*, the view counts as current."""
+        """Evaluate the visible jobs, and return when the next page is due. Without *visibility*, all are visible."""
         if visibility is not None and visibility.stale_reason(now) is not None:
             if self.recorder:
                 self.recorder(EvaluatedJobs(now=now))

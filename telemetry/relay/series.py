@@ -1,7 +1,7 @@
 """Exports the records of an alert store as `outrider_alert`. Times are Unix seconds.
 
 Each evaluation renews the series of every open record, confirmed or not. The rules end an alert when an evaluation
-leaves its series behind, so it keeps firing while the process is blind or dead.
+leaves its series behind, so it keeps firing while the process is dead or cannot read Nomad.
 """
 
 from collections.abc import Iterator

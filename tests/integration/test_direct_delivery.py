@@ -1,4 +1,4 @@
-"""`serve` sends to a real Alertmanager. No reader runs, so each test tells the ledger which jobs are down."""
+"""`serve` sends to a real Alertmanager. No reader runs, so each test tells the alert store which jobs are down."""
 
 import threading
 import time

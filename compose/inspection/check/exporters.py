@@ -338,7 +338,7 @@ def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 remedy="Run `outrider build`, and load the new rules.",
             )
         elif each.of(verdicts.DELIVERY_FAILING):
-            pass  # It exports no verdicts then. The check `serve-sends` reports that.
+            pass  # It reports no evaluation then. The check `serve-sends` reports that.
         elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
             yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
         for other in {_label(info, "version") for info in each.of(exporter.INFO)} - {facts.version, ""}:

@@ -61,7 +61,7 @@ class Survey:
         return [*from_servers, *self.others]
 
     def quorum(self, health: Health | None = None) -> Quorum:
-        """Return the verdict. Without autopilot's *health*, a server that could not be asked hides the tolerance."""
+        """Return the quorum. Without autopilot's *health*, a server that could not be asked hides the tolerance."""
         quorum = quorum_of(
             (found.server for found in self.found.values()),
             expected=max((found.member.expect for found in self.found.values()), default=0),

@@ -145,7 +145,7 @@ def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server
 
 
 def with_answers(servers: Iterable[Server], quorum: Quorum) -> tuple[Server, ...]:
-    """Return *servers* with what the verdict knows from their own answers."""
+    """Return *servers* with what the quorum shows from their own answers."""
     judged = {each.member: each for each in quorum.servers.values()}
 
     def completed(server: Server) -> Server:

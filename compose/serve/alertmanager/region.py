@@ -28,7 +28,7 @@ from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 log = logging.getLogger("outrider.serve")
 
 CUT_OFF_SECONDS = 10.0
-"""After this long without any Alertmanager, `serve` counts as blind, and the fall-backs in Prometheus take over."""
+"""After this long without any Alertmanager, `serve` reports no evaluation, and Prometheus' fall-backs take over."""
 SAVE_SECONDS = 1.0
 ENTRIES_SAVED_PER_SECOND = 500
 """A large outbox is saved less often. Alertmanager has what a crash loses."""

@@ -79,7 +79,7 @@ class IncidentHistory:
         *,
         keeps_logs: bool = False,
     ) -> None:
-        """Store the alert store's *records* that have resolved, and new *snapshots*. Raises NotWritten."""
+        """Store the *records* that have resolved, and new *snapshots*. Raises NotWritten."""
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
@@ -99,7 +99,7 @@ class IncidentHistory:
             self._written = self._stored
 
     def incidents(self, records: Iterable[AlertRecord]) -> list[Incident]:
-        """Return the past incidents and those of the alert store's *records*, the newest first."""
+        """Return the past incidents and those of the present *records*, the newest first."""
         found: list[Incident] = []
         latest: dict[object, Incident] = {}
         for each in self._with(records):
@@ -116,7 +116,7 @@ class IncidentHistory:
 
     @property
     def snapshots(self) -> list[JobSnapshot]:
-        """The stored evidence, the oldest first."""
+        """The stored snapshots, the oldest first."""
         return self._stored.snapshots
 
     @property

@@ -13,7 +13,7 @@ from telemetry.explaining.evidence import JobEvidence
 
 SNAPSHOTS_MAX = 1_000
 EACH_JOB_MAX = 30
-"""One flapping job must not evict the evidence about the others."""
+"""One flapping job must not evict the snapshots of the others."""
 BYTES_MAX = 4 * 1024 * 1024
 """The incident history's file is written whole. A usual snapshot has 1.5 kB."""
 LINES_MAX = 8

@@ -1,7 +1,7 @@
 """The record of a region in which nothing answers `serve`. Pure.
 
-It is in the incident history and not in the alert store, so it notifies nobody: only `serve` may be cut off. If Prometheus reaches
-no server either, its NomadQuorumLost pages, and the link of that page opens this record.
+It is in the incident history and not in the alert store, so it notifies nobody: only `serve` may be cut off. If
+Prometheus reaches no server either, its NomadQuorumLost pages, and the link of that page opens this record.
 """
 
 from collections.abc import Callable, Iterable

@@ -28,7 +28,7 @@ class OutboxFeed:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def update(self) -> None:
-        """Give the outbox the present records, and the alert store those that only the outbox has."""
+        """Pass the present records to the outbox. Records that only the outbox has go back to the alert store."""
         now = self.clock.wall()
         alert_store = self.region_state.alert_store
         open_at_peers = self.region_state.peers.open_records(now)

@@ -241,7 +241,7 @@ class Outbox:
                 entry.is_owed = not self._is_standalone
                 self.entries[fingerprint] = entry
             else:
-                known.record = record  # Nobody has been told of the recovery in between.
+                known.record = record  # Nobody has been notified of the recovery in between.
 
     def _drop_superseded(self, adopted: Iterable[OutboxEntry], listed: Collection[Fingerprint]) -> None:
         """Forget the entries that would page a second time for the outages in *adopted*."""

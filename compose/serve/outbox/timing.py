@@ -139,9 +139,9 @@ def _wait_seconds(members: Sequence[OutboxEntry], joins: Sequence[OutboxEntry], 
     is_first_page = any(entry.is_page for entry in joins) and not any(entry.is_page for entry in notified)
     if is_first_page or not notified:
         return 0.0
-    told = [entry for entry in members if not entry.is_waiting and not situation.is_muted(entry)]
-    is_first_update = last_message_at(told) - first_message_at(told) <= FIRST_MESSAGE_SECONDS
-    is_first_latecomer = any(map(_is_latecomer, joins)) and not any(map(_is_latecomer, told))
+    announced = [entry for entry in members if not entry.is_waiting and not situation.is_muted(entry)]
+    is_first_update = last_message_at(announced) - first_message_at(announced) <= FIRST_MESSAGE_SECONDS
+    is_first_latecomer = any(map(_is_latecomer, joins)) and not any(map(_is_latecomer, announced))
     has_new_receivers = not set(map(_receivers, joins)) <= set(map(_receivers, notified))
     has_relapse = any(entry.is_relapse for entry in joins)
     if is_first_update or is_first_latecomer or has_new_receivers or has_relapse:

@@ -1,1 +1,1 @@
-"""The pages that people open on `outrider serve`. They only read."""
+"""The web pages that people open on `outrider serve`. They only read."""

@@ -81,7 +81,7 @@ class FreshReads:
         self._confirm_reached()
 
     def check(self) -> None:
-        """Make the reads that are due. A failure must not make `serve` blind, because that would hold back pages."""
+        """Make the reads that are due. A failure must not mark the jobs as stale, because that would delay pages."""
         now = self._clock.monotonic()
         if now < self._retry_at or now - self._checked_at < URGENT_SECONDS:
             return

@@ -61,7 +61,7 @@ class _Connection:
 
 
 class JobsReader:
-    """Keeps the region's state's workload in sync with the servers. Not thread-safe."""
+    """Keeps the `Workload` of a region in sync with the servers. Not thread-safe."""
 
     task = "jobs"
 

@@ -1,7 +1,7 @@
 """Readers for per-server data and for cluster-wide data. Each runs in one thread.
 
-A reader's `step()` runs the reads that are due, stores the results on the region's state, and returns the seconds to sleep. All
-reads except autopilot and nodes are stale reads. A server without a leader answers those at once from local state,
+A reader's `step()` runs the reads that are due, stores the results in `RegionState`, and returns the seconds to sleep.
+All reads except autopilot and nodes are stale reads. A server without a leader answers those at once from local state,
 while other reads hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
@@ -185,7 +185,7 @@ class _ClusterReader:
         self._apis.close()
 
     def read(self, source: Source, ask: Callable[[str, NomadApi], Found]) -> bool:
-        """Store the result of *ask* on the region's state. Return False if the read should be retried soon."""
+        """Store the result of *ask* in the region state. Return False if the read should be retried soon."""
         now = self._reading.clock.monotonic()
         avoided = {name for name, at in self._failed_at.items() if now - at < AVOIDED_SECONDS}
         names = [name for name in self._reading.region_state.candidates() if name in self._apis]

@@ -36,7 +36,7 @@ ABANDONED_SECONDS = 300.0
 """A test job of this age belongs to a process that was killed during a run."""
 PREFIX = "outrider-test-"
 TOPICS = _TOKEN, _RESULT = "test job token", "test job result"
-"""The runner's topics on the region's state. Both survive a reload, so that changing the token does not resolve an alert."""
+"""The runner's topics in the region state. Both survive a reload, so that changing the token resolves no alert."""
 
 _OURS = re.compile(rf"{PREFIX}[0-9a-f]{{8}}")
 _PRIORITY = 10

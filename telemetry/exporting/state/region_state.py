@@ -1,6 +1,6 @@
 """The latest responses from Nomad, each with its source and time. Readers write them; evaluators and scrapes read them.
 
-The region's state has no clock. Callers pass *now* in monotonic seconds, and *wall* in Unix seconds for alert records.
+`RegionState` has no clock. Callers pass *now* in monotonic seconds, and *wall* in Unix seconds for alert records.
 """
 
 import math

@@ -18,14 +18,14 @@ class RegionStatus(NamedTuple):
     clients: list[tuple[str, str]] | None
 
 
-def unhealthy_clients(nodes: NodeCounts, evaluate: ClientEvaluator) -> list[tuple[str, str]]:
+def unhealthy_clients(nodes: NodeCounts, evaluator: ClientEvaluator) -> list[tuple[str, str]]:
     """Return the name and the state of each client in trouble."""
-    names = evaluate.evidence.names
+    names = evaluator.evidence.names
     return sorted(
         [
-            *((each.name, "is unreachable" if each.takes_work else f"is {each.status}") for each in evaluate.missing),
+            *((each.name, "is unreachable" if each.takes_work else f"is {each.status}") for each in evaluator.missing),
             *((name, f"has an unhealthy driver {driver}") for name, _, driver, _ in nodes.unhealthy_drivers),
-            *((names.get(node, node), "has a full disk") for node in evaluate.evidence.full_disks),
+            *((names.get(node, node), "has a full disk") for node in evaluator.evidence.full_disks),
             *((name, "is draining") for name, _ in nodes.drains),
         ]
     )

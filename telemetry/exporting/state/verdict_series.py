@@ -16,7 +16,7 @@ from telemetry.metrics.registry import Sampled
 from telemetry.nomad.bodies import NodeCounts
 
 UNKNOWN_SECONDS = 15.0
-"""Time without any response before the verdict is unknown. Probing the clients takes less."""
+"""Time without any response before the quorum counts as unknown. Probing the clients takes less."""
 
 _OF_RECORDS = {
     alerts.QUORUM_LOST: series.QUORUM_LOST,
@@ -27,7 +27,7 @@ _OF_RECORDS = {
 
 
 class VerdictSeries:
-    """Holds the verdict series of the last evaluation in *samples*."""
+    """Holds the series of the last evaluation in *samples*."""
 
     def __init__(self, alert_store: AlertStore, servers: ServerEvaluator, clients: ClientEvaluator) -> None:
         self.samples: list[Sampled] = []
@@ -38,7 +38,7 @@ class VerdictSeries:
         self._down_at: dict[tuple[str, str], float] = {}
 
     def update(self, nodes: NodeCounts | None, now: float, linger_seconds: float) -> None:
-        """Rebuild the samples. A verdict stays 1 for at least *linger_seconds*, so that a slow scraper sees it."""
+        """Rebuild the samples. A series stays 1 for at least *linger_seconds*, so that a slow scraper sees it."""
         quorum, tolerated = self._servers.quorum, self._servers.tolerated
         self._unknown_since = min(self._unknown_since, now) if quorum.is_leaderless is None else math.inf
         self.samples = [

@@ -120,7 +120,7 @@ class GroupCase(JobCase):
 
     @property
     def timeline(self) -> Timeline:
-        """The facts about the group."""
+        """The group's timeline."""
         return self.group.timeline
 
     @property
@@ -207,4 +207,4 @@ class WarningEvaluator(Generic[_Case]):
     good: Callable[[_Case, AlertRecord], bool | Ending]
     """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
     repaired: Callable[[_Case, AlertRecord], bool] | None = None
-    """For a rule whose *good* needs the whole group: whether the record's own fault is over."""
+    """For an evaluator whose *good* needs the whole group: whether the record's own fault is over."""

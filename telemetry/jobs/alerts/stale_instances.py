@@ -147,7 +147,7 @@ class StaleInstances:
     def evaluate(self, lost_clients: Collection[str]) -> list[Result]:
         """Return what is known about each stale instance, and about each record."""
         records = self._alert_store.open(STALE_INSTANCE)
-        results = [status for record in records.values() if (status := self._follow(record))]
+        results = [result for record in records.values() if (result := self._follow(record))]
         new = [finding for finding in self._findings(lost_clients) if finding.subject not in records]
         return [*results, *new[: max(0, INSTANCES_MAX - len(records))]]
 

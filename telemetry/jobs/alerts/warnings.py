@@ -89,7 +89,7 @@ def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Seque
 
 
 def _lacking_variables(register: Register, moment: Moment) -> list[GroupCase]:
-    """These jobs are calm, and so not among the troubled ones."""
+    """These jobs are calm, and so not among the unhealthy ones."""
     keys = (key for key in moment.evidence.required_variables.jobs if key in register.jobs and register.is_seen(key))
     jobs = (JobCase(key, register.jobs[key], moment) for key in keys)
     return [case for job in jobs if job.job.owner.alerts for case in groups_of(job) if case.group.spec.Count]

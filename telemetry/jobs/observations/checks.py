@@ -229,7 +229,7 @@ class Checks:
     def infer_break(self, healthy: ObservedAllocation, now: float) -> bool:
         """Conclude that a service passed and broke during a pause in the reads, and return whether one did.
 
-        The sign is that it seems to have failed all along, although Nomad marked the allocation *healthy* meanwhile.
+        Such a service seems to have failed all along, although Nomad marked the allocation *healthy* meanwhile.
         """
         if self.resumed_at != now or any(at >= healthy.healthy_at for at in self.broken_at):
             return False

@@ -1,1 +1,1 @@
-"""When a task group served, and why it did not. A timeline states facts, and knows no grace period or alert."""
+"""When a task group served, and why it did not. A timeline knows nothing of grace periods or alerts."""

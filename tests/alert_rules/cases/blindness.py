@@ -24,7 +24,7 @@ _OLDER = _SERVERS | _up("1x300") | {'outrider_jobs_left_out{instance="e1"}': "0x
 
 
 def _sees(instance: str) -> dict[str, str]:
-    """Return a process that judges its own sight."""
+    """Return a process that evaluates its own visibility."""
     return {f'outrider_alert_judged_seconds{{instance="{instance}",alert="OutriderJobsUnwatched"}}': "1+5x300"}
 
 

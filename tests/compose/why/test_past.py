@@ -27,7 +27,7 @@ def store(tmp_path):
 
 
 def write(store, intervals=(), runs=(), *, jobs=None, seen=((NOW - DAY, NOW),)):
-    """Write *intervals*, each a job, a kind, a start and an end, and return a Keeper of the file."""
+    """Write *intervals*, each a job, a kind, a start and an end, and return a `JobHistory` of the file."""
     jobs = jobs or dict.fromkeys((WEB, API), JobRow("shop", "service", AvailabilityState.UP))
     changes = HistoryWrite(is_whole=True, jobs={key: (row, seen[0][0], NOW - 60) for key, row in jobs.items()})
     changes.intervals = {(key, str(at), kind, start): end for at, (key, kind, start, end) in enumerate(intervals)}
