@@ -41,7 +41,7 @@ ps: ## List its processes.
 	@if $(HAS_CONTAINERS); then docker compose ps; fi
 
 test: lint programs ## Run lint, the fast tests and one end-to-end test. Of one folder: ARGS=tests/compose
-	@$(BIN)/pytest -rs $(if $(filter tests%,$(ARGS)),-m "not proof",-m "not slow and not proof" $(FAST_WORKERS)) $(ARGS)
+	@$(BIN)/pytest -rs --durations=10 $(if $(filter tests%,$(ARGS)),-m "not proof",-m "not slow and not proof" $(FAST_WORKERS)) $(ARGS)
 
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
 	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)

@@ -19,6 +19,7 @@ COMPUTING = (
     "tests/agent/gossip/test_horizon.py",
     "tests/agent/gossip/test_membership_changes.py",
     "tests/alert_rules/",
+    "tests/compose/delivery/test_delivery_promises.py",
     "tests/compose/test_generate",
     "tests/compose/test_merge_",
     "tests/compose/test_scrape_settings.py",
@@ -26,6 +27,8 @@ COMPUTING = (
     "tests/dashboards/test_answers.py",
     "tests/house/",
     "tests/sim/",
+    "tests/telemetry/alerting/",
+    "tests/telemetry/cluster/",
     "tests/telemetry/exporting/test_promises.py",
     "tests/telemetry/recovery/",
 )

@@ -12,7 +12,7 @@ from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, We
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
-from telemetry.alerting import alerts as judging
+from telemetry.alerting import alerts as definitions
 from telemetry.scrape.duration import format_duration
 
 EQUAL_LABELS = ("cluster", "region")
@@ -149,7 +149,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if _keys_incidents(receiver):
             route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
         # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
-        urgent = [each.name for each in judging.BY_NAME.values() if each.skips_group_wait]
+        urgent = [each.name for each in definitions.BY_NAME.values() if each.skips_group_wait]
         at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in names_by_route(urgent)]
         others: dict[str, Any] = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
         pages = (each | {"group_interval": _interval(settings)} for each in (*at_once, others))

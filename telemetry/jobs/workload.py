@@ -447,7 +447,7 @@ class Workload(JobTable):
             problems = self._samples(now, visibility)
             return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *problems]
 
-    def stale_reason(self, now: float, visibility: Visibility) -> list[StaleReason]:
+    def stale_reasons(self, now: float, visibility: Visibility) -> list[StaleReason]:
         """Return each reason why something is not watched."""
         with self._lock:
             return self._stale_reasons(now, visibility, list(self._unwatched(now)))

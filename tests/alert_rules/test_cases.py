@@ -38,9 +38,8 @@ def firing(instance="c1", cluster="demo", region="global", severity="warning"):
 
 
 def tier(trial):
-    """Return the marks of *trial*: it is slow unless it is about a page, or is small and short."""
-    is_quick = trial.until / trial.step <= 60 and len(trial.parts) <= 25 and not trial.parts[0].case.table
-    return () if trial.subjects & PAGES or is_quick else pytest.mark.slow
+    """Return the marks of *trial*: it is slow unless it is about a page."""
+    return () if trial.subjects & PAGES else pytest.mark.slow
 
 
 @needs_promtool

@@ -146,6 +146,7 @@ def test_every_word_of_a_setting_and_every_path_of_a_server_is_still_there(relea
     assert {} == gone(RELEASES[release]["details"], details(RELEASES[release]["inputs"]["settings"]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", WITH_API)
 def test_every_other_build_still_has_its_paths_and_rules(release):
     """The other back ends, the merges, and the files of `outrider.api`."""

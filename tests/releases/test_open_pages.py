@@ -13,7 +13,7 @@ import yaml
 from compose.alertmanager.conditions import conditions_in
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
-from telemetry.alerting import alerts as judging
+from telemetry.alerting import alerts as definitions
 from tests.unpacking import LAST_RELEASE, check_out
 
 ONE = "cluster: prod\nregion: eu\nservers: [{name: s, address: '127.0.1.1:4646'}]\n"
@@ -147,9 +147,9 @@ def test_a_new_alert_changes_no_other_group_key(has_cluster, theirs, monkeypatch
     text = SETTINGS["as configured"]
     alerts = generate._routed_alerts(parse_settings(text))
     before = merged(text, theirs)
-    urgent = replace(judging.QUORUM_LOST, name="NomadNew")
+    urgent = replace(definitions.QUORUM_LOST, name="NomadNew")
 
-    monkeypatch.setattr(judging, "BY_NAME", {**judging.BY_NAME, urgent.name: urgent})
+    monkeypatch.setattr(definitions, "BY_NAME", {**definitions.BY_NAME, urgent.name: urgent})
     monkeypatch.setattr(generate, "_routed_alerts", lambda _: alerts | {urgent.name: has_cluster})
 
     assert {urgent.name} == regrouped([*alerts, urgent.name], before, merged(text, theirs))

@@ -121,7 +121,7 @@ class JobsReader:
             return WAIT_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
         self.close()
         self._failed_at[self._server] = now
-        reason = _stale_reasons(read)
+        reason = _stale_reason(read)
         if reason is StaleReason.NO_LEADER and 2 * len(self._reading.region_state.candidates()) <= len(
             self._settings.servers
         ):
@@ -274,7 +274,7 @@ class JobsReader:
         self._logged = text
 
 
-def _stale_reasons(problem: Trouble) -> StaleReason:
+def _stale_reason(problem: Trouble) -> StaleReason:
     if isinstance(problem, NoLeader) or (isinstance(problem, ApiError) and "No cluster leader" in problem.body):
         return StaleReason.NO_LEADER
     if isinstance(problem, ApiUnreachable):

@@ -7,6 +7,7 @@ import pytest
 
 from telemetry.alerting.causes import Cause, CauseKind
 from tests.compose.delivery.world import GROUP_INTERVAL, START, World
+from tests.seeds import quick_first
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "1"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "12")))
@@ -33,7 +34,7 @@ def open_pages(world, receiver):
     return [job for each in last.values() for job in each.firing]
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", quick_first(SEEDS, 2))
 def test_each_receiver_knows_which_jobs_are_down(seed):
     chance = random.Random(seed)
     world = World(serves=chance.choice([1, 2]), alertmanagers=chance.choice([1, 2]))

@@ -13,6 +13,7 @@ from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
 from telemetry.jobs.visibility import StaleReason
 from tests.compose.notify.world import MESSAGES, Recorder, World
+from tests.seeds import quick_first
 
 DRIVER = Cause(CauseKind.DRIVER, "docker")
 
@@ -168,7 +169,7 @@ def still_firing(messages):
     return {alert.labels["exported_job"] for each in last.values() for alert in each.alerts if alert.status == "firing"}
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", quick_first(range(40), 5))
 def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
     rng = random.Random(seed)
     world = World()

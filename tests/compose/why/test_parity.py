@@ -23,6 +23,7 @@ from telemetry.cluster import conditions
 from telemetry.nomad.reader import Reader
 from tests.compose.check.fakes import Answer, serving
 from tests.places import PLACE
+from tests.seeds import quick_first
 from tests.telemetry.cluster.region import Region
 
 OF_SERVERS = (alerts.QUORUM_LOST, alerts.NO_LEADER, alerts.AT_RISK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
@@ -65,7 +66,7 @@ def why(url, *firing):
     return explain_cluster(Gatherer(Reader(ApiSettings(address=url)), None, lambda: 100.0), Alerts(firing), PLACE)
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", quick_first(range(40), 5))
 def test_serve_alerts_exactly_if_why_and_check_find_a_fault(seed):
     random = Random(seed)
     size = random.choice((3, 5))

@@ -12,6 +12,7 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, ALERT_PENDING
 from telemetry.relay.series import RelaySeries
 from tests.places import PLACE
+from tests.seeds import quick_first
 
 WEB, DB = ("shop", "web", "app"), ("shop", "web", "db")
 STOPS = (Clear(WEB, Ending.STOPPED), Clear(DB, Ending.STOPPED))
@@ -208,7 +209,7 @@ def test_a_record_that_this_release_does_not_know_is_ignored():
     assert [] == alert_store.records()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", quick_first(range(20), 3))
 def test_two_processes_agree_on_one_new_incident_for_each_outage(seed):
     """The team keeps changing. One process at a time is dead or cut off, and comes back with or without its state."""
     draw, stores = Random(seed), [ExportedStore(), ExportedStore()]

@@ -7,6 +7,7 @@ import pytest
 
 from telemetry.alerting import alerts
 from telemetry.catalogue import verdicts
+from tests.seeds import quick_first
 from tests.telemetry.cluster.region import HOLD, Region
 
 
@@ -216,7 +217,7 @@ def history(seed):
     return found
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", quick_first(range(25), 3))
 def test_pages_match_a_random_history_of_faults(seed):
     """No false page, no missed one, and no false end; a scraper that comes once a minute sees each page at any phase."""
     seconds = history(seed)

@@ -277,7 +277,8 @@ def live_through(seed):
     return evaluated
 
 
-@pytest.mark.parametrize("part", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(3))
 def test_every_page_is_true(part):
     """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
     evaluated = sum((live_through(seed) for seed in SEEDS[part::3]), Counter())

@@ -16,6 +16,8 @@ from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import START
 from tests.telemetry.recovery.world import TICK_SECONDS, World
 
+pytestmark = pytest.mark.slow
+
 SLACK = 2 * TICK_SECONDS
 
 

@@ -6,6 +6,8 @@ from tests.telemetry.recovery.allocations import Allocation, Deployment
 from tests.telemetry.recovery.jobs import never
 from tests.telemetry.recovery.test_availability import SLACK, near, recording
 
+pytestmark = pytest.mark.slow
+
 DEADLINE = 300
 """The `healthy_deadline` of the simulated jobs."""
 UPDATED = "alloc is being updated due to job update"

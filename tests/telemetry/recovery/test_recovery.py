@@ -27,6 +27,7 @@ EXPIRED = "Expired without a recovery"
 
 every_seed = pytest.mark.parametrize("seed", SEEDS)
 RELAY = pytest.param(Delivery.RELAY, marks=pytest.mark.slow, id="relay")
+DIRECT_AND_SLOW = pytest.param(Delivery.DIRECT, marks=pytest.mark.slow, id="direct")
 DIRECT, NOTIFY = (pytest.param(each, id=each.value) for each in (Delivery.DIRECT, Delivery.NOTIFY))
 
 
@@ -34,7 +35,7 @@ def _deliveries(case):
     """Only the pages run with `--notify` too, which shares the outbox."""
     if case.is_inhibited:
         return [RELAY]
-    return [DIRECT, NOTIFY, RELAY] if BY_NAME[case.alert].is_critical else [DIRECT, RELAY]
+    return [DIRECT, NOTIFY, RELAY] if BY_NAME[case.alert].is_critical else [DIRECT_AND_SLOW, RELAY]
 
 
 RUNS = [

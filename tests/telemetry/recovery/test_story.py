@@ -12,6 +12,7 @@ from telemetry.jobs import job_table
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.losses import losses_of
 from telemetry.jobs.timeline.gaps import Gaps
+from tests.seeds import quick_first
 from tests.telemetry.recovery.story import tell
 
 
@@ -20,7 +21,7 @@ def _no_log(caplog):
     caplog.set_level(logging.CRITICAL)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", quick_first(range(4), 2))
 def test_the_person_gets_every_page_and_no_false_resolved(seed):
     assert tell(seed).outages_to_report >= 5
 
