@@ -117,7 +117,7 @@ class RegionExporter:
 
     def problems(self) -> list[str]:
         """Return why jobs are not watched, with fixes. A missing leader is not listed: it is not an exporter fault."""
-        reasons = (self.region_state.workload or Workload()).stale_reason(
+        reasons = (self.region_state.workload or Workload()).stale_reasons(
             self.clock.wall(), self.region_state.visibility
         )
         return [

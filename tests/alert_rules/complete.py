@@ -22,6 +22,7 @@ from tests.alert_rules.collection import case_problems, case_trials, cases
 from tests.alert_rules.prove import problem_of
 from tests.alert_rules.trial import case_settings, rule_graph
 from tests.alert_rules.yields import held_trial
+from tests.telemetry.recovery.cases import CASES as RECOVERY_CASES
 from tests.tools import find_or_explain
 
 PANELS = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
@@ -44,6 +45,8 @@ def missing(spec):
         yield f"{spec.alert} needs a promised time: set `promise` in its spec"
     if spec.fault and spec.promise != PROMISES.get(spec.alert):
         yield f"{spec.alert} has a fault, so the drill needs the same promise: add it to compose/lab/drill/promises.py"
+    if spec.judged and spec.alert not in {case.alert for case in RECOVERY_CASES}:
+        yield f"{spec.alert} needs a case that breaks and repairs its subject: add it to tests/telemetry/recovery/cases.py"
     for part in (_cases, _panels, _fault):
         yield from (f"{spec.alert} needs {what}" for what in part(spec))
     for cause in {*spec.silenced_by, spec.special.same_onset_as} - BY_NAME.keys() - {""}:

@@ -131,4 +131,4 @@ def test_every_reason_for_blindness_has_a_remedy(reason):
     """A reason that the exporter gains needs a sentence in the warning."""
     [finding] = evaluate_unwatched(JobCoverage(reasons=[reason]), Visibility(), Access(), AlertStore())[JOBS_UNWATCHED]
 
-    assert finding.cause.endswith(f". Reason: {reason.value}.")
+    assert finding.text.endswith(f". Reason: {reason.value}.")

@@ -1,6 +1,6 @@
 """What an evaluator of jobs looks at, and the type of the evaluators of warnings. Pure."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, TypeVar
 
@@ -208,3 +208,8 @@ class WarningEvaluator(Generic[_Case]):
     """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
     repaired: Callable[[_Case, AlertRecord], bool] | None = None
     """For an evaluator whose *good* needs the whole group: whether the record's own fault is over."""
+    jobs: Callable[[Mapping[JobKey, JobState], Moment], Iterable[JobKey]] | None = None
+    """Chooses among all jobs those to evaluate, for a fault that a healthy job can have. It runs every second.
+
+    Without it, only the jobs that are changing or unhealthy are evaluated.
+    """

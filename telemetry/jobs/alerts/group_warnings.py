@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from telemetry.alerting import alerts
-from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.causes import Cause, CauseKind, JobKey
 from telemetry.alerting.evidence import Variable
 from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord
 from telemetry.alerting.results import Finding
-from telemetry.jobs.alerts.cases import GroupCase, WarningEvaluator
+from telemetry.jobs.alerts.cases import GroupCase, Moment, WarningEvaluator
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS, WELL_SECONDS
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
@@ -240,6 +240,10 @@ def _cannot_restart(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     return replace(finding, cause=Cause(CauseKind.NO_VARIABLE, path, namespace=namespace))
 
 
+def _lacking_variables(_: object, moment: Moment) -> Iterable[JobKey]:
+    return moment.evidence.required_variables.jobs
+
+
 def _has_its_variables(case: GroupCase, _: AlertRecord) -> bool:
     return all(each in case.moment.evidence.required_variables.existing for each in _variables_of(case))
 
@@ -253,6 +257,6 @@ OF_GROUPS: tuple[WarningEvaluator[GroupCase], ...] = (
     WarningEvaluator(alerts.NOT_STARTING, _not_starting, _has_started, _slots_serve),
     WarningEvaluator(alerts.ALLOCATIONS_MISSING, _service_job_missing, _is_complete),
     WarningEvaluator(alerts.SYSTEM_MISSING, _system_job_missing, _is_complete),
-    WarningEvaluator(alerts.CANNOT_RESTART, _cannot_restart, _has_its_variables),
+    WarningEvaluator(alerts.CANNOT_RESTART, _cannot_restart, _has_its_variables, jobs=_lacking_variables),
     WarningEvaluator(alerts.AT_MAXIMUM, _at_maximum, _is_below_maximum),
 )

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from telemetry.alerting import alerts
-from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.causes import Cause, CauseKind, JobKey
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject, listed
 from telemetry.alerting.results import Clear, Finding, Result
@@ -51,7 +51,10 @@ def evaluate_warnings(
 ) -> None:
     """Evaluate every warning. *down* has the groups with an outage and their jobs. *lost* are vanished periodic jobs."""
     cases = _cases_by_alert(unhealthy)
-    cases[alerts.CANNOT_RESTART] = _lacking_variables(register, moment)
+    for evaluator in _ALL:
+        if evaluator.jobs is not None:
+            chosen = _watched(evaluator.jobs(register.jobs, moment), register, moment)
+            cases[evaluator.alert] = _cases_by_alert(chosen)[evaluator.alert]
     records = {alert: alert_store.open(alert) for alert in WARNINGS}
     results = {alert: [*_follow(_RULES[alert], records[alert].values(), register, moment)] for alert in WARNINGS}
     results[alerts.RUN_MISSED] += lost
@@ -88,11 +91,10 @@ def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Seque
     }
 
 
-def _lacking_variables(register: Register, moment: Moment) -> list[GroupCase]:
-    """These jobs are calm, and so not among the unhealthy ones."""
-    keys = (key for key in moment.evidence.required_variables.jobs if key in register.jobs and register.is_seen(key))
-    jobs = (JobCase(key, register.jobs[key], moment) for key in keys)
-    return [case for job in jobs if job.job.owner.alerts for case in groups_of(job) if case.group.spec.Count]
+def _watched(keys: Iterable[JobKey], register: Register, moment: Moment) -> list[JobCase]:
+    """Return the cases of those jobs that can be seen, and whose alerts are on."""
+    seen = (key for key in keys if key in register.jobs and register.is_seen(key))
+    return [JobCase(key, register.jobs[key], moment) for key in seen if register.jobs[key].owner.alerts]
 
 
 def _covered_by_open(
