@@ -279,7 +279,8 @@ def _with_clear(state: Open, clear: Clear, situation: AlertSituation) -> Subject
     asked_at = _asked_at(state, now)
     if not _is_read_since(record.subject, asked_at, situation):
         return Recovering(unconfirmed, state.is_adopted, good_since, asked_at)
-    return _resolved(record, Ending.RECOVERED, now)
+    brief = replace(record.brief, recovered_at=round(clear.since or good_since))
+    return _resolved(record.with_brief(brief), Ending.RECOVERED, now)
 
 
 def _with_age(state: Open, event: TimePassed, situation: AlertSituation) -> SubjectState:

@@ -12,6 +12,7 @@ from telemetry.alerting.records import (
     CAUSE_MARK,
     FLAPPING,
     AlertRecord,
+    Brief,
     CauseDetails,
     Ending,
     SharedIncident,
@@ -46,7 +47,7 @@ def records_of(
         subject = state.finding.subject
         number = _number(alert, latest.get(subject[_JOB]), now)
         is_flapping = _is_flapping(alert, state, table.ended.get(subject), steady_seconds)
-        record = _record(alert, state.finding, number, steady_seconds if is_flapping else 0.0, now)
+        record = _record(alert, state, number, steady_seconds if is_flapping else 0.0, now)
         if subject in incidents:
             record = _in_shared_incident(record, incidents[subject])
         elif not is_taken_over(alert, state):
@@ -87,8 +88,9 @@ def _is_flapping(alert: AlertDefinition, state: Due, last: AlertRecord | None, s
     return is_of_jobs and state.timer.since - last.ended_at < steady_seconds
 
 
-def _record(alert: AlertDefinition, finding: Finding, number: int, steady_seconds: float, now: float) -> AlertRecord:
+def _record(alert: AlertDefinition, state: Due, number: int, steady_seconds: float, now: float) -> AlertRecord:
     """Return the record without an incident. *steady_seconds* is 0 unless the subject is flapping."""
+    finding = state.finding
     note = f"{FLAPPING} This alert ends after {duration_in_words(steady_seconds)} of health. " if steady_seconds else ""
     mark = CAUSE_MARK if finding.names_cause else ""
     cause = finding.cause
@@ -99,6 +101,7 @@ def _record(alert: AlertDefinition, finding: Finding, number: int, steady_second
         has_survivor=finding.has_survivor,
         unmarked=_text(finding, note) if mark else "",
         caused_by=(cause.job or ()) if cause else (),
+        brief=_brief(finding.brief, note, state.timer.since),
     )
     return AlertRecord(
         alert=alert.name,
@@ -112,6 +115,17 @@ def _record(alert: AlertDefinition, finding: Finding, number: int, steady_second
         evidence=finding.evidence,
         is_flapping=bool(steady_seconds),
         details=details,
+    )
+
+
+def _brief(brief: Brief, flapping_note: str, pending_since: float) -> Brief:
+    evidence = f"{flapping_note}{brief.evidence}".strip() if brief.cause else ""
+    return replace(
+        brief,
+        cause=brief.cause[:CAUSE_LETTERS_MAX],
+        step=brief.step[:CAUSE_LETTERS_MAX],
+        evidence=evidence[:CAUSE_LETTERS_MAX],
+        since=round(brief.since or pending_since),
     )
 
 

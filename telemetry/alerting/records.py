@@ -5,6 +5,7 @@ from enum import Enum
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from telemetry.alerting.advice import advice
 from telemetry.alerting.alerts import BY_NAME
@@ -72,6 +73,25 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
 NO_EVIDENCE = AlertEvidence()
 
 
+class Brief(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """What a message says about one finding, in the order in which a person needs it. Each text is whole sentences."""
+
+    cause: str = ""
+    """The first line, of which a lock screen shows 90 letters. If it is empty, the record's whole `cause` is shown."""
+    step: str = ""
+    """What to do, if that depends on the cause. Otherwise the alert's own step is shown."""
+    evidence: str = ""
+    since: float = 0.0
+    """When the trouble began. That is before the record opened."""
+    recovered_at: float = 0.0
+    """When the subject began to work again, if that was before the record ended."""
+    is_only_group: bool = False
+    """Whether the job has no other group, so that the group's name would tell the reader nothing."""
+
+
+NO_BRIEF = Brief()
+
+
 class CauseDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """What a record's cause says. Advice and access control read this, and never the sentences."""
 
@@ -88,6 +108,7 @@ class CauseDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True
     """The job that was down first, if that is the cause."""
     last_jobs: tuple[Subject, ...] | None = None
     """The last known jobs of an unreachable region. None for every other cause."""
+    brief: Brief = NO_BRIEF
 
 
 class IncidentDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
@@ -175,6 +196,15 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def definition(self) -> AlertDefinition:
         """The definition of its alert. Raises KeyError unless the record `is_known`."""
         return BY_NAME[self.alert]
+
+    @property
+    def brief(self) -> Brief:
+        """The parts of its message. They are empty in the records of releases up to 0.5.0."""
+        return self.details.brief if self.details else NO_BRIEF
+
+    def with_brief(self, brief: Brief) -> "AlertRecord":
+        """Return the record with another *brief*."""
+        return replace(self, details=replace(self.details or CauseDetails(), brief=brief))
 
     @property
     def key(self) -> RecordKey:

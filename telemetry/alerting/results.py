@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, Ending, Subject
+from telemetry.alerting.records import NO_BRIEF, NO_EVIDENCE, AlertEvidence, Brief, Ending, Subject
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +45,8 @@ class Finding:
     """False if the task never ran."""
     has_survivor: bool = False
     """Whether a server still runs from which the quorum can be recovered."""
+    brief: Brief = NO_BRIEF
+    """The same as *text*, in the parts of a message. Without a `since`, the finding began when its `for` did."""
 
 
 class Clear(NamedTuple):
@@ -52,6 +54,8 @@ class Clear(NamedTuple):
 
     subject: Subject = ()
     ending: Ending = Ending.RECOVERED
+    since: float = 0.0
+    """When the subject began to work again, if that is known."""
 
 
 class Gone(NamedTuple):

@@ -328,7 +328,8 @@ def _latest(sent: AlertRecord, opened: AlertRecord | None, ended: AlertRecord | 
     if opened is not None and opened.opened_at <= sent.opened_at:
         return opened
     if ended is not None and (ended.ended_at >= sent.opened_at or ended.opened_at >= sent.opened_at):
-        return replace(sent, ended_at=ended.ended_at, ending=ended.ending)
+        brief = replace(sent.brief, recovered_at=ended.brief.recovered_at)
+        return replace(sent.with_brief(brief), ended_at=ended.ended_at, ending=ended.ending)
     return opened
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from telemetry.alerting.causes import Cause, CauseKind, sentence
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.evidence import BadVersion, ClusterEvidence
-from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Ending, Subject
+from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Brief, Ending, Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.causes import shared_cause_of
@@ -75,13 +75,21 @@ class JobCase:
     def found(
         self,
         *sentences: str,
+        step: str = "",
         argument: str = "",
         evidence: AlertEvidence = NO_EVIDENCE,
         shares: bool = True,
         may_open: bool = True,
     ) -> Finding:
-        """Return a finding. *shares* is False for a fault that must not join the incident of a shared cause."""
+        """Return a finding. The first of *sentences* says what broke, and *step* what to do about it.
+
+        *shares* is False for a fault that must not join the incident of a shared cause.
+        """
         text, cause, version = self.cause() if shares else GroupCause()
+        first, *more = [sentence for sentence in sentences if sentence] or [""]
+        brief = Brief(
+            cause=f"{text} {first}".strip(), step=step, evidence=" ".join(more), is_only_group=len(self.job.groups) <= 1
+        )
         return Finding(
             self.subject,
             " ".join(filter(None, (text, *sentences))),
@@ -94,6 +102,7 @@ class JobCase:
             names_cause=bool(text),
             revert_to=version.good if version and not self.reverted else None,
             has_logs=not shares or self.has_logs(),
+            brief=brief,
         )
 
     def has_logs(self) -> bool:

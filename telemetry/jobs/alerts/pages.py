@@ -4,6 +4,8 @@ import math
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+import msgspec
+
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.incidents import Candidate
@@ -90,7 +92,8 @@ def _new_page(case: GroupCase, cause: Cause | None) -> Finding:
     )
     # The store sees a booting group as pending. Otherwise its wait would look like a recovery to the relay.
     for_seconds = math.inf if group.status.state is GroupState.BOOTING else group.down_after_seconds
-    return replace(finding, age_seconds=now - _start(group), extra_for_seconds=for_seconds)
+    brief = msgspec.structs.replace(finding.brief, since=group.status.stopped_at)
+    return replace(finding, age_seconds=now - _start(group), extra_for_seconds=for_seconds, brief=brief)
 
 
 def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:
@@ -107,7 +110,7 @@ def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result |
     knows_the_page = case.group.followed_at == record.opened_at
     has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
     if has_recovered and timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline):
-        return Clear(record.subject)
+        return Clear(record.subject, since=case.group.status.recovered_at)
     return None
 
 
