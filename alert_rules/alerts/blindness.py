@@ -26,7 +26,7 @@ RESTART_SECONDS = 60.0
 _NOTICED = Onset(scrapes=1, seconds=STALE_SECONDS)
 _EXPORTER = "cluster, region, instance"
 _NAMED = "{{ $labels.instance }} of Nomad cluster {{ $labels.cluster }}"
-_SERVE = "Outrider serve (instance {{ $labels.instance }}) of Nomad cluster {{ $labels.cluster }}"
+_SERVE = "Outrider serve (instance $instance) of Nomad cluster $cluster"
 _SIGHT = "Jobs seen by serve"
 _NEEDS_ACLS = "Needs ACLs, which the drill's cluster with `serve` does not have."
 
@@ -148,7 +148,7 @@ JOBS_UNWATCHED = decided(
             " dead `serve` fires both this alert and OutriderExporterDown.",
         ),
     ),
-    summary=f"{_SERVE} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
+    summary=f"{_SERVE} cannot monitor the jobs of region $region.",
     description=f"{cause_or(_WITHOUT_RECORD)} {_UNPAGED}",
     special=Special(direct_description=f"{cause_or(_UNDELIVERED)} {_UNPAGED}"),
     dashboard=TELEMETRY,
@@ -208,8 +208,8 @@ NAMESPACES_UNWATCHED = decided(
     hold_why="Somebody may be changing the policy.",
     summary=f"{_SERVE} monitors only some namespaces.",
     description=f"""
-    Give the serve process a token that has the policy from generated/policy.hcl. {CAUSE} No alerts fire for jobs in the
-    other namespaces of region {{{{ $labels.region }}}}. If this is intended, set
+    Give the serve process a token that has the read-only policy from Outrider's manual. {CAUSE} No alerts fire for jobs in the
+    other namespaces of the region. If this is intended, set
     `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
     dashboard=TELEMETRY,
@@ -226,8 +226,8 @@ EXPORTER_DENIED = decided(
     hold_why="With a new token, `serve` needs one polling round to read every source again.",
     summary=f"{_SERVE} has a token with too few permissions.",
     description=f"""
-    Give the serve process a token that has the policy from generated/policy.hcl. {CAUSE} Alerts that need these sources fire
-    late or not at all. `outrider check` names the missing rules.
+    Give the serve process a token that has the read-only policy from Outrider's manual. {CAUSE} Alerts that need these sources fire
+    late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -241,8 +241,8 @@ JOBS_SKIPPED = decided(
     onset=_NOTICED,
     promise=Promise(85),
     hold_why="After a start or a large deployment, `serve` is behind for a moment.",
-    summary="Some jobs in namespace {{ $labels.namespace }} are not fully monitored (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
-    description=f"Run `outrider check`. {CAUSE} If one of them fails, you may not be notified.",
+    summary="Some jobs in namespace $namespace are not fully monitored (Nomad cluster $cluster, region $region).",
+    description=f"Read the log of `outrider serve`. {CAUSE} If one of them fails, you may not be notified.",
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault="Needs a job past a limit, or thousands of checks.",

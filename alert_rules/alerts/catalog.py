@@ -16,8 +16,8 @@ STALE_INSTANCE = decided(
     promise=Promise(196),
     hold_why="A client compares its services with Consul every 30 s, and retries a failed removal.",
     special=Special(suggests_why=False),
-    summary="Service instance {{ $labels.registration }} is still registered, but its allocation is gone"
-    " (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    summary="Service instance $registration is still registered, but its allocation is gone"
+    " (namespace $namespace, cluster $cluster, region $region).",
     description=f"Remove the instance from the catalog, because it still receives traffic. {CAUSE}",
     dashboard=JOBS,
     panels=("Jobs",),

@@ -145,7 +145,7 @@ MANY_DOWN = decided(
             why="HashiCorp recommends 20 % spare capacity. If more clients fail, their allocations cannot all be placed.",
         ),
     ),
-    summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
+    summary="Many clients of Nomad cluster $cluster are down in region $region.",
     description=f"""
     Look for a common cause, such as a failed rack, a network outage or a recent update.
     {cause_or("At least $share of the clients failed within $recent. `nomad node status` lists them.")} Nomad
@@ -200,7 +200,7 @@ CLIENT_DOWN = decided(
     promise=Promise(67, without_serve=45),
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
-    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
+    summary="Nomad client $instance of cluster $cluster is down.",
     description="Check this client's host, its Nomad agent and its network. "
     + cause_or(f"Prometheus cannot scrape the client. {RESCHEDULED}"),
     dashboard=CLIENTS,
@@ -255,7 +255,7 @@ FLAPPING = decided(
             why="The alert resolves this long after the last outage. A new leader needs five minutes to notice one.",
         ),
     ),
-    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} keeps going down.",
+    summary="Nomad client $instance of cluster $cluster keeps going down.",
     description=f"Check the load on this client's host, and its network. {CAUSE}",
     dashboard=CLIENTS,
     panels=("Client availability", "Host CPU usage"),
@@ -450,8 +450,11 @@ DRAIN_STUCK = decided(
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     promise=Promise(3_675),
     hold_why="The default deadline of a drain in Nomad.",
-    special=Special(hold_is_stated=True),
-    summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    special=Special(
+        hold_is_stated=True,
+        summary_of_rule="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    ),
+    summary="The drain of Nomad client $client is stuck (cluster $cluster, region $region).",
     description=f"""
     Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold. {CAUSE}
     """,

@@ -46,17 +46,14 @@ LOOK = f"{WHY_COMMAND} shows the likely cause. `nomad alloc logs -stderr {_JOB_B
 def group_summary(title: str) -> str:
     """Return a summary that names the group."""
     return (
-        f"Group {{{{ $labels.task_group }}}} of Nomad job {{{{ $labels.exported_job }}}} {title}"
-        " (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }})."
+        f"Group $task_group of Nomad job $exported_job {title}"
+        " (namespace $namespace, cluster $cluster, region $region)."
     )
 
 
 def job_summary(title: str) -> str:
     """Return a summary that names the job."""
-    return (
-        f"{title.format(job='Nomad job {{ $labels.exported_job }}')}"
-        " (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }})."
-    )
+    return f"{title.format(job='Nomad job $exported_job')} (namespace $namespace, cluster $cluster, region $region)."
 
 
 DOWN = decided(

@@ -279,7 +279,7 @@ PROMETHEUS_UNAVAILABLE = decided(
     onset=_noticed_by_serve,
     promise=Promise(190),
     hold_why="Longer than a restart, in which Prometheus replays its write-ahead log.",
-    summary="Prometheus is down or stores nothing (Nomad cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    summary="Prometheus is down or stores nothing (Nomad cluster $cluster, region $region).",
     description=f"""
     Check that Prometheus is running, and that its disk is not full. {CAUSE} Its alerts on metrics cannot fire in any
     region. The serve process still pages for jobs, servers and clients.

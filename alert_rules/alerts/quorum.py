@@ -37,7 +37,7 @@ _WITHOUT_QUORUM = (
 
 _ONLY_SERVER_DOWN = Wording(
     title="Nomad does not answer",
-    summary="The only Nomad server of cluster {{ $labels.cluster }} does not answer (region {{ $labels.region }}).",
+    summary="The only Nomad server of cluster $cluster does not answer (region $region).",
     description=f"""
     Check that the machine is up and reachable, and start Nomad with its existing data directory.
     {cause_or("The machine may be rebooting, Nomad may have stopped, or the monitoring may be cut off from it.")}
@@ -46,7 +46,7 @@ _ONLY_SERVER_DOWN = Wording(
 )
 _ONLY_SERVER_LEADERLESS = Wording(
     title="No leader",
-    summary="The only Nomad server of cluster {{ $labels.cluster }} is not the leader (region {{ $labels.region }}).",
+    summary="The only Nomad server of cluster $cluster is not the leader (region $region).",
     description=f"""
     Read the server's log. Check that its disk has space, and that its IP address has not changed. {CAUSE} Until the server
     is the leader, Nomad cannot schedule work or accept changes.
@@ -139,7 +139,7 @@ QUORUM_LOST = decided(
     promise=Promise(27, direct=20, direct_from_servers=3),
     hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
     title="Quorum lost",
-    summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
+    summary="Nomad cluster $cluster has lost its quorum in region $region.",
     description=f"""
     Start the servers that are down, or restore the network to them.
     {cause_or("Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.")}
@@ -213,7 +213,7 @@ NO_LEADER = decided(
         ),
     ),
     title="No leader",
-    summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
+    summary="Nomad cluster $cluster has no leader in region $region.",
     description=f"""
     Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal
     failover takes. {CAUSE} Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept
@@ -252,7 +252,7 @@ TWO_LEADERS = decided(
     promise=Promise(35),
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     title="Two leaders",
-    summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
+    summary="Nomad cluster $cluster has two leaders in region $region.",
     description=f"""
     Run `nomad operator raft list-peers -address SERVER_URL` for each server, and compare the output.
     {cause_or("Several servers act as leader at the same time.")} This has lasted longer than a normal failover. Either
@@ -337,7 +337,7 @@ AT_RISK = decided(
         ),
     ),
     title="Quorum at risk",
-    summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
+    summary="Nomad cluster $cluster cannot lose another server in region $region.",
     description=f"""
     Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
     {CAUSE} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
@@ -374,7 +374,7 @@ SHRUNK = decided(
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
     title="Cluster shrunk",
-    summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
+    summary="Nomad cluster $cluster has fewer servers than expected in region $region.",
     description=f"""
     Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {CAUSE} Autopilot
     has removed the dead servers from the cluster, so the cluster tolerates fewer failures.
@@ -412,11 +412,11 @@ SERVER_DOWN = decided(
     special=Special(waits_for_other_groups=False),
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
-    title="Server {{ $labels.instance }} is down",
-    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
+    title="Server $instance is down",
+    summary="Nomad server $instance of cluster $cluster is down.",
     description=f"""
     Bring this server back before another one fails. {cause_or("Prometheus cannot scrape the server.")} The other
-    servers of region {{{{ $labels.region }}}} still have a quorum.
+    servers of the region still have a quorum.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -459,7 +459,7 @@ SERVER_UNHEALTHY = decided(
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
     title="Cluster unhealthy",
-    summary="A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
+    summary="A Nomad server is unhealthy or is not a voter (cluster $cluster, region $region).",
     description=f"""
     Run `nomad operator api /v1/operator/autopilot/health` to find the server.
     {cause_or("That server answers too slowly, lags behind or is not a voter.")} The region tolerates fewer failures

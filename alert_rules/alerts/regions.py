@@ -56,7 +56,7 @@ ZONE_DOWN = decided(
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     # A returning server has no vote for up to 33 s. NomadQuorumAtRisk must resolve first.
     keep_firing_seconds=60.0,
-    summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
+    summary="Zone $datacenter of Nomad cluster $cluster is down in region $region.",
     description=f"""
     Check your provider's status page, or check the zone's power and network.
     {cause_or("Prometheus reaches no server and no client in the zone.")} Nomad replaces the zone's allocations in

@@ -15,7 +15,7 @@ from telemetry.cluster.figures import ROUND_SECONDS
 from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
 from telemetry.nomad.source import LIST_SECONDS
 
-_PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
+_PLACE = "(cluster $cluster, region $region)"
 _NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."
 
 KEYRING = decided(
@@ -24,8 +24,8 @@ KEYRING = decided(
     onset=Onset(scrapes=1, seconds=ROUND_SECONDS),
     promise=Promise(50),
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
-    title="Server {{ $labels.server }} is missing a root key",
-    summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
+    title="Server $server is missing a root key",
+    summary=f"A root key is missing from the keyring of Nomad server $server {_PLACE}.",
     description=f"""
     Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has
     access to that service. {CAUSE} Without the key, the server cannot sign workload identities or decrypt variables. If this
@@ -89,7 +89,7 @@ DRIVER = decided(
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     promise=Promise(120),
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s.",
-    summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
+    summary=f"The $driver driver is unhealthy on Nomad client $client {_PLACE}.",
     description=f"Check the driver's daemon on the client. {CAUSE}",
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),

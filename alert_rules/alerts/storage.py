@@ -16,7 +16,7 @@ CSI_UNHEALTHY = decided(
     promise=Promise(645),
     hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
     special=Special(hold_is_stated=True),
-    summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
+    summary="CSI plugin $plugin of Nomad cluster $cluster is unhealthy in region $region.",
     description=f"""
     {CAUSE} This has lasted longer than $hold. Tasks that need the plugin's volumes may not start.
     """,

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -23,7 +23,7 @@ from alert_rules.queries.tree import (
 from alert_rules.texts.owners import chosen_labels, chosen_runbook
 from alert_rules.texts.places import with_places
 from alert_rules.texts.quoting import with_quoted_values
-from alert_rules.texts.views import CLUSTER, View, dashboard_link, panel_annotations
+from alert_rules.texts.views import CLUSTER, View, dashboard_link, in_query, panel_annotations
 from telemetry.catalogue.metric import Metric, Unit
 from telemetry.scrape.duration import format_duration
 
@@ -213,19 +213,21 @@ class AlertRule:
         }
         return document
 
-    def link_annotations(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> dict[str, str]:
-        """Return the templates of the links, for an alert that surely has *labels*."""
+    def link_annotations(
+        self, links: Links, dialect: Dialect, labels: frozenset[str], value_of: Callable[[str], str] = in_query
+    ) -> dict[str, str]:
+        """Return the links of an alert that surely has *labels*. *value_of* writes a label, by default as a template."""
         dashboard = links.dashboard_url and dashboard_link(
-            self.dashboard, links.dashboard_url, labels, dialect, self.panel
+            self.dashboard, links.dashboard_url, labels, dialect, self.panel, value_of
         )
         return {
-            **({"incident_url": page} if (page := self._incident(links, dialect, labels)) else {}),
-            "runbook_url": self._runbook(links, dialect, labels),
+            **({"incident_url": page} if (page := self._incident(links, dialect, labels, value_of)) else {}),
+            "runbook_url": self._runbook(links, dialect, labels, value_of),
             **({"dashboard": dashboard} if dashboard else {}),
             **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
         }
 
-    def _runbook(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> str:
+    def _runbook(self, links: Links, dialect: Dialect, labels: frozenset[str], value_of: Callable[[str], str]) -> str:
         """Return the template of the runbook's address."""
         if not links.runbook_takes_labels:
             return f"{links.runbook_base_url}/{self.alert}.md"
@@ -236,22 +238,24 @@ class AlertRule:
             (name, first), (_, second) = links.runbooks_of_copies
             is_first = f"eq $labels.{dialect.label('instance')} {json.dumps(name)}"
             base = f"{{{{ if {is_first} }}}}{second}{{{{ else }}}}{first}{{{{ end }}}}"
-        return f"{base}/{self.alert}.md?{self._query(dialect, _IN_LINKS, labels)}".removesuffix("?")
+        return f"{base}/{self.alert}.md?{self._query(dialect, _IN_LINKS, labels, value_of)}".removesuffix("?")
 
-    def _incident(self, links: Links, dialect: Dialect, labels: frozenset[str]) -> str:
+    def _incident(self, links: Links, dialect: Dialect, labels: frozenset[str], value_of: Callable[[str], str]) -> str:
         """Return the URL template of the incident page, or "" if there is no such page."""
         if not links.serve_url or self.is_about_serve or self.severity is Severity.NONE:
             return ""
         names = [name for name in (*_IN_LINKS, INCIDENT) if name != "task_group"]
-        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names, labels)}".removesuffix("&")
+        return f"{links.serve_url}/incident?alert={self.alert}&{self._query(dialect, names, labels, value_of)}".removesuffix(
+            "&"
+        )
 
-    def _query(self, dialect: Dialect, wanted: Sequence[str], labels: frozenset[str]) -> str:
+    def _query(
+        self, dialect: Dialect, wanted: Sequence[str], labels: frozenset[str], value_of: Callable[[str], str]
+    ) -> str:
         # These two labels are optional on a target's series, so the link omits them.
         unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
         names = [name for name in wanted if name in labels - unsure or (name == INCIDENT and self.is_judged)]
-        return "&".join(
-            f"{name}={{{{ $labels.{dialect.label(name)} | urlquery }}}}" for name in names if dialect.label(name)
-        )
+        return "&".join(f"{name}={value_of(dialect.label(name))}" for name in names if dialect.label(name))
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from alert_rules.model.promise import NO_PROMISE, Promise
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
 from alert_rules.model.unknown import Unknown
 from alert_rules.queries.parsing import parse
-from alert_rules.queries.series import record_labels
+from alert_rules.queries.series import record_labels, subject_of
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.alerting import alerts as definitions
 from telemetry.alerting.definition import AlertDefinition
@@ -41,9 +41,13 @@ NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedul
 KEPT_SECONDS = 10.0
 """A `keep_firing_for` of one scrape plus one evaluation, so that one missing sample does not resolve an alert."""
 
-_WHY = " `outrider why` shows an overview of the cluster's problems."
+_WHY = "`outrider why` shows an overview of the cluster's problems."
 
 _NAME = re.compile(r"\$([a-z][a-z_]*)")
+LABELS_IN_TEMPLATES = {
+    label: f"{{{{ $labels.{label} }}}}" for alert in definitions.BY_NAME.values() for label in subject_of(alert)
+}
+"""The title and the summary of an alert that `serve` decides write a label as `$name`, so that `serve` can fill it in."""
 _OF_TEMPLATES = frozenset({"labels", "value", "externalLabels", "text"})
 
 
@@ -116,6 +120,8 @@ class Special:
     """Whether the alert exists only with direct delivery."""
     direct_description: str = ""
     """Replaces the description with direct delivery."""
+    summary_of_rule: str = ""
+    """Replaces the summary in the rule, if its fall-back lacks a label."""
     with_one_server: Wording | None = None
     """Replaces the texts if every region has a single server."""
 
@@ -185,7 +191,12 @@ class AlertSpec:
     @property
     def is_about_a_cluster(self) -> bool:
         """Whether it is about a cluster or its agents: not about a job, Prometheus or Alertmanager."""
-        return "$labels.cluster" in self.summary and "$labels.exported_job" not in self.summary
+        return "cluster" in self.summary_labels and "exported_job" not in self.summary_labels
+
+    @property
+    def summary_labels(self) -> set[str]:
+        """The labels that the summary names."""
+        return set(re.findall(r"\$(?:labels\.)?(\w+)", self.summary))
 
     @property
     def own_panels(self) -> tuple[On, ...]:
@@ -261,16 +272,36 @@ class AlertSpec:
             description = self.special.direct_description
         return Wording(title=self.title, summary=self.summary, description=description)
 
+    @property
+    def closing(self) -> str:
+        """The last sentence of the description, or ""."""
+        return _WHY if self.is_about_a_cluster and self.special.suggests_why else ""
+
     def texts(self, settings: RuleSettings, hold_seconds: float) -> tuple[str, str]:
-        """Return the summary and the description, with the chosen numbers in them."""
+        """Return the templates of the summary and the description, with the chosen numbers in them."""
+        summary = self.special.summary_of_rule or self.wording(settings).summary
+        description = self.own_description(settings, hold_seconds)
+        if self.closing:
+            description += f" {self.closing}"
+        return substitute(summary, self._shown(settings, hold_seconds) | LABELS_IN_TEMPLATES, self.alert), description
+
+    def own_description(self, settings: RuleSettings, hold_seconds: float) -> str:
+        """Return the description without its `closing`."""
+        return substitute(self.wording(settings).description, self._shown(settings, hold_seconds), self.alert)
+
+    def title_template(self, settings: RuleSettings) -> str:
+        """Return the title for a rule."""
+        return substitute(self.wording(settings).title, LABELS_IN_TEMPLATES, self.alert)
+
+    def headings(self, settings: RuleSettings, labels: Mapping[str, str]) -> tuple[str, str]:
+        """Return the title and the summary of the alert that `serve` sends with these *labels*."""
+        wording = self.wording(settings)
+        return substitute(wording.title, labels, self.alert), substitute(wording.summary, labels, self.alert)
+
+    def _shown(self, settings: RuleSettings, hold_seconds: float) -> dict[str, str]:
         values = self.chosen(settings.choices.get(self.alert, Choice()))
         words = {number.name: number.shown(values[number.name]) for number in self.numbers}
-        words |= windows(settings) | {"hold": format_duration(hold_seconds)}
-        wording = self.wording(settings)
-        description = substitute(wording.description, words, self.alert)
-        if self.is_about_a_cluster and self.special.suggests_why:
-            description += _WHY
-        return substitute(wording.summary, words, self.alert), description
+        return words | windows(settings) | {"hold": format_duration(hold_seconds)}
 
     def plain_rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
         """Return the alert's rule for *settings*, with *hold_seconds* as its `for`.
@@ -314,7 +345,7 @@ class AlertSpec:
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
-            title=self.wording(settings).title,
+            title=self.title_template(settings),
         )
 
 

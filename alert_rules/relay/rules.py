@@ -37,7 +37,7 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
         condition=spec.filled(f"max by ({', '.join(record_labels(alert))}) ({records}){otherwise}", settings),
         parts=parts,
         description=texts.fitted(rule.description, alert),
-        title=texts.title_or(spec.wording(settings).title) if spec.title else "",
+        title=texts.title_or(spec.title_template(settings)) if spec.title else "",
         affected=texts.AFFECTED if alert.can_share else "",
     )
     return spec.recording_rules(steps, settings), rule

@@ -5,7 +5,7 @@ every link resolves.
 """
 
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
@@ -70,7 +70,19 @@ def panel_id(title: str) -> int:
     return PANEL_NUMBERS.get(title) or _ROWS_MAX + zlib.crc32(title.encode()) % 1_000_000
 
 
-def dashboard_link(view: View, address: str, labels: frozenset[str], dialect: Dialect, panel: str = "") -> str:
+def in_query(label: str) -> str:
+    """Return the template for the value of *label* in a URL. Go's `urlquery` escapes special characters."""
+    return f"{{{{ $labels.{label} | urlquery }}}}"
+
+
+def dashboard_link(
+    view: View,
+    address: str,
+    labels: frozenset[str],
+    dialect: Dialect,
+    panel: str = "",
+    value_of: Callable[[str], str] = in_query,
+) -> str:
     """Return the URL template for an alert's dashboard. *labels* are its guaranteed labels, and *panel* is a title.
 
     *address* comes from the settings. If it is one of our dashboards, such as `https://grafana/d/outrider-cluster`, the
@@ -80,7 +92,7 @@ def dashboard_link(view: View, address: str, labels: frozenset[str], dialect: Di
         return address
     grafana = address.partition(_PAGE)[0]
     shown = [f"viewPanel={panel_id(panel)}"] if panel and view not in READ_WHOLE else []
-    query = "&".join([*_variable_parameters(view, labels, dialect), *shown])
+    query = "&".join([*_variable_parameters(view, labels, dialect, value_of), *shown])
     return f"{grafana}{_PAGE}{view.uid}{f'?{query}' if query else ''}"
 
 
@@ -107,12 +119,13 @@ def _is_ours(address: str) -> bool:
     return bool(found) and page.split("/")[0].split("?")[0] in _UIDS
 
 
-def _variable_parameters(view: View, labels: frozenset[str], dialect: Dialect) -> Iterator[str]:
+def _variable_parameters(
+    view: View, labels: frozenset[str], dialect: Dialect, value_of: Callable[[str], str]
+) -> Iterator[str]:
     for name in view.variables:
         label = label_of(name)
         if label in labels and dialect.label(label):
-            # A value may contain characters that are special in URLs. Go's `urlquery` escapes them.
-            yield f"var-{name}={{{{ $labels.{dialect.label(label)} | urlquery }}}}"
+            yield f"var-{name}={value_of(dialect.label(label))}"
 
 
 def label_of(variable: str) -> str:

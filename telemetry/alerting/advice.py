@@ -5,9 +5,11 @@ cannot tell a name from our text, so every value is quoted here.
 """
 
 import re
-from functools import lru_cache
+from collections.abc import Mapping
+from functools import cache, lru_cache
+from typing import NamedTuple
 
-from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.definition import AlertDefinition, Command
 from telemetry.shared.commands import Place, with_place
 
 CAUSE = "{cause}"
@@ -16,36 +18,42 @@ CAUSE = "{cause}"
 Each sentence is a template. Its fields are the alert's `subject` labels, `{cause}`, `{id}` for the record's argument,
 and those that `advice` adds. A sentence is left out if the record has no value for one of its fields.
 """
-WHY = "`outrider why -namespace {namespace} {job}` shows the likely cause."
-"""The first command in every alert about a job. A notification shows it and all that follows under "What to do"."""
-REVERT = "`nomad job revert -namespace {namespace} {job} {version}` reverts the job."
-LOGS = "`nomad alloc logs -stderr{task_option} -namespace {namespace} -job {job}` shows the logs."
-JOB_STATUS = "`nomad job status -namespace {namespace} {job}`"
-RUNS = f"{JOB_STATUS} lists the runs."
+WHY = Command("outrider why -namespace {namespace} {job}", "{} shows the likely cause.")
+"""The first command in every alert about a job. The relay's templates show it and all that follows under "What to do"."""
+REVERT = Command(
+    "nomad job revert -namespace {namespace} {job} {version}",
+    "{} reverts the job.",
+    step="To go back, revert to version {version}.",
+)
+LOGS = Command("nomad alloc logs -stderr{task_option} -namespace {namespace} -job {job}", "{} shows the logs.")
+JOB_STATUS = "nomad job status -namespace {namespace} {job}"
+RUNS = Command(JOB_STATUS, "{} lists the runs.")
 RESCHEDULED = "Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running."
 
 _SPECIAL = re.compile(r"[^\w./-]", re.ASCII)
 
 
-def advice(
+class Advice(NamedTuple):
+    """The parts of an alert's advice that a message shows: one command, its step if it has one, and the sentences."""
+
+    command: str
+    step: str
+    notes: str
+
+
+def fields_of(
     alert: AlertDefinition,
     subject: tuple[str, ...],
-    cause: str,
     argument: str,
-    place: Place,
-    bytes_max: int,
     *,
     revert_to: int | None = None,
     has_logs: bool = True,
     has_survivor: bool = False,
-) -> str:
-    """Return the sentences about a record. A command that does not fit into *bytes_max* is left out, never cut."""
+) -> dict[str, str]:
+    """Return the values for the fields of the alert's advice, each as a word of a shell command."""
     named = dict(zip(alert.subject, subject, strict=True), id=argument)
     values = {name: _operand(value) for name, value in named.items() if value}
     values["namespace"] = shell_word(named.get("namespace", ""))
-    if cause := plain_text(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
-        # Notifications look for the first command after a full stop.
-        cause = values["cause"] = cause.removesuffix(".") + "."
     if has_logs:
         values["task_option"] = argument and f" -task {shell_word(argument)}"
     if "registration" in named and not argument:  # Only Nomad's command needs the name of the service.
@@ -54,14 +62,33 @@ def advice(
         values["lost"] = "NAME"
     if revert_to is not None:
         values["version"] = str(revert_to)
-    sentences, room = [], bytes_max - len(cause.encode())
-    for template in _with_place(alert.advice, place):
-        try:
-            sentence = template.format_map(values)
-        except KeyError:
-            continue
+    return values
+
+
+def advice_of(alert: AlertDefinition, fields: Mapping[str, str], place: Place) -> Advice:
+    """Return what a message shows of the alert's advice."""
+    commands = sorted((part for part in alert.advice if isinstance(part, Command)), key=lambda part: not part.step)
+    sentences = tuple(part for part in alert.advice if isinstance(part, str) and part != CAUSE)
+    notes = " ".join(filter(None, (_filled(sentence, fields) for sentence in _with_place(sentences, place))))
+    for command in commands:
+        [template] = _with_place((command.line,), place)
+        if line := _filled(template, fields):
+            return Advice(line, _filled(command.step, fields), notes)
+    return Advice("", "", notes)
+
+
+def description_of(alert: AlertDefinition, cause: str, fields: Mapping[str, str], place: Place, bytes_max: int) -> str:
+    """Return the cause and all advice. A command that does not fit into *bytes_max* is left out, never cut."""
+    if cause := plain_text(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
+        # The relay's templates look for the first command after a full stop.
+        cause = cause.removesuffix(".") + "."
+        fields = {**fields, "cause": cause}
+    sentences = []
+    room = bytes_max - len(cause.encode())
+    for template in _with_place(_sentences(alert), place):
+        sentence = _filled(template, fields)
         size = 0 if template == CAUSE else len(sentence.encode()) + 1
-        if size <= room:
+        if sentence and size <= room:
             sentences.append(sentence)
             room -= size
     return " ".join(sentences)
@@ -70,7 +97,22 @@ def advice(
 def outline(alert: AlertDefinition) -> str:
     """Return every sentence of *alert* with placeholders, for the manual."""
     names = {name: f"*{name}*" for name in (*alert.subject, "id", "version", "consul_id")}
-    return " ".join(alert.advice).format(**names, lost="NAME", cause="*(cause)*", task_option=" -task *task*")
+    return " ".join(_sentences(alert)).format(**names, lost="NAME", cause="*(cause)*", task_option=" -task *task*")
+
+
+@cache
+def _sentences(alert: AlertDefinition) -> tuple[str, ...]:
+    return tuple(
+        part if isinstance(part, str) else part.sentence.replace("{}", f"`{part.line}`") for part in alert.advice
+    )
+
+
+def _filled(template: str, fields: Mapping[str, str]) -> str:
+    """Return "" if a field of *template* has no value."""
+    try:
+        return template.format_map(fields)
+    except KeyError:
+        return ""
 
 
 def shell_word(value: str) -> str:

@@ -1,4 +1,4 @@
-"""The alerts that `outrider serve` decides: what each is about, its defaults, and its advice.
+"""The alerts that `outrider serve` decides: what each is about, its defaults, its titles and its advice.
 
 This is the half of a definition that the alert store needs. The other half is a spec in `alert_rules/alerts/`, with the
 texts, the panels and the promised time.
@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from telemetry.alerting.advice import CAUSE, JOB_STATUS, LOGS, RESCHEDULED, REVERT, RUNS, WHY
-from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.definition import AlertDefinition, Command, Titles
 from telemetry.catalogue import conditions, exporter, outrider, workload
 
 RETENTION_SECONDS = 86_400.0
@@ -27,24 +27,56 @@ _of_servers = partial(AlertDefinition, has_fallback=True, has_title=True)
 
 QUORUM_LOST = _of_servers(
     "NomadQuorumLost",
+    titles=Titles("Quorum lost", "Nomad has a leader again"),
     is_critical=True,
     skips_group_wait=True,
     advice=(CAUSE, "If the servers that are down cannot come back, run `outrider recovery-plan --lost {lost}`."),
 )
-NO_LEADER = _of_servers("NomadNoLeader", for_seconds=5.0, numbers={"contact": 4.0}, is_critical=True)
-TWO_LEADERS = _of_servers("NomadTwoLeaders", for_seconds=20.0, is_critical=True)
-AT_RISK = _of_servers("NomadQuorumAtRisk", for_seconds=40.0, numbers={"removal": 75.0}, fewest_servers=3)
-SHRUNK = _of_servers("NomadClusterShrunk", for_seconds=45.0, fewest_servers=3)
-SERVER_DOWN = _of_servers("NomadServerDown", ("agent",), for_seconds=130.0, role="server")
-SERVER_UNHEALTHY = _of_servers("NomadServerUnhealthy", for_seconds=215.0, fewest_servers=2)
+NO_LEADER = _of_servers(
+    "NomadNoLeader",
+    titles=Titles("No leader", "Nomad has a leader again"),
+    for_seconds=5.0,
+    numbers={"contact": 4.0},
+    is_critical=True,
+)
+TWO_LEADERS = _of_servers(
+    "NomadTwoLeaders", titles=Titles("Two leaders", "Nomad has one leader again"), for_seconds=20.0, is_critical=True
+)
+AT_RISK = _of_servers(
+    "NomadQuorumAtRisk",
+    titles=Titles("Quorum at risk", "The quorum is no longer at risk"),
+    for_seconds=40.0,
+    numbers={"removal": 75.0},
+    fewest_servers=3,
+)
+SHRUNK = _of_servers(
+    "NomadClusterShrunk",
+    titles=Titles("Cluster shrunk", "The cluster has its voters again"),
+    for_seconds=45.0,
+    fewest_servers=3,
+)
+SERVER_DOWN = _of_servers(
+    "NomadServerDown",
+    ("agent",),
+    titles=Titles("Server {name} is down", "Server {name} is back"),
+    for_seconds=130.0,
+    role="server",
+)
+SERVER_UNHEALTHY = _of_servers(
+    "NomadServerUnhealthy",
+    titles=Titles("Cluster unhealthy", "The servers are healthy again"),
+    for_seconds=215.0,
+    fewest_servers=2,
+)
 
 # Clients.
 
-_CLIENT_ADVICE = (CAUSE, RESCHEDULED, "`nomad node status {id}` shows the client's events.")
+_CLIENT_ADVICE = (CAUSE, RESCHEDULED, Command("nomad node status {id}", "{} shows the client's events."))
 
 ZONE_DOWN = AlertDefinition(
     "NomadZoneDown",
     ("zone",),
+    titles=Titles("Zone {name} is down", "Zone {name} answers again"),
     for_seconds=15.0,
     has_fallback=True,
     is_cause=True,
@@ -54,6 +86,7 @@ ZONE_DOWN = AlertDefinition(
 )
 MANY_CLIENTS_DOWN = AlertDefinition(
     "NomadManyClientsDown",
+    titles=Titles("Many clients are down", "Most clients are back"),
     for_seconds=20.0,
     numbers={"clients": 2.0, "share": 0.2},
     has_fallback=True,
@@ -65,6 +98,7 @@ MANY_CLIENTS_DOWN = AlertDefinition(
 CLIENT_DOWN = AlertDefinition(
     "NomadClientDown",
     ("agent",),
+    titles=Titles("Client {name} is down", "Client {name} is back"),
     for_seconds=25.0,
     has_fallback=True,
     role="client",
@@ -75,6 +109,7 @@ CLIENT_DOWN = AlertDefinition(
 CLIENT_FLAPPING = AlertDefinition(
     "NomadClientFlapping",
     ("agent",),
+    titles=Titles("Client {name} keeps going down", "Client {name} stays up again"),
     numbers={"times": 3.0, "within": 3_600.0, "quiet": 480.0},
     role="client",
     series=outrider.NODES,
@@ -83,49 +118,69 @@ CLIENT_FLAPPING = AlertDefinition(
 DRAIN_STUCK = AlertDefinition(
     "NomadDrainStuck",
     ("client",),
+    titles=Titles("The drain of {name} is stuck", "The drain of {name} is over"),
     for_seconds=3_600.0,
     has_fallback=True,
     names_any_job=True,
     series=conditions.DRAIN_ALLOCATIONS,
-    advice=(CAUSE, "`nomad node status {id}` shows their status."),
+    advice=(CAUSE, Command("nomad node status {id}", "{} shows their status.")),
 )
 DRIVER_UNHEALTHY = AlertDefinition(
     "NomadDriverUnhealthy",
     ("client", "node_id", "driver"),
+    titles=Titles("Driver {driver} fails on {name}", "Driver {driver} works again on {name}"),
     for_seconds=75.0,
     is_cause=True,
     series=conditions.DRIVER_UNHEALTHY,
     advice=(
         CAUSE,
         "If a task needs this driver, Nomad does not place the task on this client.",
-        "`nomad node status -verbose {node_id}` shows the client's drivers and events.",
+        Command("nomad node status -verbose {node_id}", "{} shows the client's drivers and events."),
     ),
 )
 
 # What tasks need to start, and to be found.
 
-KEYRING_BROKEN = AlertDefinition("NomadKeyringBroken", ("server",), for_seconds=25.0, is_critical=True, has_title=True)
+KEYRING_BROKEN = AlertDefinition(
+    "NomadKeyringBroken",
+    ("server",),
+    titles=Titles("Server {name} is missing a root key", "Server {name} has its root key again"),
+    for_seconds=25.0,
+    is_critical=True,
+    has_title=True,
+)
 CSI_UNHEALTHY = AlertDefinition(
     "NomadCsiUnhealthy",
     ("plugin",),
+    titles=Titles("CSI plugin {name} is unhealthy", "CSI plugin {name} is healthy again"),
+    step="Read the logs of the plugin's allocations.",
     for_seconds=600.0,
     names_any_job=True,
     series=exporter.CSI_MISSING,
-    advice=("Run `nomad plugin status {plugin}`, and read the logs of the allocations that it lists.", CAUSE),
+    advice=(
+        Command("nomad plugin status {plugin}", "Run {}, and read the logs of the allocations that it lists."),
+        CAUSE,
+    ),
 )
 STALE_INSTANCE = AlertDefinition(
     "NomadServiceInstanceStale",
     ("namespace", "registration"),
+    titles=Titles("Traffic goes to a dead instance", "The dead instance is unregistered"),
     for_seconds=90.0,
     series=workload.FAILURES,
     advice=(
         CAUSE,
-        "`nomad service delete -namespace {namespace} {id} {registration}` removes only this instance.",
-        "On that Consul node, `consul services deregister -id={consul_id}` removes only this instance.",
+        Command("nomad service delete -namespace {namespace} {id} {registration}", "{} removes only this instance."),
+        Command(
+            "consul services deregister -id={consul_id}",
+            "On that Consul node, {} removes only this instance.",
+            step="Remove the instance, with this command on that Consul node.",
+        ),
     ),
 )
 SECRETS_UNAVAILABLE = AlertDefinition(
     "NomadVaultSecretsUnavailable",
+    titles=Titles("Jobs get no secrets from Vault", "Jobs get their secrets again"),
     for_seconds=60.0,
     numbers={"jobs": 3.0},
     is_cause=True,
@@ -140,6 +195,8 @@ _of_group = partial(_of_job, subject=GROUP)
 
 JOB_DOWN = _of_group(
     "NomadJobDown",
+    titles=Titles("{name} {is} {still}down", "{name} work{s} again"),
+    step="Read the full error and the task's log.",
     phrase="is down",
     numbers=STEADY,
     is_critical=True,
@@ -148,6 +205,8 @@ JOB_DOWN = _of_group(
 )
 SIDECAR_DOWN = _of_group(
     "NomadJobSidecarDown",
+    titles=Titles("{name} {has} a dead sidecar", "{name} run{s} {its} sidecars again"),
+    step="Read the sidecar's log.",
     phrase="has a dead sidecar",
     for_seconds=60.0,
     numbers={"failures": 3.0, **STEADY},
@@ -155,6 +214,8 @@ SIDECAR_DOWN = _of_group(
 )
 SERVICE_FAILING = _of_group(
     "NomadJobServiceFailing",
+    titles=Titles("{name} fail{s} {its} checks", "{name} {has} passed {its} checks"),
+    step="Make sure that the check has the task's port and path.",
     phrase="fails its checks",
     for_seconds=300.0,
     series=workload.SERVICE_FAILING,
@@ -162,6 +223,8 @@ SERVICE_FAILING = _of_group(
 )
 ALLOCATIONS_UNKNOWN = _of_group(
     "NomadJobAllocationsUnknown",
+    titles=Titles("{name} {is} on disconnected clients", "{name} {is} reachable again"),
+    step="Check the clients' hosts and their network.",
     phrase="is on disconnected clients",
     for_seconds=60.0,
     numbers=STEADY,
@@ -169,20 +232,29 @@ ALLOCATIONS_UNKNOWN = _of_group(
         CAUSE,
         "Nomad cannot tell whether these allocations are still running, so they do not trigger NomadJobDown.",
         WHY,
-        f"{JOB_STATUS} shows their clients.",
+        Command(JOB_STATUS, "{} shows their clients."),
     ),
 )
 CRASH_LOOPING = _of_group(
     "NomadJobCrashLooping",
+    titles=Titles("{name} keep{s} failing", "{name} {has} stopped failing"),
+    step="Read the full error and the task's log.",
     phrase="keeps failing",
     numbers={"failures": 3.0},
     advice=(CAUSE, "Restarts and reschedules both count as failures.", WHY, REVERT, LOGS),
 )
 OUT_OF_MEMORY = _of_group(
-    "NomadJobOutOfMemory", phrase="ran out of memory", has_fallback=True, advice=(CAUSE, WHY, LOGS)
+    "NomadJobOutOfMemory",
+    titles=Titles("{name} ran out of memory", "{name} {has} enough memory again"),
+    step="Raise the task's memory, or fix the leak.",
+    phrase="ran out of memory",
+    has_fallback=True,
+    advice=(CAUSE, WHY, LOGS),
 )
 DEPLOYMENT_FAILED = _of_job(
     "NomadDeploymentFailed",
+    titles=Titles("{name} failed to deploy", "{name} {is} deployed"),
+    step="Find out why the new version does not become healthy.",
     phrase="has a failed deployment",
     advice=(
         CAUSE,
@@ -194,18 +266,24 @@ DEPLOYMENT_FAILED = _of_job(
 )
 DEPLOYMENT_STUCK = _of_job(
     "NomadDeploymentStuck",
+    titles=Titles("The deployment of {name} is stuck", "The deployment of {name} goes on"),
+    step="Promote, resume or fail the deployment.",
     phrase="has a stuck deployment",
     numbers={"patience": 900.0, "promotion": 3_600.0},
     advice=(CAUSE, WHY, LOGS),
 )
 NOT_STARTING = _of_group(
     "NomadAllocationNotStarting",
+    titles=Titles("{name} {does} not start", "{name} {has} started"),
+    step="Find out what the task waits for.",
     phrase="does not start",
     numbers={"patience": 240.0},
-    advice=(CAUSE, WHY, f"{JOB_STATUS} lists the allocations."),
+    advice=(CAUSE, WHY, Command(JOB_STATUS, "{} lists the allocations.")),
 )
 ALLOCATIONS_MISSING = _of_group(
     "NomadJobAllocationsMissing",
+    titles=Titles("{name} {is} missing allocations", "{name} {has} all allocations again"),
+    step="Find out why the allocations do not run.",
     phrase="is missing allocations",
     for_seconds=120.0,
     numbers=STEADY,
@@ -213,6 +291,8 @@ ALLOCATIONS_MISSING = _of_group(
 )
 SYSTEM_MISSING = _of_group(
     "NomadSystemJobMissing",
+    titles=Titles("{name} {is} missing on some clients", "{name} run{s} on every client again"),
+    step="Find out why the allocations do not run.",
     phrase="does not run everywhere it should",
     for_seconds=60.0,
     numbers=STEADY,
@@ -220,22 +300,25 @@ SYSTEM_MISSING = _of_group(
 )
 CANNOT_RESTART = _of_group(
     "NomadJobCannotRestart",
+    titles=Titles("{name} would not survive a restart", "{name} can restart again"),
     phrase="could not start again",
     for_seconds=40.0,
     advice=(
         CAUSE,
         "Until the variable exists, do not restart, update or move the job.",
-        "`nomad var list -namespace {namespace}` lists the variables.",
+        Command("nomad var list -namespace {namespace}", "{} lists the variables."),
     ),
 )
 AT_MAXIMUM = _of_group(
     "NomadJobAtMaximum",
+    titles=Titles("{name} cannot scale up", "{name} can scale up again"),
+    step="Raise the group's maximum if the cluster has capacity.",
     phrase="is at its maximum count",
     numbers={"patience": 3_600.0},
     advice=(
         CAUSE,
         "The autoscaler cannot add allocations.",
-        "`outrider why -namespace {namespace} {job}` shows the state of the job.",
+        Command("outrider why -namespace {namespace} {job}", "{} shows the state of the job."),
     ),
 )
 
@@ -245,24 +328,44 @@ _of_runs = partial(_of_job, is_of_runs=True)
 
 RUN_FAILED = _of_runs(
     "NomadBatchJobFailed",
+    titles=Titles("{name} {has} a failed run", "{name} succeeded again"),
+    step="Read the log of the failed run.",
     phrase="has a failed run",
     numbers={"failures": 10.0},
-    advice=(CAUSE, WHY, "`nomad alloc logs -stderr -namespace {namespace} -job {id}` shows the logs of that run."),
+    advice=(
+        CAUSE,
+        WHY,
+        Command("nomad alloc logs -stderr -namespace {namespace} -job {id}", "{} shows the logs of that run."),
+    ),
 )
 RUN_MISSED = _of_runs(
-    "NomadPeriodicJobMissed", phrase="missed a run", numbers={"patience": 120.0}, advice=(CAUSE, WHY, RUNS)
+    "NomadPeriodicJobMissed",
+    titles=Titles("{name} missed a run", "{name} ran again"),
+    step="Find out why Nomad has not started the run.",
+    phrase="missed a run",
+    numbers={"patience": 120.0},
+    advice=(CAUSE, WHY, RUNS),
 )
 RUN_SLOW = _of_runs(
-    "NomadBatchJobSlow", phrase="has a slow run", numbers={"times": 3.0, "least": 600.0}, advice=(CAUSE, WHY, RUNS)
+    "NomadBatchJobSlow",
+    titles=Titles("{name} run{s} for too long", "The slow run of {name} has ended"),
+    step="Check whether the run makes progress.",
+    phrase="has a slow run",
+    numbers={"times": 3.0, "least": 600.0},
+    advice=(CAUSE, WHY, RUNS),
 )
 RUN_NOT_STARTING = _of_runs(
     "NomadBatchJobNotStarting",
+    titles=Titles("{name} cannot start {its} run", "The run of {name} has started"),
+    step="Find out what the run waits for.",
     phrase="cannot start its run",
     numbers={"patience": 600.0},
-    advice=(CAUSE, WHY, "`nomad job status -namespace {namespace} {id}` shows the details."),
+    advice=(CAUSE, WHY, Command("nomad job status -namespace {namespace} {id}", "{} shows the details.")),
 )
 RUN_BLOCKING = _of_runs(
     "NomadPeriodicJobBlocked",
+    titles=Titles("{name} skip{s} {its} runs", "{name} can run again"),
+    step="Check whether the earlier run makes progress.",
     phrase="skips its runs",
     numbers={"patience": 3_600.0},
     advice=(CAUSE, "An earlier run has not finished, and the job sets `prohibit_overlap`.", WHY, RUNS),
@@ -272,15 +375,38 @@ RUN_BLOCKING = _of_runs(
 
 _own = partial(AlertDefinition, for_seconds=60.0, is_own=True, names_any_job=True)
 
-JOBS_UNWATCHED = _own("OutriderJobsUnwatched", has_fallback=True)
-NAMESPACES_UNWATCHED = _own("OutriderNamespacesUnwatched")
-EXPORTER_DENIED = _own("OutriderExporterDenied")
-JOBS_SKIPPED = _own("OutriderJobsSkipped", ("namespace", "reason"))
-PROMETHEUS_UNAVAILABLE = AlertDefinition("OutriderPrometheusUnavailable", for_seconds=120.0)
+JOBS_UNWATCHED = _own(
+    "OutriderJobsUnwatched",
+    titles=Titles("Outrider cannot see the jobs", "Outrider sees the jobs again"),
+    has_fallback=True,
+)
+NAMESPACES_UNWATCHED = _own(
+    "OutriderNamespacesUnwatched",
+    titles=Titles("Some namespaces are not watched", "All namespaces are watched again"),
+)
+EXPORTER_DENIED = _own(
+    "OutriderExporterDenied",
+    titles=Titles("Outrider's token lacks permissions", "Outrider's token has its permissions"),
+)
+JOBS_SKIPPED = _own(
+    "OutriderJobsSkipped",
+    ("namespace", "reason"),
+    titles=Titles("Some jobs in {name} are not watched", "All jobs in {name} are watched again"),
+)
+PROMETHEUS_UNAVAILABLE = AlertDefinition(
+    "OutriderPrometheusUnavailable",
+    titles=Titles("Prometheus is down or stores nothing", "Prometheus works again"),
+    for_seconds=120.0,
+)
 
 # Figures from a single response of Nomad's API.
 
-BROKER_PAUSED = AlertDefinition("NomadEvalBrokerPaused", for_seconds=60.0, series=conditions.BROKER_PAUSED)
+BROKER_PAUSED = AlertDefinition(
+    "NomadEvalBrokerPaused",
+    titles=Titles("Nomad schedules nothing", "Nomad schedules again"),
+    for_seconds=60.0,
+    series=conditions.BROKER_PAUSED,
+)
 
 BY_NAME: Mapping[str, AlertDefinition] = {
     alert.name: alert for alert in list(globals().values()) if isinstance(alert, AlertDefinition)

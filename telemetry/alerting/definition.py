@@ -1,9 +1,30 @@
 """The definition of an alert that `outrider serve` decides."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
+from typing import NamedTuple
 
 from telemetry.catalogue.metric import Metric
+
+
+class Titles(NamedTuple):
+    """The titles of an alert's messages, after the severity or RESOLVED. A lock screen shows about 35 letters of them.
+
+    `{name}` stands for the subject, and each label of the subject is a field too. `{is}`, `{has}`, `{does}`, `{its}` and
+    `{s}` follow the number of jobs in a shared incident. `{still}` is empty unless the alert has been turned off.
+    """
+
+    effect: str
+    recovery: str
+
+
+class Command(NamedTuple):
+    """A command in an alert's advice. *sentence* has it in the description, in place of `{}`."""
+
+    line: str
+    sentence: str
+    step: str = ""
+    """If it is set, a message prefers this command to the others, and shows this step with it."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -13,6 +34,8 @@ class AlertDefinition:
     name: str
     subject: tuple[str, ...] = ()
     """The labels of `outrider_alert` that say what a record is about. Without any, it is about the region."""
+    _: KW_ONLY
+    titles: Titles
     for_seconds: float = 0.0
     """The setting `for`: how long a finding must last before its record opens."""
     numbers: Mapping[str, float] = field(default_factory=dict)
@@ -22,7 +45,7 @@ class AlertDefinition:
     role: str = ""
     """The label `role` of an alert about one agent."""
     phrase: str = ""
-    """What follows the job's name in the title of an alert about one job."""
+    """What follows the job's name in the label `about` of an alert about one job. It never changes."""
     is_cause: bool = False
     """Whether it shares an incident with the alerts about the jobs that it affects."""
     is_critical: bool = False
@@ -44,8 +67,13 @@ class AlertDefinition:
     """Whether the argument of its records is a title, such as "Quorum lost: 2 of 3 servers are down"."""
     is_of_runs: bool = False
     """Whether it is about the runs of a batch job. It ends if the job becomes a service."""
-    advice: tuple[str, ...] = ("{cause}",)
-    """The sentences of a record's description. `advice.py` lists their fields, and has the usual sentences."""
+    step: str = ""
+    """What to do, unless the finding knows better. Without it, the spec's description must begin with what to do."""
+    advice: tuple[str | Command, ...] = ("{cause}",)
+    """The sentences and commands of a record's description. A message shows the first command that can be filled in.
+
+    `advice.py` lists the fields, and has the usual commands.
+    """
 
     @property
     def is_of_job(self) -> bool:

@@ -7,10 +7,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from telemetry.alerting.advice import advice
+from telemetry.alerting.advice import Advice, advice_of, description_of, fields_of
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.definition import AlertDefinition, Titles
 from telemetry.catalogue.verdicts import SUBJECTS
 from telemetry.shared.commands import Place
 
@@ -47,6 +47,28 @@ class Ending(Enum):
     REMOVED = "removed"
     REPLACED = "replaced"
     EXPIRED = "expired"
+
+    @property
+    def word(self) -> str:
+        """The first word of the title of the last message."""
+        match self:
+            case Ending.RECOVERED:
+                return "RESOLVED"
+            case Ending.TURNED_OFF:
+                return "ALERTS OFF"
+        return str(self.value).upper()
+
+    @property
+    def explanation(self) -> str:
+        """The first line of that message, unless it reports a recovery."""
+        match self:
+            case Ending.EXPIRED:
+                return "This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."
+            case Ending.TURNED_OFF:
+                return "This is no recovery. A setting has turned the alert off."
+            case Ending.REPLACED:
+                return "This is no recovery. A newer client or job version has taken its place."
+        return f"This is no recovery. It was {self.value}, so its alert has ended."
 
 
 class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -194,8 +216,11 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def definition(self) -> AlertDefinition:
-        """The definition of its alert. Raises KeyError unless the record `is_known`."""
-        return BY_NAME[self.alert]
+        """The definition of its alert. That of another release has only a name, which is enough to send its end."""
+        if self.is_known:
+            return BY_NAME[self.alert]
+        title = self.alert.replace("{", "{{").replace("}", "}}")
+        return AlertDefinition(self.alert, ("unknown",) * len(self.subject), titles=Titles(title, title))
 
     @property
     def brief(self) -> Brief:
@@ -250,16 +275,25 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """The cause, with a note if the record has expired. The "resolved" notification carries it."""
         return f"{EXPIRED} {self.cause}"[:CAUSE_LETTERS_MAX] if self.ending is Ending.EXPIRED else self.cause
 
+    @property
+    def plain_cause(self) -> str:
+        """The cause without the mark that the relay's templates need."""
+        return (self.details.unmarked if self.details else "") or self.cause
+
     def text(self, place: Place, bytes_max: int = LABEL_BYTES_MAX) -> str:
         """Return the cause, and the commands to run at *place*."""
+        return description_of(self.definition, self.stated_cause, self._fields(), place, bytes_max)
+
+    def advice(self, place: Place) -> Advice:
+        """Return the one command to run at *place*, and the other parts of the advice."""
+        return advice_of(self.definition, self._fields(), place)
+
+    def _fields(self) -> dict[str, str]:
         details = self.details or CauseDetails()
-        return advice(
+        return fields_of(
             self.definition,
             self.subject,
-            self.stated_cause,
             self.argument,
-            place,
-            bytes_max,
             revert_to=details.revert_to,
             has_logs=details.has_logs,
             has_survivor=details.has_survivor,

@@ -13,7 +13,7 @@ from telemetry.jobs.visibility import StaleReason, Visibility
 _REMEDIES = {
     StaleReason.STARTING: "Read the log of the serve process. It has not finished reading the jobs.",
     StaleReason.DENIED: (
-        "Give the serve process a token that has the policy from generated/policy.hcl. The current token expired, was revoked"
+        "Give the serve process a token that has the read-only policy from Outrider's manual. The current token expired, was revoked"
         " or lacks permissions."
     ),
     StaleReason.UNREACHABLE: (

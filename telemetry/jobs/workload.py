@@ -276,6 +276,11 @@ class Workload(JobTable):
             known = self._jobs.get((key[0], key[1]))
             return known is None or any(each.status.state.is_paged for each in known.groups.values())
 
+    def has_alerts_off(self, key: JobKey) -> bool:
+        """Return whether the job is known, and its alerts are turned off."""
+        with self._lock:
+            return key in self._jobs and not self._jobs[key].owner.alerts
+
     def is_interrupted(self, subject: Subject) -> bool:
         """Return whether a group that has served is not known to serve now. It does not wait for the lock."""
         namespace, job, name = subject

@@ -48,7 +48,7 @@ def description_of(spec):
 @every_alert
 def test_a_summary_names_every_label_that_tells_two_alerts_apart(spec):
     """A pager may show nothing but the summary."""
-    assert set() == subjects_of(spec) - set(re.findall(r"\$labels\.(\w+)", spec.summary))
+    assert set() == subjects_of(spec) - spec.summary_labels
 
 
 @every_alert
@@ -57,11 +57,11 @@ def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
     is_named = bool(subjects_of(spec)) or spec.judged or spec.alert in BY_COMMAND or "node_pool" in spec.description
 
     assert is_named or spec.alert in ABOUT_A_REGION
-    assert "$labels.region" in spec.summary or subjects_of(spec)
+    assert "region" in spec.summary_labels or subjects_of(spec)
 
 
 # `why` reads no variables, and would only say that the job of NomadJobCannotRestart is healthy.
-EXPLAINED = [spec for spec in SPECS if "$labels.exported_job" in spec.summary and spec.alert != "NomadJobCannotRestart"]
+EXPLAINED = [spec for spec in SPECS if "exported_job" in spec.summary_labels and spec.alert != "NomadJobCannotRestart"]
 
 
 @pytest.mark.parametrize("spec", EXPLAINED, ids=lambda spec: spec.alert)

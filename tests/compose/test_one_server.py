@@ -18,7 +18,7 @@ def settings(size, more=""):
 
 def page(region):
     [record] = [*region.alert_store.open(QUORUM_LOST).values(), *region.alert_store.open(NO_LEADER).values()]
-    return Messages(settings(region.expected).rules, "c", "global", {}).message(record, Place(), "").annotations
+    return Messages(settings(region.expected).rules, "c", "global", {}).annotations(record, Place(), "")
 
 
 @pytest.mark.parametrize(

@@ -117,7 +117,7 @@ def test_the_home_page_lists_all_open_incidents_and_a_row_for_each_region(compan
 
     page = company.get()
 
-    assert ["Job default/web is down", *ALL] == names(page)
+    assert ["web (group g) is down", *ALL] == names(page)
     assert "staging/eu" in section(page, "open")
     assert ["resolved", "resolved", "critical"] == company.tones()
     link = re.findall(r'href="([^"]*)', section(page, "regions"))[-1]

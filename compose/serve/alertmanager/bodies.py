@@ -1,8 +1,9 @@
 """Writes entries as the alerts of Alertmanager's API. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -12,10 +13,12 @@ from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.outbox import timing
 from compose.serve.outbox.entries import Fingerprint, OutboxEntry
+from compose.serve.outbox.leads import Lead, incident_lead
+from compose.serve.outbox.message import Message, minute
 from compose.serve.outbox.messages import AFFECTED_JOBS, Messages
 from compose.serve.outbox.outbox import Outbox
 from compose.serve.outbox.stamps import STAMP, Signature, stamp_of
-from telemetry.alerting.alerts import BY_NAME, RETENTION_SECONDS
+from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.shared.commands import Place
 from telemetry.shared.durations import go_duration
@@ -29,24 +32,64 @@ _OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which 
 _RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
 
 
-def changes(outbox: Outbox, now: float) -> Iterator[tuple[Fingerprint, OutboxEntry, str]]:
-    """Yield each entry with its annotation `change`, or with ""."""
+class Role(NamedTuple):
+    """The part of an entry in the next message of its shared incident."""
+
+    change: str = ""
+    """The annotation `change`."""
+    lead: Lead | None = None
+    """Set if the entry speaks for the whole incident."""
+
+    @property
+    def content(self) -> tuple[object, ...]:
+        """What decides the annotations. If it changes, the entry is posted again."""
+        if self.lead is None:
+            return (self.change,)
+        members = [(member.record.key, member.record.ended_at, member.is_down) for member in self.lead.members]
+        return self.change, self.lead.is_first, members
+
+
+NO_ROLE = Role()
+
+
+def roles(
+    outbox: Outbox, now: float, is_private: Callable[[OutboxEntry], bool]
+) -> Iterator[tuple[Fingerprint, OutboxEntry, Role]]:
+    """Yield each entry with its role. An entry that *is_private* must name no other job."""
     updated_at = {}
+    leads = {}
     for incident, members in timing.by_incident(outbox.entries.values()).items():
+        if not incident:
+            continue
         last = timing.last_message_at(members)
         is_update = last - timing.first_message_at(members) > timing.FIRST_MESSAGE_SECONDS
-        if incident and is_update and now - last < NEW_SECONDS:
+        if is_update and now - last < NEW_SECONDS:
             updated_at[incident] = last
+        visible = [entry for entry in members if not outbox.is_muted(entry)]
+        shown = [entry for entry in visible if entry.is_firing] or [
+            each for each in visible if each.resolved_at == last
+        ]
+        if shown := [entry for entry in shown if not is_private(entry)]:
+            leads[incident] = incident_lead(outbox, visible, shown, is_first=not is_update)
     for fingerprint, entry in outbox.entries.items():
-        change = ""
-        if entry.incident and not outbox.is_down(entry):
-            change = OVER
-        elif (
-            entry.incident in updated_at
-            and updated_at[entry.incident] - (entry.announced_at or 0.0) < timing.FIRST_MESSAGE_SECONDS
-        ):
-            change = NEW
-        yield fingerprint, entry, change
+        if not entry.incident:
+            yield fingerprint, entry, NO_ROLE
+            continue
+        lead = leads.get(entry.incident)
+        change = _change(outbox, entry, updated_at.get(entry.incident))
+        yield fingerprint, entry, Role(change, lead if lead and lead.entry is entry else None)
+
+
+def _change(outbox: Outbox, entry: OutboxEntry, updated_at: float | None) -> str:
+    if not outbox.is_down(entry):
+        return OVER
+    is_new = updated_at is not None and updated_at - (entry.announced_at or 0.0) < timing.FIRST_MESSAGE_SECONDS
+    return NEW if is_new else ""
+
+
+def is_private(entry: OutboxEntry, thresholds: Thresholds) -> bool:
+    """Return whether *entry* reaches a team that may not see the other jobs of its incident."""
+    return FOR_TEAM in entry.audiences and thresholds.is_private(entry.record.definition, entry.record.owner)
 
 
 def order(entry: OutboxEntry) -> tuple[bool, int]:
@@ -72,7 +115,7 @@ class AlertWriter:
     record_time: float
     """The same moment on the clock of the records."""
 
-    def alert(self, entry: OutboxEntry, change: str) -> PostedAlert:
+    def alert(self, entry: OutboxEntry, role: Role) -> PostedAlert:
         """Return the alert of a firing or resolved *entry*."""
         starts_at = min(entry.starts_at, self.now)
         ends_at = max(self.now, self.host_time) + RETENTION_SECONDS
@@ -80,7 +123,7 @@ class AlertWriter:
             ends_at = max(starts_at, min(entry.record.ended_at, self.now))
         return PostedAlert(
             labels=entry.labels,
-            annotations=self._annotations(entry, change),
+            annotations=self._annotations(entry, role),
             starts_at=_moment(starts_at),
             ends_at=_moment(ends_at),
             generator_url=f"{self.messages.settings.links.serve_url}/",
@@ -89,7 +132,7 @@ class AlertWriter:
     def short_alert(self, entry: OutboxEntry) -> PostedAlert:
         """Return the alert of *entry* without any text that a proxy may have refused."""
         summary = f"{entry.record.alert}. Its full text was refused. Run outrider why"
-        return replace(self.alert(entry, ""), annotations={"summary": summary}, generator_url="")
+        return replace(self.alert(entry, NO_ROLE), annotations={"summary": summary}, generator_url="")
 
     def inhibitor(self, fingerprint: Fingerprint, *, is_firing: bool) -> PostedAlert:
         """Return an inhibitor, or its end."""
@@ -109,23 +152,27 @@ class AlertWriter:
             labels=fallback.labels, annotations=fallback.annotations, starts_at=fallback.starts_at, ends_at=ends_at
         )
 
-    def _annotations(self, entry: OutboxEntry, change: str) -> dict[str, str]:
+    def _annotations(self, entry: OutboxEntry, role: Role) -> dict[str, str]:
         record = entry.record
         messages = self.messages
+        message = messages.message(record, self.place, self.instance)
+        if role.lead:
+            message = role.lead.widened(message)
+        printed = _printed(message.as_late() if entry.is_late else message)
         if record.alert not in messages.rules:
-            return {"summary": f"{record.alert} has been turned off."}
-        annotations = dict(messages.message(record, self.place, self.instance).annotations)
-        if FOR_TEAM in entry.audiences and self.thresholds.is_private(BY_NAME[record.alert], record.owner):
+            return printed | {"summary": f"{record.alert} has been turned off."}
+        annotations = messages.annotations(record, self.place, self.instance) | printed
+        if is_private(entry, self.thresholds):
             annotations.pop(AFFECTED_JOBS, None)
         if entry.incident and record.shared_incident:
-            annotations["incident_start"] = f"{_moment(record.shared_incident.opened_at):%Y-%m-%d %H:%M} UTC"
+            annotations["incident_start"] = minute(record.shared_incident.opened_at)
             if record.ended_at:
                 annotations["incident_duration"] = go_duration(record.ended_at - record.shared_incident.opened_at)
         if entry.is_late:
-            late = f"This message is late. The alert ended at {_moment(record.ended_at):%Y-%m-%d %H:%M} UTC."
+            late = f"This message is late. The alert ended at {minute(record.ended_at)}."
             annotations["summary"] = f"{late} {annotations['summary']}"
-        if change:
-            annotations["change"] = change
+        if role.change:
+            annotations["change"] = role.change
         if entry.is_firing:
             confirms = not record.ended_at and not record.unknown_since
             signature = Signature(self.instance, round(self.record_time), confirms)
@@ -133,6 +180,30 @@ class AlertWriter:
                 entry, annotations["description"], (messages.cluster, messages.region), signature
             )
         return annotations
+
+
+def _printed(message: Message) -> dict[str, str]:
+    """Return the annotations that `message.tmpl` prints."""
+    fields = {
+        "effect": message.effect,
+        "place": message.place,
+        "cause": message.cause,
+        "next_step": message.step,
+        "command": message.command,
+        "affected": ", ".join(message.affected),
+        "evidence": message.evidence,
+        "since": minute(message.since),
+        "name": message.name,
+        "leads": "yes" if message.is_of_incident else "",
+    }
+    if end := message.end:
+        fields |= {
+            "ending": end.word,
+            "outcome": end.outcome,
+            "ended": end.detail,
+            "name_with_end": message.name_with_end,
+        }
+    return {name: text for name, text in fields.items() if text}
 
 
 def _moment(seconds: float) -> datetime:

@@ -9,6 +9,7 @@ from compose.serve.alertmanager import bodies
 from compose.serve.outbox import timing
 from compose.serve.outbox.entries import Fingerprint, OutboxEntry
 from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.thresholds import Thresholds
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
@@ -23,7 +24,7 @@ class Post(NamedTuple):
 
     fingerprint: Fingerprint
     entry: OutboxEntry
-    change: str
+    role: bodies.Role
 
 
 class _Content(NamedTuple):
@@ -32,7 +33,7 @@ class _Content(NamedTuple):
     is_end: bool
     opened_at: float
     ended_at: float
-    change: str
+    role: tuple[object, ...]
 
 
 class _Sent(NamedTuple):
@@ -40,8 +41,8 @@ class _Sent(NamedTuple):
     content: _Content
 
 
-def _content(entry: OutboxEntry, change: str) -> _Content:
-    return _Content(entry.resolved_at is not None, entry.record.opened_at, entry.record.ended_at, change)
+def _content(entry: OutboxEntry, role: bodies.Role) -> _Content:
+    return _Content(entry.resolved_at is not None, entry.record.opened_at, entry.record.ended_at, role.content)
 
 
 class Mirror:
@@ -87,7 +88,7 @@ class Mirror:
                 if entry.holders.get(self.url) == started_at:
                     self._vanished_at[fingerprint] = vanished_before.get(fingerprint, now)
 
-    def posts(self, outbox: Outbox, now: float) -> list[Post]:
+    def posts(self, outbox: Outbox, thresholds: Thresholds, now: float) -> list[Post]:
         """Return the alerts to send, in order."""
         firing = {fingerprint: entry for fingerprint, entry in outbox.entries.items() if entry.is_firing}
         going_on = outbox.incidents_going_on()
@@ -96,17 +97,17 @@ class Mirror:
         hollow = {firing[fingerprint].incident for fingerprint in doubtful}
         hollow -= {"", *(firing[fingerprint].incident for fingerprint in firing.keys() - doubtful)}
         posts = []
-        for fingerprint, entry, change in bodies.changes(outbox, now):
+        for fingerprint, entry, role in bodies.roles(outbox, now, lambda entry: bodies.is_private(entry, thresholds)):
             is_false_end = not entry.is_firing and (outbox.is_open(entry.record.key) or entry.incident in hollow)
-            if not is_false_end and fingerprint not in doubtful and self._lacks(fingerprint, entry, change, now):
-                posts.append(Post(fingerprint, replace(entry), change))
+            if not is_false_end and fingerprint not in doubtful and self._lacks(fingerprint, entry, role, now):
+                posts.append(Post(fingerprint, replace(entry), role))
         return sorted(posts, key=lambda post: bodies.order(post.entry))
 
     def accepted(self, outbox: Outbox, posts: Iterable[Post], now: float) -> None:
         """Note that the Alertmanager has accepted *posts*."""
         for post in posts:
             self._seen.add(post.fingerprint)
-            self._sent[post.fingerprint] = _Sent(now, _content(post.entry, post.change))
+            self._sent[post.fingerprint] = _Sent(now, _content(post.entry, post.role))
             if entry := outbox.entries.get(post.fingerprint):
                 entry.holders[self.url] = self.started_at
                 if entry.is_owed and post.entry.is_firing:
@@ -139,18 +140,16 @@ class Mirror:
             entry.resolved_at = now
         self._held_since.pop(fingerprint, None)
         if not self._has_end(fingerprint):
-            self._sent[fingerprint] = _Sent(now, _content(entry, ""))
+            self._sent[fingerprint] = _Sent(now, _content(entry, bodies.NO_ROLE))
 
     def _has_end(self, fingerprint: Fingerprint) -> bool:
         return fingerprint in self._sent and self._sent[fingerprint].content.is_end
 
-    def _lacks(self, fingerprint: Fingerprint, entry: OutboxEntry, change: str, now: float) -> bool:
+    def _lacks(self, fingerprint: Fingerprint, entry: OutboxEntry, role: bodies.Role, now: float) -> bool:
         if not entry.is_firing:
             return not entry.is_waiting and self.url in entry.holders and not self._has_end(fingerprint)
         sent = self._sent.get(fingerprint)
         # All alerts are repeated in the same moment, which takes one request.
         return (
-            sent is None
-            or sent.content != _content(entry, change)
-            or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
+            sent is None or sent.content != _content(entry, role) or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
         )

@@ -94,6 +94,11 @@ class RegionDelivery:
         self._save()
 
     @property
+    def messages(self) -> Messages:
+        """Writes the messages of the region."""
+        return self._feed.outbox.messages
+
+    @property
     def is_cut_off(self) -> bool:
         """Whether no Alertmanager gets the alerts."""
         senders = self._senders.values()

@@ -65,7 +65,9 @@ class Sender:
         with feed.lock:
             feed.update()
             now = feed.clock.wall()
-            has_news = bool(feed.outbox.due(now) or self._mirror.posts(feed.outbox, now))
+            has_news = bool(
+                feed.outbox.due(now) or self._mirror.posts(feed.outbox, feed.region_state.alert_store.thresholds, now)
+            )
             size = len(feed.outbox.entries)
         elapsed = feed.clock.monotonic()
         is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
@@ -92,7 +94,7 @@ class Sender:
         """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
         feed = self._feed
         with feed.lock:
-            posts = self._mirror.posts(feed.outbox, feed.clock.wall())
+            posts = self._mirror.posts(feed.outbox, feed.region_state.alert_store.thresholds, feed.clock.wall())
             left_behind = [alert for post in posts for alert in self._left_behind(post)]
         writer = self._writer()
         # An end must not reach a group that lacks its firing alerts.
@@ -142,7 +144,7 @@ class Sender:
             return firing
         batch = firing[:BATCH]
         inhibitors = [writer.inhibitor(inhibitor, is_firing=True) for inhibitor in due]
-        self.api.post_alerts([*inhibitors, *(writer.alert(post.entry, post.change) for post in batch)])
+        self.api.post_alerts([*inhibitors, *(writer.alert(post.entry, post.role) for post in batch)])
         self._inhibitors.posted(due, now)
         with feed.lock:
             self._mirror.accepted(feed.outbox, batch, feed.clock.wall())
@@ -165,7 +167,7 @@ class Sender:
     def _post_batch(self, batch: list[Post], writer: AlertWriter) -> list[Refusal]:
         """Halve a refused *batch* until the refused alerts are alone."""
         try:
-            self.api.post_alerts([writer.alert(post.entry, post.change) for post in batch])
+            self.api.post_alerts([writer.alert(post.entry, post.role) for post in batch])
         except AlertmanagerRefused:
             self.api.post_alerts([])  # If this is refused too, no alert is to blame.
             if len(batch) > 1:
@@ -182,7 +184,7 @@ class Sender:
     def _post_any_form(self, post: Post, writer: AlertWriter) -> None:
         """Try the full text once more, because a proxy may have failed only briefly. Raises AlertmanagerRefused."""
         try:
-            self.api.post_alerts([writer.alert(post.entry, post.change)])
+            self.api.post_alerts([writer.alert(post.entry, post.role)])
         except AlertmanagerRefused:
             self.api.post_alerts([writer.short_alert(post.entry)])
             log.warning("only the labels of an alert were accepted labels=%r", post.entry.labels)

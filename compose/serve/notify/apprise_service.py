@@ -22,6 +22,7 @@ from apprise.plugins.ntfy import NotifyNtfy
 from apprise.plugins.opsgenie import NotifyOpsgenie
 from msgspec.structs import replace
 
+from compose.serve.notify import taps
 from compose.serve.notify.attempt import attempt
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
 from compose.serve.notify.notifications import Notification, NotificationState
@@ -94,6 +95,7 @@ class AppriseService:
         has_actions = "map" in arguments.get("action", {}).get("values", ())
         self._key_parameter = next((name for name in _KEY_PARAMETERS if has_actions and name in arguments), "")
         self.is_pager = bool(self._key_parameter)
+        self.reads_alerts = isinstance(plugin, NotifyJSON)
         is_markdown = plugin.resolve_format(apprise.NotifyFormat.TEXT) == apprise.NotifyFormat.MARKDOWN
         self._markup = _MARKUPS.get(self._kind, Markup.MENTIONS if is_markdown else Markup.PLAIN)
         # The escapes that Apprise adds count towards the limit.
@@ -109,22 +111,22 @@ class AppriseService:
         closes_incidents = self.is_pager and not notification.state.is_firing
         for key in notification.keys if closes_incidents else notification.keys[-1:]:
             if is_short:
-                self._post(replace(notification, alerts=()), key, plainest(notification))
+                self._post(replace(notification, alerts=(), link="", lines=()), key, plainest(notification))
             else:
                 self._post(notification, key, fitted(notification, self._markup, self._bytes_max))
 
     def _post(self, notification: Notification, key: str, text: Fitted) -> None:
         with self._turn:
-            attempt(lambda: self._notify(notification, key, text))
+            plugin = self._plugin(self._parameters(notification, key))
+            attempt(lambda: self._notify(plugin, notification, text), taps.prepare(plugin, notification))
 
-    def _notify(self, notification: Notification, key: str, text: Fitted) -> bool:
-        plugin = self._plugin(self._parameters(notification, key))
+    def _notify(self, plugin: apprise.NotifyBase, notification: Notification, text: Fitted) -> bool:
         if isinstance(plugin, NotifyOpsgenie | NotifyJira) and not notification.state.is_firing:
             return close_by_alias(plugin, text.body)
         if isinstance(plugin, NotifyJSON):
             plugin.payload_extras.update(key=notification.keys[0], alerts=msgspec.to_builtins(notification.alerts))
         sender = apprise.Apprise(plugin, asset=self._asset)
-        with sender.notify(text.body, text.title, _type_of(notification), apprise.NotifyFormat.TEXT) as result:
+        with sender.notify(text.body, text.title, self._type_of(notification), apprise.NotifyFormat.TEXT) as result:
             return bool(result)
 
     def _parameters(self, notification: Notification, key: str) -> dict[str, str]:
@@ -156,9 +158,12 @@ class AppriseService:
             )
         return plugin
 
-
-def _type_of(notification: Notification) -> apprise.NotifyType:
-    if not notification.state.is_firing:
-        return apprise.NotifyType.SUCCESS
-    is_page = notification.state is NotificationState.CRITICAL and not notification.is_outdated
-    return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING
+    def _type_of(self, notification: Notification) -> apprise.NotifyType:
+        """A service shows a success in green. But pagers and programs need it to close an incident."""
+        if notification.state.is_firing:
+            is_page = notification.state is NotificationState.CRITICAL and not notification.is_outdated
+            return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING
+        is_recovery = notification.state is NotificationState.RESOLVED and not notification.word
+        return (
+            apprise.NotifyType.SUCCESS if is_recovery or self.is_pager or self.reads_alerts else apprise.NotifyType.INFO
+        )

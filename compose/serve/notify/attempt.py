@@ -26,6 +26,7 @@ from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 class _Attempt:
     earlier_error: BaseException | None
     """The exception that the caller was handling when the attempt began."""
+    complete: Callable[[dict[str, Any]], None] | None
     failure: NotSent | None = None
     """The last one, because a plugin may recover from an earlier failure."""
     redirect: NotSent | None = None
@@ -36,9 +37,12 @@ _CURRENT: ContextVar[_Attempt | None] = ContextVar("attempt", default=None)
 _plain_request = requests.Session.request
 
 
-def attempt(send: Callable[[], bool]) -> None:
-    """Call *send*, which returns whether the service has taken the message. Raises NotSent."""
-    current = _Attempt(earlier_error=sys.exception())
+def attempt(send: Callable[[], bool], complete: Callable[[dict[str, Any]], None] | None = None) -> None:
+    """Call *send*, which returns whether the service has taken the message. Raises NotSent.
+
+    *complete* may change the keyword arguments of each request.
+    """
+    current = _Attempt(earlier_error=sys.exception(), complete=complete)
     token = _CURRENT.set(current)
     try:
         is_taken = send()
@@ -60,6 +64,8 @@ def _request(session: requests.Session, method: str, url: str, *args: Any, **opt
     if method.upper() == "GET" and urlsplit(url).path.startswith("/.well-known/"):
         # Such a look-up has no message, and may fail or redirect. Matrix finds its server this way.
         return _plain_request(session, method, url, *args, **options)
+    if current.complete:
+        current.complete(options)
     session.hooks["response"] = [refuse_lossy_redirect]
     try:
         answer = _plain_request(session, method, url, *args, **options)

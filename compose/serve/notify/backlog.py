@@ -1,7 +1,7 @@
 """The notifications that a service has yet to accept, in order. Pure, and not thread-safe."""
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -36,11 +36,12 @@ class Backlog:
             self.unsent.append(Unsent(notification=notification, services=sorted(set(added) - waiting)))
         self.unsent = [unsent for unsent in self.unsent if unsent.services]
 
-    def add(self, notification: Notification) -> None:
-        """Queue *notification* for every service."""
-        if not self.services:
+    def add(self, notification: Notification, only: Collection[str] | None = None) -> None:
+        """Queue *notification* for every service, or *only* for some."""
+        services = [service for service in self.services if only is None or service in only]
+        if not services:
             return
-        self.unsent.append(Unsent(notification=notification, services=list(self.services)))
+        self.unsent.append(Unsent(notification=notification, services=services))
         if len(self.unsent) > UNSENT_MAX:
             self._drop_one()
 

@@ -43,6 +43,8 @@ def fitted(notification: Notification, markup: Markup, bytes_max: int) -> Fitted
     title = _escaped(_cut(notification.title, min(_TITLE_BYTES_MAX, bytes_max // 2)), markup)
     has_link = notification.link and len(notification.link) <= bytes_max // 4
     last_lines = [f"Incident: {notification.link}"] if has_link else []
+    if notification.alert:
+        last_lines.append(f"Alert: {notification.alert}")
     lines = list(notification.lines)
     line_bytes = bytes_max
     while True:

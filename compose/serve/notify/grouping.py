@@ -4,6 +4,7 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -35,6 +36,13 @@ class _Moment:
     paging: frozenset[str]
 
 
+class Written(NamedTuple):
+    """A new notification. Unless it *is_news*, it only confirms what the last one has told a person."""
+
+    notification: Notification
+    is_news: bool = True
+
+
 class Groups:
     """Follows *outbox*. *open_groups* has the last notification of each group that has not resolved."""
 
@@ -43,7 +51,7 @@ class Groups:
         self._outbox = outbox
         self._started_at = now
 
-    def due(self, now: float, place: Place, *, is_blind: bool) -> Iterator[Notification]:
+    def due(self, now: float, place: Place, *, is_blind: bool) -> Iterator[Written]:
         """Yield the new notifications. *is_blind* means that no job can be read."""
         self._outbox.release(now, [NOTIFIED])
         firing = [entry for entry in self._outbox.entries.values() if entry.is_firing]
@@ -58,10 +66,10 @@ class Groups:
         for entry in self._outbox.entries.values():
             groups[_group_of(entry)].append(entry)
         for group in sorted(self.open.keys() - groups.keys()):
-            yield texts.expiry_of(self.open.pop(group), now)
+            yield Written(texts.expiry_of(self.open.pop(group), now))
         for group, members in groups.items():
-            if notification := self._next(group, members, moment):
-                yield notification
+            if written := self._next(group, members, moment):
+                yield written
 
     def going_on(self) -> set[str]:
         """Return the notified incidents with an outage that has not ended."""
@@ -74,7 +82,7 @@ class Groups:
         down = {outbox.subject_of(entry.labels) for entry in outbox.entries.values() if not entry.record.ended_at}
         return any(outbox.subject_of(alert.labels) in down for alert in end.alerts)
 
-    def _next(self, group: str, members: Sequence[OutboxEntry], moment: _Moment) -> Notification | None:
+    def _next(self, group: str, members: Sequence[OutboxEntry], moment: _Moment) -> Written | None:
         last = self.open.get(group)
         change = self._change(members, moment)
         if last is None and not change.new:
@@ -85,7 +93,7 @@ class Groups:
         if not self._is_due(last, change, members, moment.now, is_loud=is_loud):
             return None
         notification = texts.NotificationWriter(self._outbox, moment.place, moment.now).notification(
-            change, is_first=last is None
+            change, members, is_first=last is None
         )
         notification = replace(notification, keys=self._keys(group, last, notification), is_loud=is_loud)
         _forget(change.ended)
@@ -95,7 +103,7 @@ class Groups:
             self.open[group] = notification
         else:
             del self.open[group]
-        return notification
+        return Written(notification, is_news=not _only_confirms(last, notification, change))
 
     def _change(self, members: Sequence[OutboxEntry], moment: _Moment) -> texts.GroupChange:
         firing = []
@@ -184,6 +192,28 @@ def _is_unannounced_page(entry: OutboxEntry) -> bool:
     record = entry.record
     is_announced = record.shared_incident is not None and (not record.job or record.shared_incident.names(record.job))
     return entry.is_page and (entry.is_relapse or not is_announced)
+
+
+def _only_confirms(last: Notification | None, update: Notification, change: texts.GroupChange) -> bool:
+    """Return whether *update* only adds alerts about what the title or the list of the first message has named.
+
+    That message of a lost client names the jobs that ran there, so it is news if one of them then goes down.
+    """
+    if last is None or update.is_loud or change.ended or update.title != last.title:
+        return False
+    if any(entry.record.ended_at for entry in change.firing) or not _is_led_by_job(update, change):
+        return False
+    return all(_was_named(entry) for entry in change.new)
+
+
+def _is_led_by_job(update: Notification, change: texts.GroupChange) -> bool:
+    return any(entry.record.job and entry.record.alert == update.alert for entry in change.firing)
+
+
+def _was_named(entry: OutboxEntry) -> bool:
+    record = entry.record
+    details = record.shared_incident.details if record.shared_incident else None
+    return details is not None and not entry.is_relapse and (not record.job or record.job in details.jobs)
 
 
 def _forget(ended: Sequence[OutboxEntry]) -> None:

@@ -44,6 +44,10 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     is_outdated: bool = False
     """Whether the problem ended before the message could be sent."""
     alerts: tuple[ListedAlert, ...] = ()
+    word: str = ""
+    """Takes the place of the state in the title of an end without a recovery."""
+    alert: str = ""
+    """The name of the first alert. It is the last line, for filters."""
 
     @property
     def incident(self) -> str:
@@ -53,7 +57,7 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def title(self) -> str:
         """The state and the subject."""
-        return f"{self.state.value}: {self.subject}"
+        return f"{self.word or self.state.value}: {self.subject}"
 
 
 class Unsent(msgspec.Struct, kw_only=True):

@@ -87,8 +87,9 @@ class Notifier:
                 StaleReason.NO_LEADER,
                 StaleReason.STARTING,
             }
-            for notification in self._groups.due(now, place, is_blind=is_blind):
-                self._backlog.add(notification)
+            programs = [service.id for service in self.services if service.reads_alerts]
+            for notification, is_news in self._groups.due(now, place, is_blind=is_blind):
+                self._backlog.add(notification, only=None if is_news else programs)
                 has_news = True
         self._written_at = feed.clock.monotonic()
         if has_news or self._written_at - self._saved_at >= SAVE_SECONDS:

@@ -86,6 +86,11 @@ class RegionNotifications:
             threading.Event().wait(STEP_SECONDS)
         self.notifier.save()
 
+    @property
+    def messages(self) -> Messages:
+        """Writes the messages of the region."""
+        return self._feed.outbox.messages
+
     def problems(self) -> list[str]:
         """Say why notifications may not arrive."""
         return [problem.text for problem in self.notifier.problems()]

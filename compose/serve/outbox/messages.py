@@ -1,8 +1,8 @@
-"""Turns the records of `outrider serve` into messages, with the labels and texts that the alerts' specs define. Pure."""
+"""Turns the records of one region into labels and messages, as the alerts' definitions and specs say. Pure."""
 
-import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from functools import cache
+from typing import NamedTuple
 from urllib.parse import quote_plus
 
 from alert_rules.alerts import BY_NAME as SPECS
@@ -10,32 +10,28 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER
 from alert_rules.queries.series import judges_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
-from alert_rules.texts.causes import CAUSE, with_cause
+from alert_rules.texts.causes import around_cause
+from compose.serve.outbox.message import Message, began_at, effect_of, end_of, name_of
 from telemetry.alerting.advice import place_word
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord
 from telemetry.catalogue.workload import OWNER
-from telemetry.shared.commands import Place, with_place
+from telemetry.shared.commands import Place, command, with_place
 
 AFFECTED_JOBS = "affected_jobs"
 
-_LABEL = re.compile(r"\{\{ \$labels\.(\w+)( \| urlquery)? \}\}")
-_IF_LABELLED = re.compile(r"\{\{ with (\$labels\.\w+) \}\}(.*?)\{\{ \. \}\}\{\{ else \}\}.*?\{\{ end \}\}")
-"""Only a fall-back can lack the label."""
 
+class _Description(NamedTuple):
+    """The description of an alert's spec, before and after the cause. It says what to do, and what is at stake."""
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Message:
-    """The alert for one record. The annotations have its title, text and links."""
-
-    labels: Mapping[str, str]
-    annotations: Mapping[str, str]
-    starts_at: float
-    ends_at: float | None = None
+    step: str
+    impact: str
+    closing: str
+    """The sentence that recommends `outrider why`, or ""."""
 
 
 class Messages:
-    """Writes the messages of one region."""
+    """Writes the messages of one region. Their commands go to a *place*, and *instance* names this `serve`."""
 
     def __init__(self, settings: RuleSettings, cluster: str, region: str, external_labels: Mapping[str, str]) -> None:
         self.settings = settings
@@ -45,75 +41,104 @@ class Messages:
         self.rules = {rule.alert: rule for rule in rule_set(settings).alerts if rule.alert in BY_NAME}
         """The enabled alerts that `serve` decides."""
         self._dialect = settings.dialect
-        self._templates = {name: self._templates_of(name) for name in self.rules}
+        self._description = cache(self._description_of)
         self.subject_names = {name: self._dialect.grouping(subject_of(alert)) for name, alert in BY_NAME.items()}
         """The names of the labels that say what each alert is about."""
         self.own_labels = {self._dialect.label(name) for alert in BY_NAME.values() for name in record_labels(alert)}
         """The names of all labels that can replace an external label."""
         self.own_labels.update(*(rule.labels for rule in self.rules.values()))
+        self._shown_place = _shown_place(settings, cluster, region)
 
     def message(self, record: AlertRecord, place: Place, instance: str) -> Message:
-        """Return the message about *record*. Its commands go to *place*, and *instance* names this `serve`."""
-        labels = self.labels(record, instance)
-        templates = dict(self._templates[record.alert])
-        before, _, after = with_place(templates.pop("description"), place, place_word).partition(CAUSE)
-        annotations = {name: _filled(template, labels) for name, template in templates.items()}
-        annotations["description"] = _filled(before, labels) + record.text(place) + _filled(after, labels)
-        if record.title:
-            annotations["title"] = record.title
-        if record.shared_incident and record.shared_incident.jobs:
-            annotations[AFFECTED_JOBS] = record.shared_incident.jobs
+        """Return what a person is told about *record*."""
+        brief = record.brief
+        advice = record.advice(place)
+        description = self._description(record.alert, place)
+        step = " ".join(filter(None, (brief.step, advice.step))) or record.definition.step or description.step
+        why = command(place, "outrider why", quote=place_word) if description.closing else ""
+        return Message(
+            effect=effect_of(record),
+            place=self._shown_place,
+            cause=_without_commands(brief.cause or record.plain_cause),
+            step=_without_commands(step) if brief.step else step,
+            command=advice.command or why,
+            evidence=" ".join(filter(None, (_without_commands(brief.evidence), advice.notes, description.impact))),
+            since=began_at(record),
+            link=self._links(record, instance).get("incident_url", ""),
+            alert=record.alert,
+            name=name_of(record),
+            end=end_of([record], name_of(record)) if record.ended_at else None,
+        )
+
+    def annotations(self, record: AlertRecord, place: Place, instance: str) -> dict[str, str]:
+        """Return the annotations that Prometheus would give the alert of *record*, for other people's templates."""
+        title, summary = SPECS[record.alert].headings(self.settings, self._values(record, instance))
+        description = self._description(record.alert, place)
+        parts = (description.step, record.text(place), description.impact, description.closing)
         _, _, runbook = record.owner
+        annotations = self._links(record, instance) | {
+            "title": record.title or title,
+            "summary": summary,
+            "description": " ".join(filter(None, parts)),
+            AFFECTED_JOBS: record.shared_incident.jobs if record.shared_incident else "",
+        }
         if runbook:
             annotations["runbook_url"] = runbook
-        return Message(
-            labels=labels, annotations=annotations, starts_at=record.opened_at, ends_at=record.ended_at or None
-        )
+        return {name: text for name, text in annotations.items() if text}
 
     def labels(self, record: AlertRecord, instance: str) -> dict[str, str]:
         """Return the labels of the alert. As in Prometheus, an external label never replaces another one."""
         rule = self.rules[record.alert]
         of_record = {INCIDENT: record.incident, TOGETHER: record.together, ABOUT: record.about}
-        if "agent" in BY_NAME[record.alert].subject:
+        if "agent" in record.definition.subject:
             of_record["datacenter"] = record.zone
         if record.details and record.details.caused_by != record.job:
             of_record[CAUSED_BY] = "/".join(record.details.caused_by)
+        of_subject = {self._dialect.label(name): value for name, value in self._values(record, instance).items()}
         layers = (
             self.external_labels,
-            self._subject_labels(record, instance),
+            of_subject,
             of_record,
             {"alertname": record.alert, "severity": rule.severity.value},
             rule.labels,
             dict(zip(OWNER, record.owner, strict=True)),
         )
-        return {name: value for layer in layers for name, value in layer.items() if value}
+        return {name: value for layer in layers for name, value in layer.items() if name and value}
 
-    def _subject_labels(self, record: AlertRecord, instance: str) -> dict[str, str]:
-        """Return the labels that say what *record* is about, under the operator's names."""
-        alert = BY_NAME[record.alert]
+    def _values(self, record: AlertRecord, instance: str) -> dict[str, str]:
+        """Return the labels that say what *record* is about, under our names."""
+        alert = record.definition
         of_serve = {CLUSTER: self.cluster, REGION: self.region, INSTANCE: instance}
         values = (*(of_serve[name] for name in judges_of(alert)), *record.subject)
-        names = map(self._dialect.label, subject_of(alert))
-        return {name: value for name, value in zip(names, values, strict=True) if name}
+        return dict(zip(subject_of(alert), values, strict=True))
 
-    def _templates_of(self, alert: str) -> dict[str, str]:
+    def _links(self, record: AlertRecord, instance: str) -> dict[str, str]:
+        if record.alert not in self.rules:
+            return {}
+        labels = self.labels(record, instance)
+        return self.rules[record.alert].link_annotations(
+            self.settings.links,
+            self._dialect,
+            frozenset(record_labels(record.definition)),
+            lambda label: quote_plus(labels.get(label, ""), errors="replace"),
+        )
+
+    def _description_of(self, alert: str, place: Place) -> _Description:
+        if alert not in BY_NAME:
+            return _Description("", "", "")
         spec = SPECS[alert]
-        rule = self.rules[alert]
-        summary, description = spec.texts(self.settings, rule.hold_seconds)
-        texts = {
-            "title": spec.wording(self.settings).title,
-            "summary": _IF_LABELLED.sub(r"\2{{ \1 }}", summary),
-            "description": " ".join(with_cause(description, lambda _: CAUSE).split()),
-        }
-        links = rule.link_annotations(self.settings.links, self._dialect, frozenset(record_labels(BY_NAME[alert])))
-        return {name: self._dialect.text(text) for name, text in texts.items() if text} | links
+        for_seconds = self.rules[alert].hold_seconds if alert in self.rules else spec.hold_seconds
+        parts = (*around_cause(spec.own_description(self.settings, for_seconds)), spec.closing)
+        return _Description(*(with_place(" ".join(part.split()), place, place_word) for part in parts))
 
 
-def _filled(template: str, labels: Mapping[str, str]) -> str:
-    """Fill in *template* in one pass, so that a value is never read as a template."""
+def _shown_place(settings: RuleSettings, cluster: str, region: str) -> str:
+    """Return the cluster if several are watched, and the region if that cluster has several."""
+    regions = {each.name for each in settings.regions if (each.cluster or settings.cluster) == cluster}
+    names = (cluster if len(settings.clusters) > 1 else "", region if len(regions) > 1 else "")
+    return "/".join(filter(None, names))
 
-    def value(found: re.Match[str]) -> str:
-        text = labels.get(found[1], "")
-        return quote_plus(text, errors="replace") if found[2] else text
 
-    return _LABEL.sub(value, template)
+def _without_commands(text: str) -> str:
+    """Backticks mark our commands, so a name or a quote must have none."""
+    return text.replace("`", "'")

@@ -124,7 +124,7 @@ class Outbox:
             outlasting_seconds=timing.outlasting_seconds(self.messages, is_standalone=self._is_standalone),
             is_paced=self._has_our_routes or self._is_standalone,
             has_fallback=lambda entry: bool(self.fallbacks_of(entry)),
-            is_muted=lambda entry: fingerprint_of(entry.labels) in self._muted,
+            is_muted=self.is_muted,
         )
         return timing.due(self.entries.values(), situation)
 
@@ -156,6 +156,10 @@ class Outbox:
     def is_open(self, key: RecordKey) -> bool:
         """Return whether this process or a peer has an open record with *key*, or its group is interrupted."""
         return key in self._open
+
+    def is_muted(self, entry: OutboxEntry) -> bool:
+        """Return whether Alertmanager has silenced or inhibited *entry*."""
+        return bool(self._muted) and fingerprint_of(entry.labels) in self._muted
 
     def is_down(self, entry: OutboxEntry) -> bool:
         """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is."""
@@ -268,7 +272,7 @@ class Outbox:
         """Return the alert with which Prometheus has already notified the receivers of *entry*."""
         for alert in relayed.get(self.subject_of(entry.labels), ()):
             # The operator can have a rule of the same name.
-            summary = self.messages.message(entry.record, Place(), self.instance).annotations["summary"]
+            summary = self.messages.annotations(entry.record, Place(), self.instance)["summary"]
             if alert.annotations.get("summary") == summary and alert.labels.get(INCIDENT) == entry.labels.get(INCIDENT):
                 return alert
         if any(entry.record.owner):

@@ -85,7 +85,9 @@ def stamp_of(entry: OutboxEntry, description: str, place: tuple[str, str], signa
         cause=(start, start + len(record.cause)) if start >= 0 else (0, 0),
         argument=record.argument,
         evidence=record.evidence,
-        details=replace(record.details or CauseDetails(), unmarked=""),
+        details=replace(
+            record.details or CauseDetails(), unmarked="", brief=replace(record.brief, cause="", step="", evidence="")
+        ),
         is_flapping=record.is_flapping,
         ended_at=record.ended_at,
         ending=record.ending,
@@ -113,7 +115,7 @@ def entry_of(alert: ListedAlert, place: tuple[str, str]) -> tuple[OutboxEntry, S
         cause=alert.annotations.get("description", "")[slice(*stamp.cause)],
         argument=stamp.argument,
         evidence=stamp.evidence,
-        details=stamp.details,
+        details=replace(stamp.details, brief=replace(stamp.details.brief, cause=alert.annotations.get("cause", ""))),
         is_flapping=stamp.is_flapping,
         ended_at=stamp.ended_at,
         ending=stamp.ending,

@@ -4,7 +4,6 @@ import math
 from collections.abc import Mapping
 from urllib.parse import urlencode
 
-from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.queries.series import judges_of, subject_of
 from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
@@ -13,6 +12,8 @@ from compose.inspection.why.job import explain
 from compose.serve.callers import is_dark
 from compose.serve.evidence.incidents import Incident
 from compose.serve.history import KeptHistory
+from compose.serve.outbox.incident_message import Member, incident_message, lead_of
+from compose.serve.outbox.message import Message
 from compose.serve.plan import Key
 from compose.serve.service import WatchedRegions
 from compose.serve.web.lazy import lazy
@@ -163,13 +164,21 @@ class RegionView:
             len(incident.records) < self._sizes[first.shared_incident.incident] or not self.rights.reads_cause_of(first)
         ):
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
-        if SPECS[first.alert].title and first.argument:
-            return first.argument
-        return (
-            first.shared_incident.title
-            if first.shared_incident
-            else first.about.removesuffix(".") or " ".join((first.alert, *first.subject[:1]))
-        )
+        return self.message(incident).effect
+
+    def message(self, incident: Incident) -> Message:
+        """Return the message about all records of *incident*, as if they all still fired."""
+        messages = self.watched.delivery.messages
+        members = [Member(record, self._is_page(record), is_down=True) for record in incident.records]
+        lead = lead_of(members)
+        message = messages.message(lead.record, self.place, "")
+        return incident_message(members, lead, message, is_first=False) if lead.record.shared_incident else message
+
+    def cause(self, record: AlertRecord) -> str:
+        """Return the cause of *record* with its evidence, or "" if the visitor may not see it."""
+        if not self.rights.cause(record):
+            return ""
+        return " ".join(filter(None, (record.brief.cause or record.plain_cause, record.brief.evidence)))
 
     def servers(self) -> list[tuple[str, str]]:
         """Return the name and the state of each server."""
@@ -182,11 +191,25 @@ class RegionView:
         return need(self.status.quorum) if self.status.quorum.is_leaderless else ""
 
     def tone(self, incident: Incident) -> str:
-        """Return "resolved", "expired", "critical" or "warning"."""
-        is_page = self.region_state.alert_store.thresholds.is_page
-        pages = [is_page(BY_NAME[each.alert], each.owner[1]) for each in incident.records if not each.ended_at]
-        ended = "expired" if any(each.ending is Ending.EXPIRED for each in incident.records) else "resolved"
-        return "critical" if any(pages) else "warning" if pages else ended
+        """Return the style "critical", "warning" or "resolved". An end without a recovery is "expired"."""
+        state = self.state(incident)
+        return state if state in {"critical", "warning", "resolved"} else "expired"
+
+    def state(self, incident: Incident) -> str:
+        """Return the first word of the incident's latest title, in lower case."""
+        pages = [self._is_page(record) for record in incident.records if not record.ended_at]
+        if pages:
+            return "critical" if any(pages) else "warning"
+        endings = (record.ending for record in incident.records if record.ending is not Ending.RECOVERED)
+        return next(filter(None, endings), Ending.RECOVERED).word.lower()
+
+    def _is_page(self, record: AlertRecord) -> bool:
+        return self.region_state.alert_store.thresholds.is_page(record.definition, record.owner[1])
+
+    def has_alerts_off(self, job: Subject) -> bool:
+        """Return whether the job's `meta` or the settings turn its alerts off."""
+        workload = self.region_state.workload
+        return workload is not None and workload.has_alerts_off((job[0], job[1]))
 
     def why(self, job: Subject) -> tuple[Answer, JobEvidence | None]:
         """Return what `outrider why` says about *job* now, and what it read with the visitor's token."""

@@ -181,9 +181,7 @@ class Rights:
         is_hidden = BY_NAME[record.alert].names_any_job and not self.is_management()
         if is_hidden or not self.reads_cause_of(record):
             return ""
-        if record.details and record.details.unmarked:
-            return record.details.unmarked
-        return record.cause
+        return record.plain_cause
 
     def reads_cause_of(self, record: AlertRecord) -> bool:
         """Return False if another job or a variable caused *record*, and the visitor may not read its namespace."""

@@ -5,6 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.serve.outbox.messages import Messages
 from compose.settings.file import parse_settings
@@ -13,6 +14,7 @@ from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, SharedIncident
 from telemetry.catalogue.verdicts import ALERT
 from telemetry.relay.series import labels_of
+from telemetry.shared.commands import Place
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -67,10 +69,9 @@ def test_every_alert_is_the_same_with_direct_delivery_and_the_relay(more, tmp_pa
             labels = dict(zip(ALERT.labels, labels_of(record, place), strict=True))
             labels["exported_job"] = labels.pop("job")
             inputs.append(series(ALERT.name, labels | target))
-            message = messages.message(record, place, "serve")
             # Alertmanager drops an empty annotation.
-            annotations = dict.fromkeys(written[name]["annotations"], "") | message.annotations
-            expected.append({"exp_labels": message.labels, "exp_annotations": annotations})
+            annotations = dict.fromkeys(written[name]["annotations"], "") | messages.annotations(record, place, "serve")
+            expected.append({"exp_labels": messages.labels(record, "serve"), "exp_annotations": annotations})
         expectations.append({"alertname": name, "eval_time": "10s", "exp_alerts": expected})
     test = {"interval": "5s", "input_series": inputs, "alert_rule_test": expectations}
     (tmp_path / "rules.yml").write_text(json.dumps(rules))
@@ -82,6 +83,26 @@ def test_every_alert_is_the_same_with_direct_delivery_and_the_relay(more, tmp_pa
 
     assert len(expectations) > 35
     assert 0 == done.returncode, (done.stdout + done.stderr)[:5_000]
+
+
+@pytest.mark.parametrize(
+    ("clusters", "place"),
+    [
+        ({"prod": ["eu"]}, ""),
+        ({"prod": ["eu", "us"]}, "eu"),
+        ({"prod": ["eu"], "staging": ["us"]}, "prod"),
+        ({"prod": ["eu", "us"], "staging": ["eu"]}, "prod/eu"),
+    ],
+)
+def test_a_message_names_only_the_part_of_its_place_of_which_there_are_several(clusters, place):
+    regions = [
+        ExpectedRegion(name=name, expected_servers=3, cluster=cluster)
+        for cluster in clusters
+        for name in clusters[cluster]
+    ]
+    messages = Messages(RuleSettings(cluster="prod", regions=tuple(regions)), "prod", "eu", {})
+
+    assert place == messages.message(next(records_of(BY_NAME["NomadJobDown"])), Place(), "serve").place
 
 
 def test_external_labels_are_added_as_prometheus_adds_them():

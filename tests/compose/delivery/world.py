@@ -15,6 +15,7 @@ from compose.serve.outbox.messages import Messages
 from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Clear, Finding
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.exporting.state.region_state import RegionState
@@ -42,6 +43,8 @@ class Notification(NamedTuple):
     group: tuple
     firing: list
     resolved: list
+    data: dict
+    """What Alertmanager gives to its templates."""
 
 
 def name_of(labels):
@@ -104,11 +107,31 @@ class Alertmanager:
             if shown and (firing - had_firing or (shown - firing - had_resolved if firing else had_firing)):
                 self._log[group] = firing, shown - firing
                 names = (sorted(name_of(dict(key)) for key in keys) for keys in self._log[group])
-                self.notifications.append(Notification(self.world.now - START, group[0], group, *names))
+                self.notifications.append(
+                    Notification(
+                        self.world.now - START, group[0], group, *names, self._data(members[key] for key in shown)
+                    )
+                )
             self._groups[group] = {key: alert for key, alert in members.items() if self._fires(alert)}
             self._due[group] += GROUP_INTERVAL
             if not self._groups[group]:
                 del self._due[group]
+
+    def _data(self, alerts):
+        listed = [
+            msgspec.to_builtins(alert) | {"status": "firing" if self._fires(alert) else "resolved"}
+            for alert in sorted(alerts, key=lambda alert: sorted(alert.labels.items()))
+        ]
+        for number, alert in enumerate(listed):
+            alert["fingerprint"] = str(number)
+        common = dict(set.intersection(*(set(alert["labels"].items()) for alert in listed)))
+        grouped_by = ("about", "incident") if "together" in common else ("alertname", "exported_job", "incident")
+        return {
+            "status": "firing" if any(alert["status"] == "firing" for alert in listed) else "resolved",
+            "alerts": listed,
+            "commonLabels": common,
+            "groupLabels": {name: common[name] for name in grouped_by if name in common},
+        }
 
     def _groups_of(self, labels):
         own = labels["alertname"], labels.get("exported_job"), labels.get("incident")
@@ -168,7 +191,7 @@ class Serve:
         if self.can_see:
             for alert, found in world.findings.items():
                 alert_store.evaluate(
-                    {alert: [*map(Clear, alert_store.open(alert)), *(() if self.sees_no_fault else found.values())]},
+                    {alert: [*world.clears(alert_store, alert), *(() if self.sees_no_fault else found.values())]},
                     world.now,
                 )
         for sender in self.senders:
@@ -183,6 +206,7 @@ class World:
         self.is_split = False
         names = ["serve", "peer"][:serves]
         self.findings = defaultdict(dict)
+        self.endings = {}
         self.alertmanagers = [Alertmanager(self) for _ in range(alertmanagers)]
         self.serves = [Serve(self, name, set(names) - {name}) for name in names]
         self.alertmanager, self.serve = self.alertmanagers[0], self.serves[0]
@@ -193,6 +217,7 @@ class World:
     monotonic = wall
 
     def down(self, *jobs, team="", **fields):
+        fields.setdefault("brief", Brief(is_only_group=True))
         for job in jobs:
             self.findings[JOB_DOWN][job] = Finding(("default", job, "g"), "It failed.", owner=(team, "", ""), **fields)
         return self
@@ -201,6 +226,13 @@ class World:
         for job in jobs:
             self.findings[JOB_DOWN].pop(job, None)
         return self
+
+    def end(self, job, ending):
+        self.endings["default", job, "g"] = ending
+        return self.up(job)
+
+    def clears(self, alert_store, alert):
+        return [Clear(subject, self.endings.get(subject, Ending.RECOVERED)) for subject in alert_store.open(alert)]
 
     def wait(self, seconds):
         for _ in range(seconds):

@@ -1,6 +1,7 @@
 """What a person receives from `serve --notify`."""
 
 import random
+import re
 from itertools import groupby
 
 import pytest
@@ -10,6 +11,7 @@ from compose.serve.notify import backlog
 from compose.serve.notify.notifications import decoded
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Finding
 from telemetry.jobs.visibility import StaleReason
 from tests.compose.notify.world import MESSAGES, Recorder, World
@@ -28,9 +30,9 @@ def test_a_page_is_loud_and_self_contained_and_resolves_quietly():
 
     page, end = world.phone.got
     assert ["CRITICAL", "resolved"] == world.phone.states
-    assert "CRITICAL: NomadJobDown default/web in demo/global" == page.title
-    assert "It failed." in page.lines[0]
-    assert page.lines[-1].startswith("What to do: `outrider why -address http://127.0.0.1:4646")
+    assert ("CRITICAL: web is down", "RESOLVED: web works again") == (page.title, end.title)
+    assert "It failed." == page.lines[0]
+    assert page.lines[2].startswith("`outrider why -address http://127.0.0.1:4646")
     assert page.keys == end.keys
     assert page.keys != world.down("web").wait(10).phone.got[2].keys
 
@@ -150,6 +152,34 @@ def test_200_jobs_that_recover_over_ten_minutes_send_one_loud_notification():
         world.up(job).wait(3, step=3)
 
     assert ["CRITICAL", "critical", "critical", "resolved"] == world.wait(30).phone.states
+
+
+def test_an_update_that_only_confirms_the_named_jobs_goes_only_to_a_program():
+    world = World()
+    world.chat.reads_alerts = True
+    world.down("a", cause=DRIVER).down("b", "c", cause=DRIVER, extra_for_seconds=20).wait(200)
+
+    assert ["CRITICAL: a, b and c are down"] == [each.title for each in world.phone.got]
+    assert [1, 3] == [len(each.alerts) for each in world.chat.got]
+    assert ["CRITICAL", "CRITICAL"] == world.down("d", cause=DRIVER).wait(400).phone.states
+
+
+@pytest.mark.parametrize("ending", list(Ending)[1:], ids=str)
+def test_an_end_without_a_recovery_does_not_read_as_one(ending):
+    end = World().down("web").wait(60).end("web", ending).wait(60).phone.got[-1]
+
+    assert re.fullmatch(r"(?!RESOLVED)[A-Z ]+: web is (still )?down", end.title)
+    assert end.lines[0].startswith("This is no recovery.")
+
+
+def test_since_is_when_the_outage_began():
+    world = World()
+    brief = Brief(since=world.now - 600)
+
+    page, end = world.down("web", brief=brief).wait(60).up("web").wait(60).phone.got
+
+    assert "Since: 2027-01-15 07:50 UTC" == page.lines[-1]
+    assert "It was down for 11m 1s, from 2027-01-15 07:50 UTC." == end.lines[0]
 
 
 def test_a_removed_region_expires_its_pages():

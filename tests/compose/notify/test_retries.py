@@ -25,7 +25,7 @@ def test_a_message_that_always_fails_delays_no_other_incident(failure):
 
     world.down("web").wait(600).down("db").wait(4)
 
-    assert ["CRITICAL: NomadJobDown default/db in demo/global"] == [each.title for each in world.phone.got]
+    assert ["CRITICAL: db is down"] == [each.title for each in world.phone.got]
     assert "Unsent: 1 message" in next(world.notifier.problems()).text
 
 

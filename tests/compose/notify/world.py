@@ -8,7 +8,6 @@ from compose.serve.outbox.messages import Messages
 from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
-from telemetry.alerting.results import Clear
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState
@@ -26,6 +25,7 @@ class Killed(BaseException):
 
 class Recorder:
     pause_seconds = 0.0
+    reads_alerts = False
 
     def __init__(self, name, clock):
         self.name = self.id = name
@@ -96,7 +96,7 @@ class World(world.World):
             alert_store = self.region_state.alert_store
             self.saved_records = alert_store.records()  # The state file is one evaluation behind.
             for alert, found in self.findings.items():
-                alert_store.evaluate({alert: [*map(Clear, alert_store.open(alert)), *found.values()]}, self.now)
+                alert_store.evaluate({alert: [*self.clears(alert_store, alert), *found.values()]}, self.now)
             self.notifier.write()
             try:
                 for service in self.services:

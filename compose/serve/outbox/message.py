@@ -1,0 +1,122 @@
+"""What a person is told about one record, or about a shared incident. Each way of sending prints these fields. Pure."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.records import AlertRecord, Ending, Subject
+from telemetry.shared.durations import short_duration
+
+NAME_LETTERS_MAX = 100
+LATE_AND_OVER = "(late, now over)"
+"""Begins the effect in a message that could not be sent before its outage ended."""
+
+_SINGULAR = {"is": "is", "has": "has", "does": "does", "its": "its", "s": "s"}
+_PLURAL = {"is": "are", "has": "have", "does": "do", "its": "their", "s": ""}
+
+
+class End(NamedTuple):
+    """How an alert has ended. *word* begins the title, and only a recovery has the word RESOLVED."""
+
+    word: str
+    outcome: str
+    detail: str
+
+    @property
+    def is_recovery(self) -> bool:
+        """Whether the subject works again."""
+        return self.word == Ending.RECOVERED.word
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Message:
+    """The fields are in the order in which they are printed. A lock screen shows only *effect* and *cause*."""
+
+    effect: str
+    """The title after the severity, such as "db is down"."""
+    place: str = ""
+    """The cluster and the region, as far as several are watched."""
+    cause: str = ""
+    step: str = ""
+    """What to do."""
+    command: str = ""
+    affected: tuple[str, ...] = ()
+    """The jobs of a shared incident, unless *effect* names them all."""
+    evidence: str = ""
+    since: float = 0.0
+    """When the trouble began."""
+    link: str = ""
+    alert: str = ""
+    name: str = ""
+    """What stands for its subject in a list."""
+    end: End | None = None
+    is_of_incident: bool = False
+    """Whether it speaks for every alert of a shared incident."""
+
+    @property
+    def name_with_end(self) -> str:
+        """Its name in the list of what is over."""
+        if self.end is None or self.end.is_recovery:
+            return self.name
+        return f"{self.name} ({self.end.word.lower()}, not recovered)"
+
+    def as_late(self) -> "Message":
+        """Return the message about an outage that ended before anybody was notified."""
+        return replace(self, effect=f"{LATE_AND_OVER} {self.effect}")
+
+
+def job_name(job: Subject) -> str:
+    """Return a job's ID, with its namespace unless that is the default one."""
+    namespace, name = job[:2]
+    return f"{name if namespace == 'default' else f'{namespace}/{name}':.{NAME_LETTERS_MAX}}"
+
+
+def name_of(record: AlertRecord) -> str:
+    """Return the name of the record's subject. A job's only group is left out."""
+    if not record.job:
+        return f"{record.subject[0]:.{NAME_LETTERS_MAX}}" if record.subject else record.alert
+    if record.subject == record.job or record.brief.is_only_group:
+        return job_name(record.job)
+    return f"{job_name(record.job)} (group {record.subject[-1]:.{NAME_LETTERS_MAX}})"
+
+
+def effect_of(record: AlertRecord) -> str:
+    """Return the title of *record* while it fires."""
+    return record.title or headline(record.definition.titles.effect, record, name_of(record))
+
+
+def headline(template: str, record: AlertRecord, name: str, *, is_plural: bool = False, still: str = "") -> str:
+    """Fill in one of the `titles` of the record's alert. *name* stands for its subject, or for several."""
+    labels = zip(record.definition.subject, record.subject, strict=True)
+    fields = {label: value[:NAME_LETTERS_MAX] for label, value in labels}
+    return template.format_map({**fields, **(_PLURAL if is_plural else _SINGULAR), "name": name, "still": still})
+
+
+def began_at(record: AlertRecord) -> float:
+    """Return when the trouble of *record* began."""
+    return min(record.brief.since or record.opened_at, record.opened_at)
+
+
+def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False) -> End:
+    """Return the end of *records*, which have one alert and have ended in the same way. *name* stands for them."""
+    first = records[0]
+    titles = first.definition.titles
+    ending = first.ending or Ending.RECOVERED
+    if ending is not Ending.RECOVERED:
+        still = "still " if ending is Ending.TURNED_OFF else ""
+        effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
+        return End(ending.word, effect, ending.explanation)
+    start = min(map(began_at, records))
+    seconds = max(record.brief.recovered_at or record.ended_at for record in records) - start
+    lasted = "It lasted"
+    if first.definition is JOB_DOWN:
+        lasted = "They were down for" if is_plural else "It was down for"
+    detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
+    return End(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
+
+
+def minute(seconds: float) -> str:
+    """Return a time as a message shows it."""
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M} UTC"

@@ -1,0 +1,127 @@
+"""`--notify` and Outrider's templates for Alertmanager print the same messages."""
+
+import json
+
+import pytest
+
+from alert_rules.alertmanager.templates import message_templates
+from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import Brief, Ending
+from telemetry.alerting.results import Finding
+from tests.compose.delivery import world as with_alertmanager
+from tests.compose.notify import world as with_notify
+from tests.tools import find_or_explain
+
+AMTOOLS, ABSENT = find_or_explain("amtool")
+NO_VOLUME = Brief(cause="Host volume validation error: missing pgdata.", step="Restore it.", is_only_group=True)
+DB = Cause(CauseKind.JOB, "db", namespace="default")
+DRIVER = Cause(CauseKind.DRIVER, "docker")
+
+
+def one_job(world):
+    world.down("db", brief=NO_VOLUME, age_seconds=30).wait(100).up("db").wait(100)
+
+
+def a_bad_version(world):
+    world.down("api", revert_to=3).wait(100).end("api", Ending.TURNED_OFF).wait(100)
+
+
+def a_wave(world):
+    world.down("shop", "admin", "api").wait(100).up("shop", "admin", "api").wait(100)
+
+
+def a_job_that_others_need(world):
+    world.down("db", "api", "shop", cause=DB).wait(100).up("db", "api", "shop").wait(100)
+
+
+def jobs_that_come_and_go(world):
+    world.down(*"abcde", cause=DRIVER).wait(20).down("late", cause=DRIVER).wait(100).up("a").end("b", Ending.STOPPED)
+    world.wait(400).up(*"cde", "late").wait(100)
+
+
+def two_clients(world):
+    for name in ("c1", "c2"):
+        world.findings[alerts.CLIENT_DOWN][name] = Finding((name,), "It is down.", "1d", age_seconds=100)
+    world.wait(100).findings[alerts.CLIENT_DOWN].clear()
+    world.wait(200)
+
+
+def a_lost_quorum(world):
+    found = Finding((), "For a majority, s2 must come back.", "Quorum lost: 2 of 3 servers are down", has_survivor=True)
+    world.findings[alerts.QUORUM_LOST][""] = found
+    world.wait(100).findings[alerts.QUORUM_LOST].clear()
+    world.wait(100)
+
+
+TITLES = {
+    one_job: ["CRITICAL: db is down", "RESOLVED: db works again"],
+    a_bad_version: ["CRITICAL: api is down", "ALERTS OFF: api is still down"],
+    a_wave: ["CRITICAL: admin, api and shop are down", "RESOLVED: admin, api and shop work again"],
+    a_job_that_others_need: ["CRITICAL: db is down, and 2 jobs that need it", "RESOLVED: api, db and shop work again"],
+    jobs_that_come_and_go: [
+        "CRITICAL: a, b and 3 more are down",
+        "CRITICAL: a, b and 4 more are down",
+        "CRITICAL: c, d and 2 more are down",
+        "RESOLVED: c, d and 2 more work again",
+    ],
+    two_clients: ["WARNING: Client c1 is down, and 1 more", "RESOLVED: Client c1 is back, and 1 more"],
+    a_lost_quorum: ["CRITICAL: Quorum lost: 2 of 3 servers are down", "RESOLVED: Nomad has a leader again"],
+}
+
+
+def rendered(amtool, folder, data, template='{{ template "outrider.ntfy.title" . }}\n{{ template "outrider.ntfy" . }}'):
+    (folder / "outrider.tmpl").write_text(message_templates(with_notify.SETTINGS.rules))
+    (folder / "data.json").write_text(json.dumps(data))
+    options = (f"--template.glob={folder}/outrider.tmpl", f"--template.data={folder}/data.json")
+    done = amtool.run("template", "render", *options, f"--template.text={template}")
+    assert 0 == done.returncode, done.stderr
+    return done.stdout
+
+
+@pytest.mark.skipif(not AMTOOLS, reason=ABSENT)
+@pytest.mark.parametrize("scenario", TITLES, ids=lambda scenario: scenario.__name__)
+def test_both_ways_of_delivery_print_the_same_text(scenario, tmp_path):
+    notifying, posting = with_notify.World(), with_alertmanager.World()
+    scenario(notifying)
+    scenario(posting)
+    direct = [[each.title, *each.lines, f"Alert: {each.alert}"] for each in notifying.phone.got]
+
+    assert TITLES[scenario] == [title for title, *_ in direct]
+    for amtool in AMTOOLS:
+        texts = (rendered(amtool, tmp_path, each.data) for each in posting.alertmanager.notifications)
+        assert direct == [[line for line in text.splitlines() if not line.startswith("Incident: ")] for text in texts]
+
+
+@pytest.mark.skipif(not AMTOOLS, reason=ABSENT)
+def test_an_alert_that_times_out_in_alertmanager_does_not_read_as_a_recovery(tmp_path):
+    world = with_alertmanager.World().down("db").wait(10)
+    world.serve.is_running = False
+    world.now += alerts.RETENTION_SECONDS
+
+    text = rendered(AMTOOLS[0], tmp_path, world.wait(100).alertmanager.notifications[-1].data)
+
+    assert text.startswith("EXPIRED: db is down\nThis is no recovery.")
+
+
+@pytest.mark.skipif(not AMTOOLS, reason=ABSENT)
+@pytest.mark.parametrize("name", ["ntfy", "markdown", "telegram"])
+def test_a_large_incident_with_long_names_fits_the_smallest_receivers(name, tmp_path):
+    jobs = [f"{number}-{'<&_*' * 50}" for number in range(300)]
+    brief = Brief(cause="<&_*" * 200, step="<&_*" * 200, evidence="<&_*" * 200)
+    world = with_alertmanager.World().down(*jobs[:200], cause=DRIVER, brief=brief).wait(20)
+    world.down(*jobs[200:], cause=DRIVER, brief=brief).up(*jobs[:100]).wait(60)
+
+    for notification in world.alertmanager.notifications:
+        text = rendered(AMTOOLS[-1], tmp_path, notification.data, f'{{{{ template "outrider.{name}" . }}}}')
+        assert 500 < len(text.encode()) <= 4_000
+
+
+def test_a_silenced_job_is_not_in_the_title_of_its_incident():
+    world = with_alertmanager.World().down("a", "b", "c", cause=DRIVER)
+    world.alertmanager.silenced.add("a")
+
+    world.wait(30).down("d", cause=DRIVER).wait(60)
+
+    [lead] = (each for each in world.alertmanager.firing() if "leads" in each.annotations)
+    assert "b, c and d are down" == lead.annotations["effect"]
