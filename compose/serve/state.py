@@ -75,7 +75,7 @@ class RegionFiles:
         return self._file("notifications")
 
     def files(self) -> list[Path]:
-        """Return the files that exist, with SQLite's journals and the damaged files that were kept."""
+        """Return the files that exist, with the history's backup and journals, and the damaged files that were kept."""
         return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))
 
     def move_to(self, other: "RegionFiles") -> None:

@@ -6,6 +6,7 @@ import threading
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from enum import Enum
 from itertools import islice
 
@@ -42,7 +43,9 @@ PRUNE_SECONDS = 600.0
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
 REPAIR_SECONDS = 30.0
-"""The least time between two attempts to repair the file, because each one reads all of it."""
+"""The least time between two attempts to repair the file, because each one reads the whole backup."""
+BACKUP_SECONDS = 3_600.0
+"""How much a damaged file can lose. Each backup writes the whole file, up to 64 MB."""
 DAMAGE_REPORTED_SECONDS = 3_600.0
 
 
@@ -59,13 +62,15 @@ class HistoryProblem(Enum):
         """A sentence for the operator."""
         match self:
             case HistoryProblem.UNWRITABLE:
-                return "`outrider serve` cannot write the history file. The log of `serve` has the reason."
+                return (
+                    "`outrider serve` cannot write the history file or its backup. The log of `serve` has the reason."
+                )
             case HistoryProblem.SLOW:
                 return "The disk of `outrider serve` is too slow for the history, so recent failures may be missing."
             case HistoryProblem.DAMAGED:
                 return (
-                    "The history file was damaged, so some records may be missing. `outrider serve` carried over the"
-                    " readable ones, and kept the damaged file in its state directory."
+                    "The history file was damaged, so some records may be missing. `outrider serve` restored the last"
+                    " backup if it had one, and kept the damaged file in its state directory."
                 )
             case HistoryProblem.LOGS_DENIED:
                 return "The token of `outrider serve` may not read logs. Apply generated/policy.hcl again."
@@ -88,6 +93,7 @@ class JobHistory:
         self._damage: Damaged | None = None
         """Damage found during a read, for the writer thread to handle."""
         self._repair_at = 0.0
+        self._backup_at = 0.0
         self._buffer = HistoryBuffer()
         self._unwritten: HistoryWrite | None = None
         self._earlier: tables.Earlier | None = None
@@ -225,6 +231,8 @@ class JobHistory:
             self._save_changes()
             while self._waiting:
                 self._save_batch()
+            if self._clock.monotonic() >= self._backup_at:
+                self._back_up()
         except Damaged as error:
             self._damage = error
         except StoreError as error:
@@ -237,14 +245,34 @@ class JobHistory:
         detail = str(self._damage)
         if self._store.path.exists():
             repaired = self._store.repair()
-            log.warning("repaired the history rows=%d damaged_file=%s", repaired.rows, repaired.kept)
+            if repaired.backed_up_at is None:
+                log.warning("the history starts empty, because it has no usable backup damaged_file=%s", repaired.kept)
+            else:
+                taken = datetime.fromtimestamp(repaired.backed_up_at, UTC).isoformat(timespec="seconds")
+                log.warning("restored the history from its backup taken=%s damaged_file=%s", taken, repaired.kept)
             detail += f"; the damaged file is kept as {repaired.kept}"
         self._report(HistoryProblem.DAMAGED, detail, DAMAGE_REPORTED_SECONDS)
         self._damage = None
         self._earlier = None
+        # The waiting changes say that the jobs were seen since before the backup. That would count lost outages as up.
+        self._buffer.discard()
+        self._unwritten = None
+        self._backup_at = 0.0
+
+    def _back_up(self) -> None:
+        if self._stop.is_set() or not self._store.path.exists():
+            return
+        self._backup_at = self._clock.monotonic() + TIDY_SECONDS  # The next attempt, if this one fails.
+        try:
+            self._store.back_up(is_cancelled=self._stop.is_set)
+        except StoreError:
+            if not self._stop.is_set():
+                raise
+        self._backup_at = self._clock.monotonic() + BACKUP_SECONDS
 
     def _tidy(self) -> None:
         self._tidy_at = self._clock.monotonic() + TIDY_SECONDS
+        self._store.delete_leftovers()
         if self._settings is not None or self._store.path.exists():
             self._store.save((), self._clock.wall())
             if not self._keeps_logs:

@@ -1,20 +1,24 @@
 """The SQLite file with one region's history, limited by age, total size and rows per job.
 
 Each call reopens the file, so deleting, replacing or repairing it needs no restart.
+
+The backup is a second file beside it. It has no log lines, so deleting them from the history deletes them everywhere.
 """
 
+import os
+import shutil
 import sqlite3
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from itertools import count
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from telemetry.history import tables
+from telemetry.history import integrity, tables
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
-from telemetry.history.salvage import carry_over
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.shared.damaged_files import keep_aside
@@ -26,7 +30,15 @@ BYTES_MAX = 64 * 1024 * 1024
 ROWS_EACH_MAX = 200
 """Maximum allocations, and maximum evaluations, per job including its runs. One failing job must not evict the others."""
 LOCKED_SECONDS = 2.0
+SPARE_BYTES = 16 * 1024 * 1024
+"""A backup leaves this much of the disk free, because alerts and unsent notifications are saved there too."""
 
+_PAGES_AT_ONCE = 256
+"""A backup locks the history only while it copies this many pages, which is 1 MB."""
+_LOCKED_STEPS_MAX = 40
+"""Python retries a step that finds the file locked every 0.25 s, without a limit. This allows 10 s."""
+_INSTRUCTIONS_AT_ONCE = 100_000
+"""SQLite asks whether to cancel after this many instructions, which take a few milliseconds."""
 _ALLOCATION, _EVALUATION = "allocation", "evaluation"
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
 """SQLITE_ERROR covers a missing table or column."""
@@ -43,6 +55,7 @@ CREATE INDEX IF NOT EXISTS with_log ON records (at) WHERE log IS NOT NULL;
 PRAGMA user_version = {FORMAT};
 COMMIT;
 """
+_FORGET_LOGS = "UPDATE records SET log = NULL WHERE log IS NOT NULL"
 _SAME = "namespace = ? AND family = ? AND kind = ?"
 
 T = TypeVar("T")
@@ -57,10 +70,10 @@ class Damaged(StoreError):
 
 
 class Repaired(NamedTuple):
-    """Where the damaged file is kept, and how many of its rows the new file has."""
+    """Where the damaged file is kept, and when the restored backup was taken; None if the history is empty now."""
 
     kept: Path
-    rows: int
+    backed_up_at: float | None
 
 
 class HistoryStore:
@@ -68,6 +81,9 @@ class HistoryStore:
 
     def __init__(self, path: Path, bytes_max: int = BYTES_MAX) -> None:
         self.path = path
+        # These names begin with the file's name, so that they move with it when a cluster is renamed.
+        self.backup_path = Path(f"{path}.backup")
+        self._backup_draft = Path(f"{path}.backup-draft")
         self._bytes_max = bytes_max
         self._idle = threading.Condition()
         self._connections = 0
@@ -120,7 +136,7 @@ class HistoryStore:
     def forget_logs(self) -> None:
         """Delete every log line."""
         with self._opened() as database:
-            database.execute("UPDATE records SET log = NULL WHERE log IS NOT NULL")
+            database.execute(_FORGET_LOGS)
 
     def read(self, namespace: str, job: str, now: float) -> History:
         """Return the failures of *job* and of its runs."""
@@ -139,8 +155,44 @@ class HistoryStore:
                     history.logs.extend([_decoded(log, Log)] if log else [])
         return history
 
+    def back_up(self, is_cancelled: Callable[[], bool] = bool) -> None:
+        """Replace the backup with a checked copy of the file. Raises Damaged if the copy fails the check.
+
+        Only one thread may call this. After any error, the earlier backup is still there.
+        """
+        locked_steps = count(1)
+
+        def after_step(status: int, _remaining: int, _total: int) -> None:
+            if is_cancelled():
+                raise StoreError(f"{self.path}: the backup was cancelled")
+            if status == sqlite3.SQLITE_BUSY and next(locked_steps) > _LOCKED_STEPS_MAX:
+                raise StoreError(f"{self.path}: no backup was taken, because the file is locked")
+
+        with self._opened() as database, _draft(self._backup_draft):
+            original = self.path.stat()
+            if shutil.disk_usage(self.path.parent).free < original.st_size + SPARE_BYTES:
+                raise StoreError(f"{self.backup_path}: the disk has no room for a backup")
+            with closing(_connect_to_draft(self._backup_draft)) as copy:
+                database.backup(copy, pages=_PAGES_AT_ONCE, progress=after_step)
+                copy.set_progress_handler(is_cancelled, _INSTRUCTIONS_AT_ONCE)
+                copy.executescript(tables.SCHEMA)
+                integrity.check(copy)
+                copy.executescript(_FORGET_LOGS)
+            # A history that was deleted in the meantime must not come back as a backup.
+            if os.path.samestat(original, self.path.stat()):
+                self._backup_draft.replace(self.backup_path)
+
+    def delete_leftovers(self) -> None:
+        """Delete the draft that a crash has left, which can have log lines, and the backup of a deleted history."""
+        leftovers = [self._backup_draft] if self.path.exists() else [self._backup_draft, self.backup_path]
+        try:
+            for path in filter(Path.exists, leftovers):
+                path.unlink(missing_ok=True)
+        except OSError as error:
+            raise StoreError(f"{error.filename}: {error.strerror}") from error
+
     def repair(self) -> Repaired:
-        """Keep the damaged file aside, and replace it with a file that has its readable rows.
+        """Keep the damaged file aside, and replace it with the backup. Without a sound backup, the history is empty.
 
         The last step is one rename. After a crash or on a full disk, the next call finds the damaged file again.
         """
@@ -151,16 +203,24 @@ class HistoryStore:
             # SQLite finds a journal by name, so a connection to the old file could roll back a write to the new one.
             self._idle.wait_for(lambda: not self._connections)
             try:
-                rows = _write_draft(path, draft)
-                kept = keep_aside(path)
-                if journal.exists():
-                    journal.replace(f"{kept}-journal")
-                draft.replace(path)
+                with _draft(draft):
+                    backed_up_at = _restore(self.backup_path, draft)
+                    kept = keep_aside(path)
+                    if journal.exists():
+                        journal.replace(f"{kept}-journal")
+                    draft.replace(path)
             except (OSError, sqlite3.Error) as error:
-                with suppress(OSError):
-                    draft.unlink()
                 raise StoreError(f"{self.path} is damaged, and cannot be repaired yet: {error}") from error
-        return Repaired(kept, rows)
+        return Repaired(kept, backed_up_at)
+
+    def _create_if_missing(self) -> None:
+        """Start an empty history. Damage leaves a file behind, so a missing one was deleted on purpose."""
+        with self._idle:  # During a repair, the file can be missing for a moment.
+            if self.path.exists():
+                return
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            self.backup_path.unlink(missing_ok=True)
+            _create_private(self.path)
 
     @contextmanager
     def _connected(self) -> Iterator[sqlite3.Connection]:
@@ -179,10 +239,7 @@ class HistoryStore:
     def _opened(self) -> Iterator[sqlite3.Connection]:
         """Yield a connection whose changes are committed in one transaction."""
         try:
-            if not self.path.exists():
-                self.path.parent.mkdir(parents=True, exist_ok=True)
-                # SQLite would make the file readable by everybody.
-                write_files([File(self.path, b"", Way.CREATE, mode=0o600)])
+            self._create_if_missing()
             with self._connected() as database, database:
                 (version,) = database.execute("PRAGMA user_version").fetchone()
                 if version > FORMAT:
@@ -190,6 +247,8 @@ class HistoryStore:
                         f"{self.path} has format {version}, and this Outrider reads format {FORMAT}; "
                         "upgrade Outrider, or move the file aside"
                     )
+                if version == 0 and self.backup_path.exists():
+                    raise Damaged(f"{self.path}: the file has lost its content")
                 if version < FORMAT:
                     database.executescript(_SCHEMA)
                 database.execute("PRAGMA secure_delete = ON")
@@ -203,15 +262,53 @@ class HistoryStore:
             raise StoreError(f"{self.path}: {error.strerror}") from error
 
 
-def _write_draft(damaged: Path, draft: Path) -> int:
-    """Write a new file with the readable rows, and return their number. A crash may have left an earlier draft."""
-    draft.unlink(missing_ok=True)
-    write_files([File(draft, b"", Way.CREATE, mode=0o600)])
-    with closing(sqlite3.connect(draft)) as database, database:
-        database.execute("PRAGMA journal_mode = MEMORY")
-        database.execute("PRAGMA secure_delete = ON")
-        database.executescript(_SCHEMA + tables.SCHEMA)
-        return carry_over(damaged, database)
+def _create_private(path: Path) -> None:
+    """Create an empty file. SQLite would make it readable by everybody."""
+    write_files([File(path, b"", Way.CREATE, mode=0o600)])
+
+
+@contextmanager
+def _draft(path: Path) -> Iterator[None]:
+    """Create an empty file, and delete it at the end unless it was renamed. A crash may have left an earlier one."""
+    path.unlink(missing_ok=True)
+    _create_private(path)
+    try:
+        yield
+    finally:
+        with suppress(OSError):
+            path.unlink()
+
+
+def _connect_to_draft(path: Path) -> sqlite3.Connection:
+    """A draft needs no journal, because it is deleted after an error."""
+    database = sqlite3.connect(path)
+    database.executescript("PRAGMA journal_mode = OFF; PRAGMA secure_delete = ON;")
+    return database
+
+
+def _restore(backup: Path, draft: Path) -> float | None:
+    """Fill *draft* from *backup*, and return the backup's time. Without a sound one, add empty tables and return None."""
+    if _is_sound(backup):
+        with closing(_connect_to_backup(backup)) as source, closing(_connect_to_draft(draft)) as database:
+            source.backup(database)
+        return backup.stat().st_mtime
+    with closing(_connect_to_draft(draft)) as database:
+        database.executescript(_SCHEMA)
+    return None
+
+
+def _connect_to_backup(path: Path) -> sqlite3.Connection:
+    return sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)
+
+
+def _is_sound(backup: Path) -> bool:
+    try:
+        with closing(_connect_to_backup(backup)) as database:
+            integrity.check(database)
+            version: int = database.execute("PRAGMA user_version").fetchone()[0]
+    except (sqlite3.Error, msgspec.MsgspecError, UnicodeError):
+        return False
+    return 0 < version <= FORMAT
 
 
 def _put_allocation(database: sqlite3.Connection, key: tuple[str, ...], allocation: Allocation, now: float) -> bool:
