@@ -10,7 +10,6 @@ import signal
 import threading
 from collections.abc import Callable, Collection
 from pathlib import Path
-from socketserver import BaseServer
 from typing import Any, TypeVar
 
 import click
@@ -120,9 +119,7 @@ class Process:
             except (click.ClickException, SettingsError) as error:
                 log.warning("not reloaded, nothing changed error=%r", str(error))
 
-    def serve(
-        self, server: HttpServer | BaseServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0
-    ) -> None:
+    def serve(self, server: HttpServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0) -> None:
         """Answer requests, and `repeat` the *work*."""
         threading.Thread(target=server.serve_forever, args=(0.1,), name="http", daemon=True).start()
         try:

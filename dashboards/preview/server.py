@@ -17,11 +17,12 @@ from dashboards.preview.asking import ask
 from dashboards.preview.model import Board
 from dashboards.preview.times import read_range
 from telemetry.apis.prometheus_api import Prometheus
-from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock
+from telemetry.shared.http_server import HttpServer, Request, Response
 
 CONNECTIONS_MAX = 50
 _HOSTS = frozenset({"127.0.0.1", "localhost", "::1"})
+_STATIC = {"page.css": "text/css", "page.js": "text/javascript", "theme.js": "text/javascript"}
 _CONTENT_SECURITY = (
     "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; "
     "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
@@ -51,14 +52,32 @@ class Answer:
     body: bytes
 
 
-class PreviewServer(BoundedServer):
+class PreviewServer(HttpServer):
     """Serves *preview* on a port of 127.0.0.1. Raises OSError where the port is taken."""
+
+    connections_max = CONNECTIONS_MAX
+    client_seconds = 30.0
 
     def __init__(self, port: int, preview: Preview) -> None:
         # Read once: it is 5 MB.
         self.plotly = get_plotlyjs().encode()
         self.preview = preview
-        super().__init__(("127.0.0.1", port), _Handler, connections_max=CONNECTIONS_MAX)
+        super().__init__(("127.0.0.1", port), threads=CONNECTIONS_MAX)
+        self.server_port: int = self.server_address[1]
+
+    def respond(self, request: Request) -> Response:
+        """Return a page or a static asset."""
+        host = request.headers.get("Host", "")
+        if urlsplit(f"//{host}").hostname not in _HOSTS:
+            return _response(Answer(HTTPStatus.MISDIRECTED_REQUEST, "text/plain", b"ask for 127.0.0.1\n"))
+        name = request.path.removeprefix("/static/")
+        if name == "plotly.min.js":
+            return _response(Answer(HTTPStatus.OK, "text/javascript", self.plotly), cache_control="max-age=86400")
+        if name in _STATIC:
+            content = (files("dashboards.preview") / "static" / name).read_bytes()
+            return _response(Answer(HTTPStatus.OK, _STATIC[name], content))
+        query = parse_qs(request.query_text, keep_blank_values=True)
+        return _response(answered(self.preview, request.path, query))
 
 
 def answered(preview: Preview, path: str, query: Mapping[str, Sequence[str]]) -> Answer:
@@ -93,39 +112,6 @@ def _html(status: HTTPStatus, text: str) -> Answer:
     return Answer(status, "text/html; charset=utf-8", text.encode())
 
 
-_STATIC = {"page.css": "text/css", "page.js": "text/javascript", "theme.js": "text/javascript"}
-
-
-class _Handler(BoundedHandler):
-    server: PreviewServer
-    timeout = 30
-
-    def do_GET(self) -> None:
-        """Serve a page or a static asset."""
-        host = self.headers.get("Host", "")
-        if urlsplit(f"//{host}").hostname not in _HOSTS:
-            self._send(Answer(HTTPStatus.MISDIRECTED_REQUEST, "text/plain", b"ask for 127.0.0.1\n"))
-            return
-        parts = urlsplit(self.path)
-        name = parts.path.removeprefix("/static/")
-        if name == "plotly.min.js":
-            self._send(Answer(HTTPStatus.OK, "text/javascript", self.server.plotly), keeps=True)
-        elif name in _STATIC:
-            self._send(
-                Answer(HTTPStatus.OK, _STATIC[name], (files("dashboards.preview") / "static" / name).read_bytes())
-            )
-        else:
-            self._send(answered(self.server.preview, parts.path, parse_qs(parts.query, keep_blank_values=True)))
-
-    def _send(self, answer: Answer, *, keeps: bool = False) -> None:
-        self.send_response_only(answer.status)
-        self.send_header("Content-Type", answer.kind)
-        self.send_header("Content-Length", str(len(answer.body)))
-        self.send_header("Cache-Control", "max-age=86400" if keeps else "no-store")
-        self.send_header("Content-Security-Policy", _CONTENT_SECURITY)
-        self.send_header("X-Content-Type-Options", "nosniff")
-        self.end_headers()
-        self.wfile.write(answer.body)
-
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name is the library's
-        """Log nothing: the page itself shows any problem."""
+def _response(answer: Answer, cache_control: str = "no-store") -> Response:
+    headers = {"Cache-Control": cache_control, "Content-Security-Policy": _CONTENT_SECURITY}
+    return Response(answer.status, answer.body, answer.kind, headers)

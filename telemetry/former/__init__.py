@@ -2,7 +2,7 @@
 
 FORMER_NAMES = {
     "answer_time": "apis.answer_time",
-    "bounded_http": "shared.bounded_http",
+    "bounded_http": "former.bounded_http",
     "catalogue.deviations:AFTER_A_START": "former.rebuilt",
     "catalogue.deviations:HOOKS": "former.rebuilt",
     "catalogue.deviations:KNOWN_MEMBERS": "former.rebuilt",

@@ -11,7 +11,7 @@ import ssl
 import sys
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
@@ -81,6 +81,7 @@ class HttpServer(ABC):
 
     methods: tuple[str, ...] = ("GET",)
     body_bytes_max = 8 * 1_024
+    connections_max = CONNECTIONS_MAX
     client_seconds = 10.0
     """A client has this long to send its request, and as long to read the response."""
 
@@ -102,6 +103,13 @@ class HttpServer(ABC):
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, a released signature
         """Log the error that `respond` has just raised."""
         log.error("a request failed path=%.100r", getattr(request, "path", ""), exc_info=sys.exception())
+
+    def handle_broken_request(self, _peer: str, /) -> None:  # noqa: B027, optional
+        """Note a request that has ended between its headers and the end of its body."""
+
+    def wants_body(self, _headers: Mapping[str, str], /) -> bool:
+        """Return whether to read the body. If not, `respond` gets the request without it. Must not block."""
+        return True
 
     def lane_of(self, _request: Request, /) -> Lane | None:
         """Return the lane of a request, or None if `respond` returns at once. Must not block."""
@@ -144,19 +152,20 @@ class HttpServer(ABC):
         while True:
             await _readable(self.socket)
             try:
-                self._admit(self.socket.accept()[0])
+                sock, address = self.socket.accept()
+                self._admit(sock, address[0])
             except (BlockingIOError, ConnectionAbortedError):
                 continue
             except OSError as error:
                 log.warning("cannot accept a connection error=%r", error.strerror)
                 await asyncio.sleep(pause_seconds)
 
-    def _admit(self, sock: socket.socket) -> None:
+    def _admit(self, sock: socket.socket, peer: str) -> None:
         def ended(task: asyncio.Task[None]) -> None:
             self._drop(task)
             sock.close()
 
-        task = asyncio.create_task(self._exchange(sock))
+        task = asyncio.create_task(self._exchange(sock, peer))
         task.add_done_callback(ended)
         self._connections.add(task)
         self._wait_for_client(task, 0)
@@ -166,7 +175,7 @@ class HttpServer(ABC):
         while unsent and any(self._slow.values()) and unsent + sum(self._slow.values()) > UNSENT_BYTES_MAX:
             self._drop(next(each for each, size in self._slow.items() if size))
         self._slow[task] = unsent
-        if len(self._connections) > CONNECTIONS_MAX:
+        if len(self._connections) > self.connections_max:
             self._drop(next(iter(self._slow)))
 
     def _drop(self, task: asyncio.Task[None]) -> None:
@@ -174,14 +183,16 @@ class HttpServer(ABC):
         self._slow.pop(task, None)
         task.cancel()
 
-    async def _exchange(self, sock: socket.socket) -> None:
+    async def _exchange(self, sock: socket.socket, peer: str) -> None:
         task, now = asyncio.current_task(), asyncio.get_running_loop().time
         assert task is not None
         with suppress(OSError):  # The client is gone, or too slow.
             async with asyncio.timeout(self.client_seconds) as limit:
                 with closing(await self._stream(sock)) as stream:
-                    message = _Message(stream, self.body_bytes_max)
+                    message = _Message(stream, self.body_bytes_max, self.wants_body)
                     if (request := await message.read()) is None:
+                        if message.has_headers:
+                            self.handle_broken_request(peer)
                         return
                     del self._slow[task]
                     limit.reschedule(None)
@@ -229,12 +240,14 @@ class HttpServer(ABC):
 class _Message(HTTPMessageDelegate):
     """One request and its response, on Tornado's connection."""
 
-    def __init__(self, stream: IOStream, body_bytes_max: int) -> None:
+    def __init__(self, stream: IOStream, body_bytes_max: int, wants_body: Callable[[Mapping[str, str]], bool]) -> None:
         limits = HTTP1ConnectionParameters(
             no_keep_alive=True, max_header_size=HEADER_BYTES_MAX, max_body_size=body_bytes_max
         )
         self._stream = stream
         self._connection = HTTP1Connection(stream, is_client=False, params=limits)
+        self._wants_body = wants_body
+        self.has_headers = False
         self._body = bytearray()
         self._request: Request | None = None
         self._is_read = asyncio.Event()
@@ -261,9 +274,13 @@ class _Message(HTTPMessageDelegate):
 
     def headers_received(self, start_line: Any, headers: HTTPHeaders) -> None:
         self._line, self._headers = start_line, headers
+        self.has_headers = True
         if len(list(headers.get_all())) > HEADER_FIELDS_MAX:
             headers.clear()
             self._stream.close()
+        elif not self._wants_body(headers):
+            self._headers = headers.copy()
+            headers.clear()  # Tornado reads a body only if the headers announce one.
 
     def data_received(self, chunk: bytes) -> None:
         self._body += chunk

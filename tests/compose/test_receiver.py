@@ -19,6 +19,7 @@ from compose.lab.local.receiver import (
 )
 from telemetry.shared.address import split_address
 from telemetry.shared.clock import ManualClock
+from tests.harness.waiting import wait_until
 
 AT = 1_700_000_000.0  # 2023-11-14 22:13:20 UTC
 
@@ -160,6 +161,24 @@ def test_a_body_too_large_is_refused_unread(url):
     answer = requests.post(url, headers={"Content-Length": str(BODY_LIMIT_BYTES + 1)}, timeout=5)
 
     assert 413 == answer.status_code
+
+
+def test_a_body_without_a_length_is_refused(url, out):
+    answer = requests.post(url, data=iter([]), timeout=5)
+
+    assert 411 == answer.status_code
+    assert "refused: a body without Content-Length" in out.getvalue()
+
+
+def test_a_body_of_the_largest_size_is_taken(url):
+    assert 200 == requests.post(url, data=body().ljust(BODY_LIMIT_BYTES), timeout=30).status_code
+
+
+def test_a_body_that_breaks_off_is_reported(url, out):
+    with socket.create_connection(split_address(url.removeprefix("http://")), 5) as client:
+        client.sendall(b"POST / HTTP/1.1\r\nContent-Length: 100\r\n\r\n{")
+
+    wait_until(lambda: "refused: connection from 127.0.0.1 broke off" in out.getvalue(), 5, "the line")
 
 
 def test_a_good_body_is_acknowledged(url, receiver):

@@ -9,10 +9,11 @@ import os
 import sys
 import threading
 from collections import deque
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, TextIO, cast
+from typing import Any, TextIO
 
 import click
 import msgspec
@@ -20,8 +21,8 @@ import msgspec
 from alert_rules.choices.settings import WATCHDOG
 from alert_rules.runbooks import runbook_pages
 from compose.serve.process import Process, listening
-from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.http_server import HttpServer, Request, Response
 
 KEPT_NOTIFICATIONS = 100
 """How many notifications the page shows. Older notifications are dropped."""
@@ -179,72 +180,82 @@ class Receiver:
                 self._record = None
 
 
-class ReceiverServer(BoundedServer):
+class ReceiverServer(HttpServer):
     """The HTTP server of a `Receiver`, with at most `CONNECTIONS_MAX` connections at a time."""
+
+    methods = ("GET", "POST")
+    body_bytes_max = BODY_LIMIT_BYTES
+    connections_max = CONNECTIONS_MAX
+    client_seconds = REQUEST_TIMEOUT_SECONDS
 
     def __init__(self, address: tuple[str, int], receiver: Receiver) -> None:
         self.receiver = receiver
-        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
+        super().__init__(address, threads=CONNECTIONS_MAX)
 
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, inherited signature
+        """Report in one line that a request has failed."""
+        self.receiver.refuse(f"the request failed: {sys.exception()}")
+
+    def handle_broken_request(self, peer: str, /) -> None:
         """Report a broken connection in one line. Nothing of its request was recorded."""
-        self.receiver.refuse(f"connection from {client_address[0]} broke off: {sys.exc_info()[1]}")
+        self.receiver.refuse(f"connection from {peer} broke off")
 
+    def wants_body(self, headers: Mapping[str, str], /) -> bool:
+        """Return whether the body has a length within the limit. Any other body is refused unread."""
+        length = _announced_length(headers)
+        return length is not None and length <= BODY_LIMIT_BYTES
 
-class _Handler(BoundedHandler):
-    timeout = REQUEST_TIMEOUT_SECONDS
+    def respond(self, request: Request) -> Response:
+        """Take a notification, or return a page."""
+        if request.method == "POST":
+            return self._take(request)
+        if request.path == "/healthz":
+            return _text(HTTPStatus.OK, "ok\n")
+        if request.path.startswith(RUNBOOKS_PATH):
+            return _runbook(request.path.removeprefix(RUNBOOKS_PATH).strip("/").removesuffix(".md"))
+        if request.path != "/":
+            return _text(HTTPStatus.NOT_FOUND, f"see / and {RUNBOOKS_PATH}\n")
+        if "text/html" in request.headers.get("Accept", ""):
+            return _text(HTTPStatus.OK, _PAGE.format(text=html.escape(self.receiver.page())), "text/html")
+        return _text(HTTPStatus.OK, self.receiver.page())
 
-    def do_POST(self) -> None:
-        receiver = cast("ReceiverServer", self.server).receiver
+    def _take(self, request: Request) -> Response:
+        length = _announced_length(request.headers)
+        if length is None:
+            self.receiver.refuse("a body without Content-Length")
+            return _text(HTTPStatus.LENGTH_REQUIRED, "Content-Length is missing\n")
+        if length > BODY_LIMIT_BYTES:
+            self.receiver.refuse(f"a body of {length} bytes, more than {BODY_LIMIT_BYTES}")
+            return _text(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"more than {BODY_LIMIT_BYTES} bytes\n")
         try:
-            length = int(self.headers.get("Content-Length", ""))
-        except ValueError:
-            length = -1
-        if length < 0:
-            receiver.refuse("a body without Content-Length")
-            self._answer(HTTPStatus.LENGTH_REQUIRED, "Content-Length is missing\n")
-        elif length > BODY_LIMIT_BYTES:
-            receiver.refuse(f"a body of {length} bytes, more than {BODY_LIMIT_BYTES}")
-            self._answer(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"more than {BODY_LIMIT_BYTES} bytes\n")
-        else:
-            self._take(receiver, self.rfile.read(length))
-
-    def do_GET(self) -> None:
-        receiver = cast("ReceiverServer", self.server).receiver
-        if self.path == "/healthz":
-            self._answer(HTTPStatus.OK, "ok\n")
-        elif self.path.startswith(RUNBOOKS_PATH):
-            self._runbook(self.path.removeprefix(RUNBOOKS_PATH).strip("/").removesuffix(".md"))
-        elif self.path != "/":
-            self._answer(HTTPStatus.NOT_FOUND, f"see / and {RUNBOOKS_PATH}\n")
-        elif "text/html" in self.headers.get("Accept", ""):
-            page = _PAGE.format(text=html.escape(receiver.page()))
-            self._answer(HTTPStatus.OK, page, "text/html")
-        else:
-            self._answer(HTTPStatus.OK, receiver.page())
-
-    def _runbook(self, alert: str) -> None:
-        """Answer with the runbook of *alert*, or with the list of all if *alert* is empty."""
-        pages = runbook_pages()
-        if not alert:
-            links = "".join(f'<li><a href="{RUNBOOKS_PATH}/{name}.md">{name}</a>\n' for name in pages)
-            self._answer(HTTPStatus.OK, _RUNBOOKS.format(links=links), "text/html")
-        elif alert in pages:
-            self._answer(HTTPStatus.OK, pages[alert])
-        else:
-            self._answer(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n")
-
-    def _take(self, receiver: Receiver, body: bytes) -> None:
-        try:
-            receiver.take(body)
+            self.receiver.take(request.body)
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-            receiver.refuse(f"not an Alertmanager notification: {error}")
-            self._answer(HTTPStatus.BAD_REQUEST, f"not an Alertmanager notification: {error}\n")
-        else:
-            self._answer(HTTPStatus.OK, "")
+            self.receiver.refuse(f"not an Alertmanager notification: {error}")
+            return _text(HTTPStatus.BAD_REQUEST, f"not an Alertmanager notification: {error}\n")
+        return _text(HTTPStatus.OK, "")
 
-    def _answer(self, status: HTTPStatus, text: str, content_type: str = "text/plain") -> None:
-        self.answer(status, text.encode(), f"{content_type}; charset=utf-8")
+
+def _announced_length(headers: Mapping[str, str]) -> int | None:
+    try:
+        length = int(headers.get("Content-Length", ""))
+    except ValueError:
+        return None
+    return length if length >= 0 else None
+
+
+def _runbook(alert: str) -> Response:
+    """Return the runbook of *alert*, or the list of all if *alert* is empty."""
+    pages = runbook_pages()
+    if not alert:
+        links = "".join(f'<li><a href="{RUNBOOKS_PATH}/{name}.md">{name}</a>\n' for name in pages)
+        return _text(HTTPStatus.OK, _RUNBOOKS.format(links=links), "text/html")
+    if alert in pages:
+        return _text(HTTPStatus.OK, pages[alert])
+    return _text(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n")
+
+
+def _text(status: HTTPStatus, text: str, content_type: str = "text/plain") -> Response:
+    return Response(status, text.encode(), f"{content_type}; charset=utf-8")
 
 
 _PAGE = """<!doctype html>

@@ -1,13 +1,7 @@
-"""The HTTP server of the demo's receiver and of the preview. Services that face a network use `http_server`.
-
-It has one thread for each connection, with limits on their number and time. A socket's own timeout starts again with
-every byte.
-"""
+"""The released module `telemetry.bounded_http`. The product uses `telemetry/shared/http_server.py`."""
 
 import io
-import logging
 import socket
-import sys
 import threading
 from contextlib import suppress
 from http import HTTPStatus
@@ -20,12 +14,8 @@ from telemetry.shared.timed_reader import TimedReader
 REQUEST_SECONDS = 10.0
 """Time limit for receiving a complete request."""
 
-PLAIN = "text/plain; charset=utf-8"
-
 ROOM_SECONDS = 0.5
 """How long to wait for an evicted connection to free its slot."""
-
-log = logging.getLogger(__name__)
 
 
 class BoundedServer(ThreadingHTTPServer):
@@ -72,11 +62,6 @@ class BoundedServer(ThreadingHTTPServer):
             self.header_came(request)
             self._slots.release()
 
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class defines the signature
-        """Log an error, unless it is a broken connection, which the client already notices."""
-        if not isinstance(sys.exception(), OSError):
-            log.error("a request failed peer=%s", client_address[0], exc_info=sys.exception())
-
     def header_came(self, connection: socket.socket) -> None:
         """Record that *connection* is no longer waiting for its headers."""
         with self._changing:
@@ -116,7 +101,7 @@ class BoundedHandler(BaseHTTPRequestHandler):
         cast("BoundedServer", self.server).header_came(self.request)
         return is_one
 
-    def answer(self, status: HTTPStatus, body: bytes, content_type: str = PLAIN) -> None:
+    def answer(self, status: HTTPStatus, body: bytes, content_type: str = "text/plain; charset=utf-8") -> None:
         """Send *body*, and forbid browsers to guess another type."""
         self.send_response(status)
         self.send_header("Content-Type", content_type)

@@ -1,4 +1,4 @@
-"""The server of our small services gives nobody more than his time, and has room for who comes while others dawdle."""
+"""The released `telemetry.bounded_http` limits the time of a request, and makes room when clients are slow."""
 
 import socket
 import threading
@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 
-from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
+from telemetry.former.bounded_http import BoundedHandler, BoundedServer
 
 REQUEST = b"GET / HTTP/1.0\r\n\r\n"
 
@@ -114,7 +114,7 @@ def test_who_is_gone_already_makes_room_too(serve, monkeypatch):
     """
     The oldest connection may have been reset a moment ago, its place not yet free: the new one is answered all the same.
     """
-    monkeypatch.setattr("telemetry.shared.bounded_http.ROOM_SECONDS", 30.0)
+    monkeypatch.setattr("telemetry.former.bounded_http.ROOM_SECONDS", 30.0)
     server = serve(connections_max=1)
     assert server._slots.acquire(blocking=False)
     with closing(socket.socket()) as gone:
