@@ -2,12 +2,13 @@
 
 A Go template takes one argument and returns no value, so templates cannot share variables or escape each other's
 output. This module therefore expands upper-case placeholders. `_VARIABLES` apply everywhere. FORMAT, ROOM, FIFTH and
-LIMIT apply in jobs.tmpl and incidents.tmpl, which are emitted once per format.
+LIMIT apply in layout.tmpl, jobs.tmpl and incidents.tmpl, which are emitted once per format.
 """
 
 import re
 from importlib.resources import files
 
+from alert_rules.alertmanager.layout import in_markup
 from alert_rules.choices.settings import RuleSettings
 from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING
 
@@ -122,7 +123,7 @@ def message_templates(settings: RuleSettings, callers: str | None = None) -> str
     unused = [name for name, sign in _SIGNS.items() if callers is not None and not re.search(sign, callers)]
     sections = re.split(r"(?=\{\{/\* ---- )", _read(TEMPLATES_FILE))
     text = "".join(each for each in sections if not any(f'define "outrider.{name}.safe"' in each for name in unused))
-    text = "\n".join([text, *(_about_jobs(name, limit) for name, limit in _LIMITS.items() if name not in unused)])
+    text = "\n".join([text, *(_in_format(name, limit) for name, limit in _LIMITS.items() if name not in unused)])
     if missing := [name for name in _PLAIN_INSTEAD if name.partition(".")[0] in unused]:
         text += "\n{{/* ---- Formats that no receiver uses are plain text, so that a call never fails ---- */}}\n\n"
         text += "".join(f'{{{{ define "outrider.{name}" }}}}{_PLAIN_INSTEAD[name]}{{{{ end }}}}\n' for name in missing)
@@ -130,8 +131,10 @@ def message_templates(settings: RuleSettings, callers: str | None = None) -> str
     return _LABEL.sub(called, _VARIABLE.sub(lambda found: _VARIABLES[found[1]], text))
 
 
-def _about_jobs(name: str, limit: int) -> str:
-    text = (_read("jobs.tmpl") + _read("incidents.tmpl")).replace("FORMAT", name).replace("FIFTH", str(limit // 5))
+def _in_format(name: str, limit: int) -> str:
+    body = in_markup(_read("layout.tmpl"), name)
+    text = f"{_read('jobs.tmpl')}\n{body}\n{_read('incidents.tmpl')}"
+    text = text.replace("FORMAT", name).replace("FIFTH", str(limit // 5))
     return text.replace("ROOM", str(limit - _RESERVED)).replace("LIMIT", str(limit))
 
 
