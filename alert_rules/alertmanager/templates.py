@@ -2,7 +2,8 @@
 
 A Go template takes one argument and returns no value, so templates cannot share variables or escape each other's
 output. This module therefore expands upper-case placeholders. `_VARIABLES` apply everywhere. FORMAT, ROOM, FIFTH and
-LIMIT apply in layout.tmpl, jobs.tmpl and incidents.tmpl, which are emitted once per format.
+LIMIT apply in the files that are emitted once per format: layout.tmpl, message.tmpl for the typed messages of
+`serve`, and jobs.tmpl and incidents.tmpl for alerts that have only a summary and a description.
 """
 
 import re
@@ -10,10 +11,10 @@ from importlib.resources import files
 
 from alert_rules.alertmanager.layout import in_markup
 from alert_rules.choices.settings import RuleSettings
-from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING
+from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING, Ending
 
 INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
-HAS_EXPIRED = "This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."
+HAS_EXPIRED = Ending.EXPIRED.explanation
 TEMPLATES_FILE = "outrider.tmpl"
 """The template file's path, relative to alertmanager.yml."""
 
@@ -54,7 +55,16 @@ _IS_EXPIRED = f'(match "{EXPIRED[:-1]}[.]" .Annotations.description)'
 _EXPIRY_NOTE = f'(or (and {_IS_EXPIRED} " (expired, not recovered)") "")'
 """What follows the name of an ended alert among alerts that still fire."""
 
+_LEAD = """$lead := index (or .Alerts.Firing .Alerts) 0 }}{{ $rank := 0 }}{{ range or .Alerts.Firing .Alerts }}{{ $own := 0 }}
+{{- if .Annotations.leads }}{{ $own = 4 }}{{ else if not .Annotations.effect }}
+{{- else if eq .Status "firing" }}{{ $own = or (and (eq .Annotations.change "over") 1) 2 }}
+{{- else }}{{ $own = or (and (eq .Annotations.ending "RESOLVED") 1) 3 }}{{ end }}
+{{- if gt $own $rank }}{{ $lead = . }}{{ $rank = $own }}{{ end }}{{ end"""
+
 _VARIABLES = {
+    # $lead: the alert whose typed message is printed. That is the one that speaks for a shared incident, else the
+    # first that is still down, or that has ended without a recovery. It has no `effect` if no alert has a message.
+    "LEAD": _LEAD,
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
 {{- if or (eq .Labels.severity "critical") (not (eq $severity "critical" "warning")) }}{{ $severity = .Labels.severity }}{{ end }}{{ end }}{{ end""",
@@ -70,7 +80,7 @@ _VARIABLES = {
     "IS_OVER": f'"{INCIDENT_IS_OVER}"',
     # $isExpired: nothing fires, and at least one alert has ended without a recovery.
     "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}
-{{{{- if {_IS_EXPIRED} }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
+{{{{- if or {_IS_EXPIRED} (and .Annotations.effect (ne .Annotations.ending "RESOLVED")) }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
     "HAS_EXPIRED": f'"{HAS_EXPIRED}"',
     "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # The sentence that names what broke the job, or "".
@@ -133,7 +143,7 @@ def message_templates(settings: RuleSettings, callers: str | None = None) -> str
 
 def _in_format(name: str, limit: int) -> str:
     body = in_markup(_read("layout.tmpl"), name)
-    text = f"{_read('jobs.tmpl')}\n{body}\n{_read('incidents.tmpl')}"
+    text = f"{_read('jobs.tmpl')}\n{body}\n{_read('incidents.tmpl')}{_read('message.tmpl')}"
     text = text.replace("FORMAT", name).replace("FIFTH", str(limit // 5))
     return text.replace("ROOM", str(limit - _RESERVED)).replace("LIMIT", str(limit))
 

@@ -97,8 +97,8 @@ def _test_notification(home: str, *, is_page: bool) -> Notification:
         subject="Test notification from Outrider",
         lines=(
             "Nothing is wrong. `outrider alert test` has sent this message.",
-            "A real notification names the cause here, and links to its incident.",
-            "It also has a command, such as `nomad job status -namespace=default outrider-test`.",
+            "A real notification begins with the cause and what to do. A command follows:",
+            "`nomad job status -namespace=default outrider-test`",
         ),
         link=f"{home}/incident?alert=NomadJobDown&namespace=default&exported_job=outrider-test&fired={int(now)}",
         is_loud=is_page,

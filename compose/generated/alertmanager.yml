@@ -507,5 +507,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-222b0df9
+- name: outrider/demo/built-945133b0
   time_intervals: []

@@ -1,6 +1,7 @@
 """The web pages and the report while Nomad is down."""
 
 import json
+import re
 from datetime import UTC, datetime
 
 import pytest
@@ -58,10 +59,10 @@ def test_without_acls_the_first_visitor_needs_no_token_even_after_a_restart(serv
     pages = with_jobs(serve())
 
     for page in (get(pages, link) for link in LINKS):
-        assert ("default/bad" in page, "token" in page) == (True, False)
+        assert (bool(re.search(r"\bbad\b(?!\")", page)), "token" in page) == (True, False)
     assert ["bad", "payroll"] == reported(pages)
     locked = get(pages, "jobs", needs_token=True)
-    assert ("default/bad" in locked, "token" in locked) == (False, False)
+    assert ("bad" in locked, "token" in locked) == (False, False)
 
 
 def test_acls_that_were_turned_on_stay_on(serve, nomad):

@@ -293,7 +293,7 @@ def test_the_home_page_lists_open_incidents_first(serve):
 
     page = pages.get("")
 
-    assert ["bad (group g) is down", "bad (group g) keeps failing", "old (group g) is down"] == names(page)
+    assert ["bad (group g) is down", "x (group g) keeps failing", "old (group g) is down"] == names(page)
     assert page.index("2 alerts") < page.index("Leader")
     assert "Other alerts of this outage" in pages.get(LINK)
     assert "No incident" not in pages.get("", "")

@@ -56,13 +56,28 @@ def _with_jobs(
     in_title = sorted({*alike, *pending}, key=job_name) if lead.job else []
     if len(in_title) > 1:
         message = replace(message, effect=_effect(lead, in_title))
-    affected = _affected(named, pending)
+        if _has_no_shared_cause(lead):
+            message = _as_example(message, lead)
+    affected = _affected(named, pending, has_job_in_title=bool(lead.job))
     is_counted = len(in_title) > NAMES_IN_TITLE or (len(in_title) > 1 and lead.job == lead.culprit)
     if not is_counted and len(affected) <= len(in_title):
         return message
     if pending and _has_more_jobs(lead):
         affected.append("and more")
     return replace(message, affected=shortened(affected))
+
+
+def _has_no_shared_cause(lead: AlertRecord) -> bool:
+    incident = lead.shared_incident
+    return bool(incident and incident.details and not incident.details.kind and lead.definition is JOB_DOWN)
+
+
+def _as_example(message: Message, lead: AlertRecord) -> Message:
+    """One job's error must not read as that of all jobs."""
+    step = "They failed together, cause unknown. Look for something that they share."
+    if lead.details and lead.details.revert_to is not None:
+        step = f"They failed together. For {message.name}: {message.step}"
+    return replace(message, cause=f"{message.name}: {message.cause}", step=step)
 
 
 def _pending_jobs(lead: AlertRecord, records: Sequence[AlertRecord]) -> list[Subject]:
@@ -95,11 +110,11 @@ def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> End:
     return end_of(alike if jobs else [first], name_of(first))
 
 
-def _affected(records: Sequence[AlertRecord], pending: Sequence[Subject]) -> list[str]:
+def _affected(records: Sequence[AlertRecord], pending: Sequence[Subject], *, has_job_in_title: bool) -> list[str]:
     """Return the names of the jobs, those that are down first."""
     paged = {record.job for record in records if record.alert == JOB_DOWN.name}
     warned = {record.job for record in records if record.job} - paged
-    note = " (warning)" if paged else ""
+    note = " (warning)" if paged or not has_job_in_title else ""
     return [*sorted(map(job_name, {*paged, *pending})), *sorted(job_name(job) + note for job in warned)]
 
 

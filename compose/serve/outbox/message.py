@@ -84,7 +84,8 @@ def name_of(record: AlertRecord) -> str:
 
 def effect_of(record: AlertRecord) -> str:
     """Return the title of *record* while it fires."""
-    return record.title or headline(record.definition.titles.effect, record, name_of(record))
+    effect = record.title or headline(record.definition.titles.effect, record, name_of(record))
+    return f"{effect} (flapping)" if record.is_flapping else effect
 
 
 def headline(template: str, record: AlertRecord, name: str, *, is_plural: bool = False, still: str = "") -> str:

@@ -183,7 +183,7 @@ def test_serve_joins_the_group_of_a_fallback_that_has_paged(world):
 def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world):
     jobs = [f"job-{number}" for number in range(200)]
     for first in range(0, 200, 20):
-        world.down(*jobs[first : first + 20], team="shop" if first == 100 else "", wait_seconds=30).wait(1)
+        world.down(*jobs[first : first + 20], team="shop" if first == 100 else "", extra_for_seconds=30).wait(1)
     world.wait(60)
     for job in jobs:
         world.up(job).wait(3)

@@ -62,7 +62,7 @@ class Relapses:
 
         A team gets its page at once. The pager may get the same alert only with the next update of a shared incident.
         """
-        told = (each for each in pages if " is flapping " in each.first.title and self._is_true(each))
+        told = (each for each in pages if "flapping" in each.first.title and self._is_true(each))
         true: list[Incident | Page] = [*self._true, *told]
         return self._steadying & Spans((page.opened - STEADY, page.closed) for page in true)
 

@@ -18,7 +18,18 @@ from compose.lab.drill.randomized.cluster_judge import (
 from compose.lab.drill.randomized.direct_judge import DirectJudge
 from compose.lab.drill.randomized.incidents import Incident, incidents_of
 from compose.lab.drill.randomized.margins import MARGIN
-from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, Page, Reader, Thread, names, silenced_labels, words
+from compose.lab.drill.randomized.pages import (
+    JOB_DOWN,
+    UPDATE,
+    Page,
+    Reader,
+    Thread,
+    is_about,
+    names,
+    silenced_labels,
+    typed,
+    words,
+)
 from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
 from compose.lab.drill.randomized.scenes import ROUND_SECONDS
 from compose.lab.drill.randomized.spans import Spans
@@ -314,7 +325,7 @@ class _Case:
         If the incident has a known cause, naming the job in its update is enough.
         """
         for each in self.threads:
-            has_cause = "failed together" not in each.first.title
+            has_cause = "failed together" not in f"{each.first.title} {each.first.text}"
             named_by = self.sight.mute.after(deadline, UPDATE) if has_cause else deadline
             is_named = each.named.get(self.truth.job.key, self.end) <= named_by
             is_in_time = self._began(outage) - PAGED_WITHIN * has_cause <= each.first.at <= deadline
@@ -379,9 +390,12 @@ class _Case:
 def _lacks(page: Page, truth: GroupTruth, sight: Sight, slower: float) -> Iterator[str]:
     """Yield the details that are missing from a notification about one job."""
     job, text = truth.job, words(page.first.text)
-    if not names(words(page.first.title), job.key):
+    parts = typed(page.first)
+    if not is_about(page.first, job.key, in_title=True):
         yield "the title does not name the job"
-    if not names(text, job.namespace, page.group):
+    if parts and len(job.groups) > 1 and not names(parts.subjects, page.group):
+        yield "the message does not name the group"
+    if not parts and not names(text, job.namespace, page.group):
         yield "the text does not name the namespace and the group"
     labels = silenced_labels(page.first)
     if not sight.is_standalone and (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from urllib.parse import unquote
 
-from compose.lab.drill.randomized.record import Job, Message
+from compose.lab.drill.randomized.record import OPERATORS, Job, Message
+from compose.lab.drill.randomized.typed_messages import TypedMessage, groups_named, job_pattern, typed_message
 
 JOB_DOWN = "NomadJobDown"
 UPDATE = 300.0
@@ -22,6 +23,8 @@ _NOT_THE_LAST = "A later outage has its own notification."
 _OF_INCIDENTS = ("Open the incident", "An update can take", "Every alert of this incident")
 _BARE_LINK = re.compile(r"^Incident: http.*", re.MULTILINE)
 _OVER = re.compile(r"\W*Over\b")
+_STILL_OPEN = ("CRITICAL", "WARNING", "EXPIRED", "HEARTBEAT")
+_DOWN_AGAIN = "earlier alert only"
 
 
 Key = tuple[str, str, str]
@@ -69,8 +72,28 @@ class Thread:
 def incident_of(message: Message) -> str:
     """Return the incident number if the message is about a whole shared incident; otherwise ""."""
     found = _INCIDENT.search(message.text)
-    is_whole = any(sentence in message.text for sentence in _OF_INCIDENTS)
+    if typed(message):
+        is_whole = message.receiver == OPERATORS
+    else:
+        is_whole = any(sentence in message.text for sentence in _OF_INCIDENTS)
     return found[1] if found and is_whole else ""
+
+
+def typed(message: Message) -> TypedMessage | None:
+    """Return the parts of a message that `serve` has written itself; None for one of Prometheus's rules."""
+    return typed_message(words(message.title), words(message.text))
+
+
+def is_end(message: Message) -> bool:
+    """Return whether the message says that its alerts are over. An expiry does not."""
+    return not message.title.startswith(_STILL_OPEN)
+
+
+def is_about(message: Message, job: str, *, in_title: bool = False) -> bool:
+    """Return whether the message names the job with the key *job*, in its title or elsewhere."""
+    if parts := typed(message):
+        return bool(re.search(job_pattern(job), parts.title if in_title else f"{parts.subjects}\n{parts.over}"))
+    return names(words(message.title if in_title else f"{message.title} {message.text}"), job)
 
 
 class Reader:
@@ -101,6 +124,9 @@ class Reader:
 
     def read(self, message: Message) -> None:
         """Open and close the pages that a message reports."""
+        if parts := typed(message):
+            self._read_typed(message, parts)
+            return
         title = _TITLE.match(message.title)
         if title is None:
             return
@@ -126,6 +152,34 @@ class Reader:
         if is_firing and not (titled or in_words):
             self.nameless.append(message)
 
+    def _read_typed(self, message: Message, parts: TypedMessage) -> None:
+        is_firing = not is_end(message)
+        if incident := incident_of(message):
+            self._read_typed_list(self.threads.setdefault(incident, Thread(message)), message, parts)
+        elif _DOWN_AGAIN in parts.title:
+            return
+        elif parts.alert != JOB_DOWN:
+            self._set([(parts.alert, "", "")], message, is_firing=is_firing)
+        else:
+            self._set(self._keys(parts.over), message, is_firing=False)
+            self._set(self._keys(parts.subjects), message, is_firing=is_firing)
+            if is_firing and not self._keys(parts.subjects):
+                self.nameless.append(message)
+
+    def _keys(self, text: str) -> list[Key]:
+        return [(JOB_DOWN, job.key, group) for job in self._jobs for group in groups_named(text, job)]
+
+    def _read_typed_list(self, thread: Thread, message: Message, parts: TypedMessage) -> None:
+        """A first message also names jobs that have only just failed. They count as announced, but not as paged."""
+        is_about_warnings = parts.alert != JOB_DOWN and self._keys(parts.title)
+        down = [job for job in self._jobs if groups_named(parts.paged, job)]
+        if is_end(message) or is_about_warnings:
+            down = []
+        elif message is thread.first:
+            down = [job for job in down if self._down(job, message.at)] or down[: parts.alert == JOB_DOWN]
+        announced = [job for job in self._jobs if groups_named(parts.subjects, job)]
+        self._update(thread, message, down, announced, is_firing=not is_end(message))
+
     def _named(self, text: str) -> list[Job]:
         return [job for job in self._jobs if names(text, job.key)]
 
@@ -140,7 +194,12 @@ class Reader:
         )
         # "Affected", "Down" and "New" announce a job. A job that only "Over" names was never announced.
         announced = "\n".join(line for line in text.splitlines() if not line.lstrip("*").startswith("Over:"))
-        thread.named = {job.key: message.at for job in self._named(announced)} | thread.named
+        self._update(thread, message, down, self._named(announced), is_firing=is_firing)
+
+    def _update(
+        self, thread: Thread, message: Message, down: Sequence[Job], announced: Sequence[Job], *, is_firing: bool
+    ) -> None:
+        thread.named = {job.key: message.at for job in announced} | thread.named
         thread.closed = math.inf if is_firing else min(thread.closed, message.at)
         for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
             self._closed.append(replace(thread.pages.pop(key), closed=message.at))
@@ -154,7 +213,8 @@ class Reader:
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
         """Open or close the pages for *keys*. Keep a page open if *message* resolves only an earlier incident."""
         shared = _INCIDENT.findall(message.text)[:1]
-        may_be_earlier = self._is_careful and _NOT_THE_LAST in message.text
+        says_which = _NOT_THE_LAST in message.text or typed(message) is not None  # A typed end says when it began.
+        may_be_earlier = self._is_careful and says_which
         for key in keys:
             if is_firing:
                 self._firing.setdefault(key, Page(*key, message))

@@ -52,7 +52,7 @@ class JobType(Enum):
 
 
 class Cascade(Enum):
-    """One cause that breaks several jobs. The first message must contain the value, with the step's target for `{}`."""
+    """One cause that breaks several jobs. The first message must show the value, with the step's target for `{}`."""
 
     ZONE = "Zone {} is down"
     CLIENTS = "Clients {} are lost"

@@ -8,7 +8,7 @@ from statistics import median
 
 from compose.lab.drill.randomized import report_judge
 from compose.lab.drill.randomized.judge import Fate, Judgement, limits
-from compose.lab.drill.randomized.pages import JOB_DOWN, names, words
+from compose.lab.drill.randomized.pages import JOB_DOWN, is_about, names, typed, words
 from compose.lab.drill.randomized.record import MIXED, ONLY_DIRECT, PRESTART, Job, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight
 from compose.lab.drill.randomized.violations import Violation
@@ -61,6 +61,10 @@ def time_line(record: Record, violation: Violation) -> list[Event]:
 
 def _is_relevant(message: Message, job: Job | None) -> bool:
     """Leave out warnings about jobs, and pages about other jobs."""
+    if parts := typed(message):
+        if parts.alert != JOB_DOWN:
+            return not parts.alert.startswith(("NomadJob", "NomadDeployment"))
+        return job is not None and is_about(message, job.key)
     if not names(message.title, JOB_DOWN):
         return not any(prefix in message.title for prefix in (": NomadJob", ": NomadDeployment"))
     return job is not None and names(words(f"{message.title} {message.text}"), job.name, job.namespace)

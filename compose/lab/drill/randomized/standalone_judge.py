@@ -1,13 +1,14 @@
 """Judges what only `serve --notify` promises: each message once, its order and volume, and the heartbeat.
 
 ntfy refuses at times, and the webhook never does. Both must end up with the same messages, and with those of each
-incident in the same order.
+incident in the same order. Only the webhook gets an update that changes nothing but its list of alerts.
 """
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from compose.lab.drill.randomized.margins import MARGIN
+from compose.lab.drill.randomized.pages import is_about
 from compose.lab.drill.randomized.record import CRITICAL, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight, during, surely_during
 from compose.lab.drill.randomized.violations import Promise, Violation
@@ -15,6 +16,7 @@ from compose.lab.drill.randomized.violations import Promise, Violation
 _LATE = "This message is late."
 _HAS_ENDED = "the alert has ended"
 _DOWN_AGAIN = " earlier alert only, failing again:"
+_LATE_AND_OVER = " (late, now over)"
 _REQUEST = 1.0
 """A kill this soon after a message may have come before its answer."""
 _HEARTBEAT = 60.0
@@ -26,7 +28,7 @@ _CUT_OFF_PAGES = 45.0
 def violations(record: Record, sight: Sight) -> Iterator[Violation]:
     """Yield the broken promises."""
     yield from _repeats(record, record.messages)
-    yield from _repeats(record, record.copies)
+    yield from _repeats(record, _without_confirmations(record))
     yield from _differences(record, sight)
     yield from _heartbeat(record, sight)
     for start, end in surely_during(record, Kind.MONITORING_CUT) - sight.no_serve:
@@ -37,8 +39,26 @@ def violations(record: Record, sight: Sight) -> Iterator[Violation]:
 
 
 def _content(message: Message) -> tuple[str, ...]:
-    title = message.title.replace(_DOWN_AGAIN, "")
+    title = message.title.replace(_DOWN_AGAIN, "").replace(_LATE_AND_OVER, "")
     return title, *(line for line in message.text.splitlines() if not line.startswith(_LATE))
+
+
+def _without_confirmations(record: Record) -> list[Message]:
+    """Return the webhook's messages, but for the updates that add only alerts of jobs that were already named."""
+    kept = []
+    earlier: dict[str, Message] = {}
+    paged: set[tuple[str, str, str, str]] = set()
+    for copy in record.copies:
+        notices = [notice for notice in record.notices if notice.at == copy.at]
+        alerts = {(each.key, each.alert, each.job, each.group) for each in notices if each.is_firing}
+        key = next((notice.key for notice in notices), "")
+        added = [job for _, _, job, _ in alerts - paged]
+        is_confirmation = added and key in earlier and all(job and is_about(earlier[key], job) for job in added)
+        if not is_confirmation or any(_content(message) == _content(copy) for message in record.messages):
+            kept.append(copy)
+            earlier[key] = copy
+        paged = {alert for alert in paged if alert[0] != key} | alerts
+    return kept
 
 
 def _repeats(record: Record, messages: Sequence[Message]) -> Iterator[Violation]:
@@ -56,7 +76,7 @@ def _once(messages: Sequence[Message]) -> list[Message]:
 def _differences(record: Record, sight: Sight) -> Iterator[Violation]:
     unmatched = _once(record.messages)
     pairs = []
-    for copy in _once(record.copies):
+    for copy in _once(_without_confirmations(record)):
         message = next((message for message in unmatched if _content(message) == _content(copy)), None)
         if message is None:
             yield from _lost(record, sight, copy)

@@ -5,12 +5,14 @@ from collections.abc import Iterator
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
-from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, incident_of, names, words
+from compose.lab.drill.randomized.pages import JOB_DOWN, UPDATE, incident_of, is_about, is_end, typed, words
 from compose.lab.drill.randomized.record import (
     CLIENTS,
     OPERATORS,
     OWNERS,
+    REGISTRY,
     TEAM,
+    VARIABLE,
     ZONES,
     Act,
     Cascade,
@@ -31,6 +33,16 @@ _SLACK = 10.0
 _EARLY_UPDATES = 2
 """With direct delivery, the first joins and the first further job do not wait for five minutes."""
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
+_DURATION = re.compile(r"Lasted|It lasted|down for")
+_IN_NOMADS_WORDS = {
+    Cascade.REGISTRY: re.escape(REGISTRY),
+    Cascade.VAULT: r"(?i)vault",
+    Cascade.PREEMPTION: r"(?i)preempted",
+    Cascade.CONSUL: r"(?i)consul|kv\.block",
+    Cascade.NO_ROOM: r"memory exhausted",
+    Cascade.VARIABLE: f"Variable {re.escape(VARIABLE)} was changed",
+}
+"""How a typed message shows these causes, because it quotes Nomad and leaves out the job's own namespace."""
 _CAUSES = [each for each in Cascade if each is not Cascade.WAVE]
 
 
@@ -111,22 +123,32 @@ class _Case:
         threads: dict[object, list[Message]] = {}
         for each in (each for each in record.messages if each.receiver == OPERATORS):
             threads.setdefault(incident_of(each) or each, []).append(each)
-        self._threads = [each for each in threads.values() if act.began <= each[0].at < end and not _is_end(each[0])]
+        self._threads = [each for each in threads.values() if act.began <= each[0].at < end and not is_end(each[0])]
         self._first = next((each[0] for each in self._threads if not self._is_unrelated(each[0])), None)
 
     @property
     def is_right(self) -> bool:
-        title = self._first.title if self._first else ""
+        if self._first is None or len(self._opened) != 1:
+            return False
         culprits = [self._cascade.value.format(self._act.target)]
         if self._cascade is Cascade.CLIENTS:
             # The first title can come before Nomad has marked the second client.
             culprits += map(Cascade.LOST_PROVIDER.value.format, self._act.target.split(" and "))
-        return len(self._opened) == 1 and any(each in words(title) for each in culprits)
+        if not typed(self._first):
+            return any(each in words(self._first.title) for each in culprits)
+        shown = words(self._first.text) if self._cascade is Cascade.WAVE else _on_a_lock_screen(self._first)
+        if self._cascade in _IN_NOMADS_WORDS and re.search(_IN_NOMADS_WORDS[self._cascade], shown):
+            return True
+        if self._cascade is Cascade.DEPENDENCY:
+            culprits = [f": {self._act.target.removeprefix('default/')} is down, and"]
+        return any(form in shown for each in culprits for form in _with_short_form(each))
 
     @property
     def line(self) -> str:
         first = (
-            f"after {self._first.at - self._act.began:.0f} s, {words(self._first.title)}" if self._first else "nothing"
+            f"after {self._first.at - self._act.began:.0f} s, {_on_a_lock_screen(self._first)}"
+            if self._first
+            else "nothing"
         )
         more = "".join(f"; also {each.alert} {each.job}" for each in self._opened[1:])
         return f"{'right' if self.is_right else 'WRONG'}  {self._act.part} at {self._act.began:.0f} s: {first}{more}"
@@ -140,12 +162,12 @@ class _Case:
             is_due = incident_of(thread[0]) and resolved_by < self._record.seconds
             if is_due and self._record.is_direct and thread[-1].at > resolved_by:
                 yield f'the "resolved" was due by {resolved_by:.0f} s: {thread[0].title}'
-            if is_due and (sum(map(_is_end, thread)) != 1 or "Lasted" not in thread[-1].text):
+            if is_due and (sum(map(is_end, thread)) != 1 or not _DURATION.search(thread[-1].text)):
                 yield f'not one "resolved" with the duration: {thread[0].title}'
-        text = "\n".join(words(f"{each.title} {each.text}") for thread in self._threads for each in thread)
+        messages = [message for thread in self._threads for message in thread]
         for job in self._record.jobs:
             starts = [start for start, _ in _outages(self._record, job.key) if self._act.began <= start < self._end]
-            if starts and not names(text, job.key):
+            if starts and not any(is_about(message, job.key) for message in messages):
                 yield f"{job.key} was down, and no message names it"
             if starts and job.team == TEAM and self._is_kept_from_owners(job.key):
                 yield f"the owners of {job.key} got no page"
@@ -157,16 +179,15 @@ class _Case:
         early = [later for earlier, later in pairwise(thread) if later.at - earlier.at < UPDATE - _SLACK]
         if not self._record.is_direct:
             return bool(early)
-        return sum(not _is_end(message) for message in early) > _EARLY_UPDATES
+        return sum(not is_end(message) for message in early) > _EARLY_UPDATES
 
     def _resolved_by(self, thread: list[Message]) -> float:
         """Return when the incident must have ended. A job that the next cascade breaks keeps it open."""
         if not self._record.is_direct:
             return thread[0].at + UPDATE + _SLACK
-        text = words(" ".join(message.text for message in thread))
         causes = [(self._act.began, max(self._act.ended, thread[0].at))]
         for job in self._record.jobs:
-            if names(text, job.key):
+            if any(is_about(message, job.key) for message in thread):
                 causes += _outages(self._record, job.key)
         explained = Spans(causes).moved(0, RESOLVED_WITHIN)
         return next(end for _, end in explained if end > thread[0].at)
@@ -177,17 +198,17 @@ class _Case:
             each for each in self._record.messages if each.receiver == OWNERS and self._act.began <= each.at < self._end
         )
         has_fired = any(each.job == job and each.key in keys for each in self._record.notices)
-        return has_fired and not any(names(words(each.title), job) for each in theirs)
+        return has_fired and not any(is_about(each, job, in_title=True) for each in theirs)
 
     def _is_unrelated(self, message: Message) -> bool:
-        return any(names(words(message.title), job) for job in self._unrelated)
+        return any(is_about(message, job, in_title=True) for job in self._unrelated)
 
     def _wrong_causes(self, message: Message) -> Iterator[str]:
         text, true = words(f"{message.title} {message.text}"), self._cascade.value.format(self._act.target)
-        if incident_of(message) and any(names(text, job) for job in self._unrelated):
+        if incident_of(message) and any(is_about(message, job) for job in self._unrelated):
             yield f"an unrelated job is in the incident: {message.title}"
         # Nomad has lost the clients of a dead zone, and those that are cut off.
-        allowed = {true}
+        allowed = _with_short_form(true)
         if self._cascade is Cascade.ZONE:
             lost = [client for client, zone in zip(CLIENTS, ZONES, strict=True) if zone == self._act.target]
             allowed.update(map(Cascade.LOST_PROVIDER.value.format, lost))
@@ -201,9 +222,16 @@ class _Case:
             yield f'wrong cause "{wrong}": {message.title}'
 
 
+def _on_a_lock_screen(message: Message) -> str:
+    """Return the title, and the first line of a typed message."""
+    first_line = words(message.text).splitlines()[:1] if typed(message) else []
+    return " / ".join([words(message.title), *first_line])
+
+
+def _with_short_form(cause: str) -> set[str]:
+    """A typed message leaves out the namespace that a cause shares with the affected job."""
+    return {cause, re.sub(r"^Job [\w-]+/", "Job ", cause)}
+
+
 def _pattern(cascade: Cascade) -> str:
     return re.escape(cascade.value).replace(r"\{\}", r"\S+(?: and \S+)?").replace("nomad/jobs", r"\S+")
-
-
-def _is_end(message: Message) -> bool:
-    return message.title.startswith("RESOLVED")

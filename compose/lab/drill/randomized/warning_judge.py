@@ -7,7 +7,7 @@ from compose.lab.drill.randomized import warning_truth
 from compose.lab.drill.randomized.cluster_judge import ZONE_DOWN
 from compose.lab.drill.randomized.flapping import RELAPSE, is_relapse, until_steady
 from compose.lab.drill.randomized.incidents import Incident, incidents_of
-from compose.lab.drill.randomized.pages import UPDATE, names, words
+from compose.lab.drill.randomized.pages import UPDATE, is_about, is_end
 from compose.lab.drill.randomized.record import CLIENT_DOWN, Kind, Record
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import RESOLVED_WITHIN, Sight
@@ -98,7 +98,7 @@ class _Subject:
         if any(each.opened <= deadline and each.closed > since + _HANDOVER for each in self._incidents):
             return True
         got = (each for each in self._record.messages if since <= each.at <= deadline)
-        return any(names(words(each.text), self._job) for each in got if not each.title.startswith("RESOLVED"))
+        return any(is_about(each, self._job) for each in got if not is_end(each))
 
     def _falsely_resolved(self, warning: Incident) -> Iterator[Violation]:
         until = self._sight.blind.after(warning.closed, _HANDOVER)
