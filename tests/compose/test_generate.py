@@ -222,7 +222,7 @@ def test_a_severity_that_nobody_hears_is_said(file, tmp_path):
     assert (
         "note: nobody is notified of critical alerts in cluster demo; add a receiver under `receivers`" in result.output
     )
-    assert "takes warning alerts" not in result.output
+    assert "nobody is notified of warning alerts" not in result.output
 
 
 def test_the_alerts_are_listed_with_their_promises(file):

@@ -1,6 +1,5 @@
 """Every route, query parameter, field and flag of Nomad has a status, and the agent behaves as that status says."""
 
-import ast
 import copy
 import re
 
@@ -15,10 +14,8 @@ from agent.http import server
 from agent.http.acl import BootstrapBody
 from agent.http.deployments import ChangeBody
 from agent.http.unread import WARNING_HEADER, entry_of
-from agent.model.base import nomad_name
 from agent.model.leniency import NOMAD_REFUSES
 from tests.agent.compatibility.pages import (
-    AGENT,
     DIFFERENCES,
     JOBS,
     NOMAD,
@@ -28,6 +25,7 @@ from tests.agent.compatibility.pages import (
     pages,
     places,
 )
+from tests.agent.compatibility.reads import fields_read, parameters_read_by, unread_fields
 from tests.agent.jobs.stage import stage
 from tests.agent.sequences.generator import invalid_jobs
 from tests.agent.sequences.listed import TEXTS
@@ -71,6 +69,22 @@ VALUES = {
     "AccessMode": "single-node-single-writer", "Consul": {"Namespace": "n"},
 }  # fmt: skip
 """A value for each field that is refused or gets a warning; the others take "x"."""
+
+ONLY_STORED = """
+    ACLBindingRule.Description ACLPolicy.Description ACLRole.Description Namespace.Description Namespace.Meta
+    NodePool.Description NodePool.Meta ScalingPolicy.Enabled ScalingPolicy.Policy ScalingPolicy.Type VolumeRequest.Name
+    JobSubmission.Format
+"""
+"""Fields that work by being shown again."""
+READ_ANOTHER_WAY = """
+    Job.Migrate Job.Reschedule Job.Update ServiceWeights.Passing ServiceWeights.Warning
+    PreemptionConfig.SysBatchSchedulerEnabled PreemptionConfig.SystemSchedulerEnabled
+    JobPlanRequest.Namespace JobPlanRequest.Region JobRegisterRequest.Namespace JobRegisterRequest.Region
+    JobValidateRequest.Namespace JobValidateRequest.Region JobRegisterRequest.Submission
+"""
+"""Fields that are keys of a dictionary, or are read from `Destination` or `RegisterBody` in `agent.http.jobs`."""
+NOT_READ = "TaskArtifact.Chown"
+"""Fields that the tables list as working, although their value changes nothing."""
 
 BODIES = {
     "ACLAuthMethod": {
@@ -134,27 +148,39 @@ def test_every_route_of_the_agent_is_reviewed():
     assert [] == unreviewed
 
 
+def working(names):
+    """Return the names that work. The tests with an agent cover the `checked` ones."""
+    return {name for name, (status, _) in names.by_name.items() if status is Status.WORKS} - set(names.checked)
+
+
+@pytest.mark.slow
 def test_the_agent_reads_every_name_that_works():
-    """Its code uses the field or the parameter, apart from declaring it and from these tables. A comment does not count."""
-    used = set()
-    for path in AGENT.rglob("*.py"):
-        if path.parent.name not in {"compatibility", "cli", "config"}:
-            words = {
-                str(node.attr if isinstance(node, ast.Attribute) else node.value)
-                for node in ast.walk(ast.parse(path.read_text()))
-                if isinstance(node, ast.Attribute | ast.Constant)
-            }
-            used |= {spelt.lower() for word in words for spelt in (word, nomad_name(word))}
-    working = {
-        name
-        for names in (*TYPES.values(), *ROUTES.values(), EVERYWHERE)
-        for name, (status, _) in names.by_name.items()
-        if status is Status.WORKS
+    """A field counts only if it is read from its own struct. Another object with the same attribute does not count."""
+    read = fields_read()
+
+    unread = {
+        f"{kind}.{name}"
+        for kind, names in TYPES.items()
+        for name in unread_fields(read, set(names.by_name), working(names))
     }
 
-    only_stored = {"Policy", "Description"}
-    built_from_parts = {f"{each}SchedulerEnabled" for each in ("System", "SysBatch", "Batch", "Service")}
-    assert set() == {name for name in working if name.lower() not in used} - only_stored - built_from_parts
+    assert {*ONLY_STORED.split(), *READ_ANOTHER_WAY.split(), *NOT_READ.split()} == unread
+
+
+def test_the_handler_of_a_route_reads_every_parameter_that_works():
+    """A parameter counts only if the route's own handler looks it up in the query."""
+    read_anywhere, unread = set(), set()
+    for route in server.ROUTES:
+        for method, handler in route.handlers.items():
+            read = parameters_read_by(handler)
+            read_anywhere |= read
+            if names := entry_of(method, route.path):
+                unread |= {f"{route.path}?{name}" for name in working(names) - read}
+
+    read_in_a_loop = {f"/v1/var/{{key:.+}}?lock-{each}" for each in ("acquire", "release", "renew")}
+    read_in_a_loop |= {"/v1/volumes?node_id", "/v1/volumes?node_pool"}
+    assert read_in_a_loop == unread
+    assert working(EVERYWHERE) <= read_anywhere
 
 
 def test_a_flag_that_the_command_lacks_is_refused():

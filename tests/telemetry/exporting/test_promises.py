@@ -274,6 +274,8 @@ def live_through(seed):
         )
         assert not (fires and is_past_its_page and not is_flapping), f"page outlives a recovery: {place}"
         evaluated["must"] += truth.must_page
+        if truth.blind == now - 1 and nomad.is_unknown and not fires and series.STATE_SECONDS in results:
+            evaluated["down without a page after a gap"] += status(results)[0] == "down"
     return evaluated
 
 
@@ -295,7 +297,7 @@ def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
 
 def test_an_outage_that_ended_unseen_does_not_page_at_the_next_interruption():
     """The group recovers while the exporter is down, and its client disconnects just before the exporter is back."""
-    live_through(791)
+    assert live_through(791)["down without a page after a gap"], "this seed no longer has the scenario"
 
 
 def status(results):
