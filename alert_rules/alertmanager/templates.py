@@ -62,8 +62,10 @@ _LEAD = """$lead := index (or .Alerts.Firing .Alerts) 0 }}{{ $rank := 0 }}{{ ran
 {{- if gt $own $rank }}{{ $lead = . }}{{ $rank = $own }}{{ end }}{{ end"""
 
 _VARIABLES = {
+    # True if the alerts have the fields of a typed message.
+    "TYPED": "(index (or .Alerts.Firing .Alerts) 0).Annotations.effect",
     # $lead: the alert whose typed message is printed. That is the one that speaks for a shared incident, else the
-    # first that is still down, or that has ended without a recovery. It has no `effect` if no alert has a message.
+    # first that is still down, or that has ended without a recovery.
     "LEAD": _LEAD,
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
