@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from enum import Enum
 from typing import NamedTuple
 
-from telemetry.nomad.diagnosis import ABOUT_IMAGE, NO_CONSUL, NO_IMAGE, Fault, Kind, is_about_vault, missing_variable
+from telemetry.nomad.diagnosis import NO_CONSUL, NO_IMAGE, NOT_FOUND, Fault, Kind, is_about_vault, missing_variable
 from telemetry.nomad.quoting import plain_words
 
 JobKey = tuple[str, str]
@@ -17,6 +17,7 @@ DOCKER = "docker"
 """The name of Docker's task driver."""
 
 _LOST_CLIENTS = "CLIENTS "
+_DEFAULT_REGISTRY = "the default registry"
 _NAME_LETTERS_MAX = 80
 _CLIENT_LETTERS_MAX = 45
 _CLIENTS_NAMED = 2
@@ -25,6 +26,13 @@ _IMAGE = re.compile(
     r"(?:Failed to pull `|docker auth for repo \"|failed to create image: )(?:\w+://)?(?:(localhost|[\w-]+[.:][\w.:-]+)/)?"
 )
 """Only the registry is taken from the driver's message, which can hold secrets."""
+_REGISTRY_FAILS = re.compile(
+    r"(?<![\w/`-])(?:timeout|timed out|deadline exceeded|connection (?:refused|reset)|unreachable|no route to host|x509|tls"
+    r"|EOF|toomanyrequests|rate limit|service unavailable|bad gateway|internal server error|error parsing HTTP|docker auth)"
+    r"(?![\w/-])",
+    re.IGNORECASE,
+)
+"""Errors that no mistake in an image's name explains."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,40 +53,74 @@ class CauseDefinition:
     """The `Cause.key` of causes that look the same at first, and so share an incident with this one."""
     states_time: bool = False
     """Whether its sentence says when it happened."""
+    restates_error: bool = False
+    """Whether it says no more than Nomad's own words about the failure. A message then begins with those."""
+    step: str = ""
+    """What to do. `{}` stands for the name of the cause."""
 
 
 class CauseKind(Enum):
     """A kind of shared cause. The name of a member is stored, so it never changes."""
 
-    ZONE = CauseDefinition("Zone {} is down", is_outside_the_job=True, has_own_alert=True)
-    CLIENTS = CauseDefinition("Clients are lost", has_own_alert=True, state_of_clients="lost", same_as=_LOST_CLIENTS)
+    ZONE = CauseDefinition(
+        "Zone {} is down", is_outside_the_job=True, has_own_alert=True, step="Check the power and network of zone {}."
+    )
+    CLIENTS = CauseDefinition(
+        "Clients are lost",
+        has_own_alert=True,
+        state_of_clients="lost",
+        same_as=_LOST_CLIENTS,
+        step="Check the machine and the Nomad agent of each lost client.",
+    )
     CUT = CauseDefinition(
         "Clients are cut off from the servers",
         is_outside_the_job=True,
         has_own_alert=True,
         state_of_clients="cut off from the servers",
         same_as=_LOST_CLIENTS,  # Only a probe of the clients tells the two apart.
+        step="Check the network and the certificates between clients and servers.",
     )
-    DISK = CauseDefinition("The disk of client {} is full", is_outside_the_job=True)
-    DRIVER = CauseDefinition("Driver {} is unhealthy", is_outside_the_job=True, has_own_alert=True)
-    REGISTRY = CauseDefinition("Images cannot be pulled from {}")
-    VAULT = CauseDefinition("Tasks get no secrets from Vault")
-    PREEMPTION = CauseDefinition("Allocations were preempted")
-    VARIABLE = CauseDefinition("Variable {} was changed", is_outside_the_job=True, states_time=True)
-    DATA = CauseDefinition("Nomad has lost its data")
-    JOB = CauseDefinition("Job {} is down", names_job=True)
-    STOPPED = CauseDefinition("Job {} was stopped", names_job=True)
-    CONSUL = CauseDefinition("Nomad cannot read from Consul")
-    NO_VARIABLE = CauseDefinition("Tasks cannot read the variable {}")
-    UNPLACED = CauseDefinition("Nomad cannot place allocations ({})")
-    MESSAGE = CauseDefinition('Nomad reports "{}"')
-    DRAIN = CauseDefinition("Client {} was drained")
+    DISK = CauseDefinition("The disk of client {} is full", is_outside_the_job=True, step="Free disk space on {}.")
+    DRIVER = CauseDefinition(
+        "Driver {} is unhealthy", is_outside_the_job=True, has_own_alert=True, step="Check {} on the job's clients."
+    )
+    REGISTRY = CauseDefinition(
+        "Images cannot be pulled from {}", restates_error=True, step="Check that the clients can pull from {}."
+    )
+    VAULT = CauseDefinition(
+        "Tasks get no secrets from Vault",
+        restates_error=True,
+        step="Check Vault's status, then the task's role, policy and secret path.",
+    )
+    PREEMPTION = CauseDefinition(
+        "Allocations were preempted", restates_error=True, step="Add capacity, or review the priorities of the jobs."
+    )
+    VARIABLE = CauseDefinition(
+        "Variable {} was changed", is_outside_the_job=True, states_time=True, step="Check the new value of {}."
+    )
+    DATA = CauseDefinition("Nomad has lost its data", step="If you need the job, run it again.")
+    JOB = CauseDefinition("Job {} is down", names_job=True, step="Fix job {} first.")
+    STOPPED = CauseDefinition("Job {} was stopped", names_job=True, step="Find out why job {} was stopped.")
+    CONSUL = CauseDefinition(
+        "Nomad cannot read from Consul", restates_error=True, step="Check the client's Consul agent and its token."
+    )
+    NO_VARIABLE = CauseDefinition(
+        "Tasks cannot read the variable {}",
+        restates_error=True,
+        step="Check that {} exists, and that the job may read it.",
+    )
+    UNPLACED = CauseDefinition("Nomad cannot place allocations ({})", restates_error=True)
+    MESSAGE = CauseDefinition('Nomad reports "{}"', restates_error=True)
+    DRAIN = CauseDefinition(
+        "Client {} was drained", step="Add a client that fits, or make {} eligible when it is ready."
+    )
     REBOOT = CauseDefinition("Client {} was rebooted", is_outside_the_job=True)
     DOCKER_RESTART = CauseDefinition(
         "Docker was stopped or restarted on client {}",
         is_outside_the_job=True,
         has_own_alert=True,
         same_as=f"DRIVER {DOCKER}",  # Only a task that starts before Docker is back notices the unhealthy driver.
+        step="Check that Docker runs on {}.",
     )
 
 
@@ -137,6 +179,11 @@ class Cause(NamedTuple):
         name = self.name if self.kind is CauseKind.MESSAGE else self.name[:_NAME_LETTERS_MAX]
         return self.definition.title.format(self._qualified(name))
 
+    @property
+    def step(self) -> str:
+        """What to do about it, or ""."""
+        return self.definition.step.format(self.name[:_NAME_LETTERS_MAX])
+
 
 def cause_in(fault: Fault) -> Cause | None:
     """Return the cause that Nomad itself states for a failure, if other jobs can share it."""
@@ -146,8 +193,8 @@ def cause_in(fault: Fault) -> Cause | None:
         return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
     if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
         return Cause(CauseKind.DRIVER, DOCKER, fault.at)
-    if fault.kind is Kind.PULL and not fault.reason.endswith(ABOUT_IMAGE) and (image := _IMAGE.search(fault.text)):
-        return Cause(CauseKind.REGISTRY, image[1] or "the default registry", fault.at)
+    if fault.kind is Kind.PULL and (image := _IMAGE.search(fault.text)) and _REGISTRY_FAILS.search(fault.text):
+        return Cause(CauseKind.REGISTRY, image[1] or _DEFAULT_REGISTRY, fault.at)
     if fault.kind is Kind.MISSING and (is_about_vault(fault.text) or "the Vault secret" in fault.text):
         return Cause(CauseKind.VAULT, since=fault.at)
     return Cause(CauseKind.CONSUL, since=fault.at) if fault.reason == NO_CONSUL else None
@@ -160,9 +207,9 @@ def symptom_in(fault: Fault) -> Cause | None:
         return None
     if path := missing_variable(fault.message):
         return Cause(CauseKind.NO_VARIABLE, path, fault.at, namespace=allocation.Namespace)
-    if fault.reason.endswith(ABOUT_IMAGE):
-        image = None if fault.reason.endswith(NO_IMAGE) else _IMAGE.search(fault.message)
-        return Cause(CauseKind.REGISTRY, image[1], fault.at) if image and image[1] else None
+    if fault.kind is Kind.PULL and (image := _IMAGE.search(fault.message)):
+        is_about_name = fault.reason.endswith(NO_IMAGE) or (fault.reason.endswith(NOT_FOUND) and not image[1])
+        return None if is_about_name else Cause(CauseKind.REGISTRY, image[1] or _DEFAULT_REGISTRY, fault.at)
     words = plain_words(fault.message, (allocation.JobID, allocation.TaskGroup, fault.task))
     return Cause(CauseKind.MESSAGE, words, fault.at) if words else None
 
@@ -171,8 +218,7 @@ def sentence(cause: Cause | None) -> str:
     """Return the cause in one or two sentences for a job's alert, or "" without a cause."""
     if cause is None:
         return ""
-    when = f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.definition.states_time else ""
-    text = f"{cause.text}{when}."
+    text = f"{cause.text}{_when(cause)}."
     if cause.through is None:
         return text
     if cause.through == cause.job:
@@ -181,6 +227,18 @@ def sentence(cause: Cause | None) -> str:
     if cause.job:
         return f"{text} This job depends on it through {needed:.200}."
     return f"{text} This job depends on {needed:.200}."
+
+
+def short_sentence(cause: Cause, namespace: str) -> str:
+    """Return the cause in one sentence, for a reader who knows the *namespace* of the affected job."""
+    text = cause.text
+    if cause.namespace == namespace:
+        text = cause.definition.title.format(cause.name[:_NAME_LETTERS_MAX])
+    return f"{text}{_when(cause)}."
+
+
+def _when(cause: Cause) -> str:
+    return f" at {datetime.fromtimestamp(cause.since, UTC):%H:%M:%S} UTC" if cause.definition.states_time else ""
 
 
 def named_clients(names: Collection[str]) -> str:

@@ -35,7 +35,7 @@ class Variable(NamedTuple):
 
 
 class RequiredVariables(NamedTuple):
-    """The variables that templates need. One that is neither *existing* nor *missing* is unknown."""
+    """The variables that jobs need to start. One that is neither *existing* nor *missing* is unknown."""
 
     existing: Collection[Variable] = ()
     missing: Collection[Variable] = ()

@@ -145,7 +145,7 @@ def _is_harmless_restart(fault: Fault, task_group: Group) -> bool:
 
 def _is_in_loop(fault: Fault, task_group: Group) -> bool:
     loop = task_group.failures.loop
-    return fault.reason == BY_TEMPLATE and loop is not None and fault.at >= loop.first_at
+    return loop is not None and fault.reason == loop.reason and fault.at >= loop.first_at
 
 
 def _ongoing_faults(group: GroupEvidence, task_group: Group, past: list[Fault]) -> list[Fault]:

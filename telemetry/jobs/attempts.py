@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from telemetry.nomad.diagnosis import failures
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskState
+from telemetry.nomad.diagnosis import Fault, diagnose, failures
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskGroup, TaskState
+from telemetry.nomad.task_errors import NO_ERROR, TaskError, error_of, quote_of
 
 SETTLED_SECONDS = 10.0
 """A run is over this long after its last allocation ends. Nomad places or announces a replacement after 5 s."""
@@ -15,6 +16,8 @@ REASON_LETTERS_MAX = 300
 # Nomad marks such an allocation complete. Source: AllocTimeoutReasonMaxRunDuration in Nomad's structs.
 _TIMED_OUT = "allocation exceeded max_run_duration"
 _NO_CLIENT = "no client found"
+_SET_UP = frozenset({"Task received by client", "Building Task Directory"})
+"""Every task has these events, and they need no filter."""
 _PREEMPTED = "killed for a job with a higher priority"
 _MOVED = "killed by a drain or by nomad alloc stop"
 KILLED = frozenset({_TIMED_OUT, _PREEMPTED, _MOVED})
@@ -45,6 +48,22 @@ class RunDelay(NamedTuple):
     job: str
     group: str
     reason: str
+    event: str = ""
+    """The filtered last event of the task that waits. *reason* has it too."""
+
+
+class RunError(NamedTuple):
+    """The last task failure of an allocation. It is not stored."""
+
+    reason: str = ""
+    task: str = ""
+    client: str = ""
+    details: TaskError = NO_ERROR
+    first_at: float = 0.0
+    """When the allocation first failed, as far as its events go back."""
+
+
+NO_RUN_ERROR = RunError()
 
 
 class Stage(Enum):
@@ -71,7 +90,7 @@ class RunAttempt(NamedTuple):
     """The last event of each task that has not started; None until the client reports any task."""
     failures: int = 0
     """How often its most-failed task has failed."""
-    last_failure: str = ""
+    error: RunError = NO_RUN_ERROR
 
 
 @dataclass(slots=True)
@@ -118,12 +137,12 @@ class Run:
             self._reasons_index = evaluation.ModifyIndex
         return before != (self._queued, self._reasons)
 
-    def allocation(self, allocation: Allocation, now: float) -> bool:
+    def allocation(self, allocation: Allocation, now: float, spec: TaskGroup | None = None) -> bool:
         """Record an allocation, and return whether it is newer than the stored version."""
         known = self.attempts.get(allocation.ID)
         if known is not None and allocation.ModifyIndex <= known.modified:
             return False
-        attempt = _attempt(allocation, now)
+        attempt = _attempt(allocation, spec, now)
         if known is not None and known.stage is not Stage.LIVE:
             attempt = attempt._replace(reported_at=known.reported_at)
         self.attempts[allocation.ID], self.was_placed = attempt, True
@@ -177,12 +196,21 @@ class Run:
         found = [(0, FailedRun())]
         for name, each in sorted(self.attempts.items(), key=lambda item: item[1].created_at):
             count, last = earlier.get(name, found[0])
-            chain = count + each.failures, FailedRun(self.job, each.group, each.last_failure) if each.failures else last
+            chain = (
+                count + each.failures,
+                FailedRun(self.job, each.group, each.error.reason or "failed") if each.failures else last,
+            )
             if each.successor:
                 earlier[each.successor] = chain
             elif each.stage is not Stage.ENDED:
                 found.append(chain)
         return max(found)
+
+    def error_behind(self, failed: FailedRun) -> RunError:
+        """Return the details of a failure, while Nomad has its allocation. `first_at` is that of the latest round."""
+        attempts = self.rounds()[-1] if self.attempts else []
+        errors = [each.error for each in attempts if each.group == failed.group and each.error.reason == failed.reason]
+        return errors[-1]._replace(first_at=errors[0].first_at) if errors else NO_RUN_ERROR
 
     def never_placed(self, group: str) -> Result:
         """Return the result of a run that ended without an allocation, as sysbatch runs do when no client matches."""
@@ -210,8 +238,9 @@ class Run:
             if attempt.unstarted is None:
                 yield RunDelay(attempt.created_at, self.job, attempt.group, "the client has not started the allocation")
             elif tasks := main_tasks.get(attempt.group, frozenset()).intersection(attempt.unstarted):
-                reason = f"task {min(tasks)} is pending: {attempt.unstarted[min(tasks)]}".removesuffix(": ")
-                yield RunDelay(attempt.created_at, self.job, attempt.group, reason[:REASON_LETTERS_MAX])
+                event = attempt.unstarted[min(tasks)]
+                reason = f"task {min(tasks)} is pending: {event}".removesuffix(": ")
+                yield RunDelay(attempt.created_at, self.job, attempt.group, reason[:REASON_LETTERS_MAX], event)
 
     @property
     def _may_be_placed(self) -> bool:
@@ -225,7 +254,7 @@ class Run:
         return f"{_NO_CLIENT}: {self._reasons.get(group, '')}".removesuffix(": ")[:REASON_LETTERS_MAX]
 
 
-def _attempt(allocation: Allocation, now: float) -> RunAttempt:
+def _attempt(allocation: Allocation, spec: TaskGroup | None, now: float) -> RunAttempt:
     reported_at = min(allocation.ModifyTime / NANOSECONDS, now)
     created_at = allocation.CreateTime / NANOSECONDS
     if allocation.is_wanted:
@@ -236,12 +265,11 @@ def _attempt(allocation: Allocation, now: float) -> RunAttempt:
         # A task's end time comes from the client's clock, which may differ from the servers' clock.
         ended_at = max(created_at, min(allocation.ended_at, reported_at))
     states = allocation.TaskStates or {}
-    unstarted = {task: _last_event(state) for task, state in states.items() if _has_not_started(state)}
-    failed = (
-        sorted(failures(allocation))
-        if any(state.Restarts for state in states.values()) or stage is not Stage.LIVE
-        else []
-    )
+    unstarted = {
+        task: _last_event(state, allocation, spec) for task, state in states.items() if _has_not_started(state)
+    }
+    may_have_failed = stage is not Stage.LIVE or any(state.Restarts for state in states.values())
+    failed = [fault for fault in diagnose(allocation) if fault.counted_at] if may_have_failed else []
     # A client keeps ten events for each task, but counts all restarts.
     restarts = max((states[each.task].Restarts for each in failed), default=0)
     return RunAttempt(
@@ -255,16 +283,28 @@ def _attempt(allocation: Allocation, now: float) -> RunAttempt:
         failure="" if allocation.NextAllocation else _failure(allocation),
         unstarted=unstarted if states else None,
         failures=restarts + (allocation.ClientStatus == "failed"),
-        last_failure=failed[-1].reason if failed else "failed",
+        error=_error(failed, allocation, spec),
     )
+
+
+def _error(failed: list[Fault], allocation: Allocation, spec: TaskGroup | None) -> RunError:
+    if not failed:
+        return NO_RUN_ERROR
+    last = max(failed, key=lambda fault: (fault.counted_at, fault.task))
+    return RunError(last.reason, last.task, allocation.NodeName, error_of(last, spec), first_at=failed[0].at)
 
 
 def _has_not_started(state: TaskState) -> bool:
     return state.State == "pending" and (state.StartedAt is None or state.StartedAt.year == 1)
 
 
-def _last_event(state: TaskState) -> str:
-    return (state.Events[-1].DisplayMessage or state.Events[-1].Type) if state.Events else ""
+def _last_event(state: TaskState, allocation: Allocation, spec: TaskGroup | None) -> str:
+    if not state.Events:
+        return ""
+    event = state.Events[-1]
+    if event.DisplayMessage in _SET_UP:
+        return event.DisplayMessage
+    return quote_of(event.DisplayMessage, allocation, spec) or event.Type
 
 
 def _failure(allocation: Allocation) -> str:

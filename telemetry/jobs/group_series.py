@@ -45,9 +45,9 @@ def _of_tasks(group: Group) -> Iterator[Sampled]:
     failures = group.failures
     if timeline.unusable:
         yield Sampled(series.UNUSABLE, len(timeline.unusable), (min(timeline.unusable.values()),))
-    if loop := failures.loop:
+    if (loop := failures.loop) and loop.is_by_template:
         labels = (loop.task, templates_of(timeline.spec, loop.task))
-        yield Sampled(series.TEMPLATE_LOOP_SECONDS, loop.last_at - loop.first_at, labels)
+        yield Sampled(series.TEMPLATE_LOOP_SECONDS, loop.seconds, labels)
     for task, count in sorted(shortfall.dead_sidecars(timeline).items())[:NAMES_MAX]:
         yield Sampled(series.SIDECARS_DOWN, count, (task,))
     for service, count in sorted(timeline.services.never_passed.items())[:NAMES_MAX]:

@@ -12,6 +12,7 @@ from telemetry.jobs.policies import page
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
+from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import serves_steadily
 from telemetry.jobs.timeline.build import timeline_of
@@ -43,6 +44,8 @@ class Group:
     """The opening time of the last page that the group knows of."""
     registered: tuple[tuple[str, str], ...] = ()
     """The provider and the name of its services in the catalogs, if the job file computes a name."""
+    fixed_at: float = 0.0
+    """The failures before this time no longer count, because a revert has fixed them or their warning has ended."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
@@ -90,7 +93,10 @@ class Group:
         elif self.spec.Count:
             self.status = page.advance(self.status, self.situation(now, evidence))
         self.evaluated_index = self.timeline.version.index
-        self.failures = failures_of(self.timeline, self.failures, reported_until=self.status.recovered_at, now=now)
+        self._count_failures(now)
+        if is_fixed_by_revert(self.timeline, self.failures, now):
+            self.fixed_at = now
+            self._count_failures(now)
         self._forget_collected()
 
     def release_timeline(self) -> None:
@@ -155,6 +161,10 @@ class Group:
             self.registered = ()
         elif found := {(provider, name) for name in names}:
             self.registered = (*(each for each in self.registered if each[0] != provider), *sorted(found))
+
+    def _count_failures(self, now: float) -> None:
+        reported_until = max(self.status.recovered_at, self.fixed_at)
+        self.failures = failures_of(self.timeline, self.failures, reported_until=reported_until, now=now)
 
     def _serving_from(self) -> float:
         return self.status.served_from if self.status.state is GroupState.SERVING else 0.0

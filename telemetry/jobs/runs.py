@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from telemetry.catalogue import workload as series
-from telemetry.jobs.attempts import SETTLED_SECONDS, FailedRun, Result, Run, RunDelay
+from telemetry.jobs.attempts import NO_RUN_ERROR, SETTLED_SECONDS, FailedRun, Result, Run, RunDelay, RunError
 from telemetry.jobs.owner import Owner
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
@@ -24,6 +24,7 @@ from telemetry.nomad.job_bodies import (
     Job,
     JobStub,
     Schedule,
+    TaskGroup,
 )
 from telemetry.shared.cron import Cron, CronError
 
@@ -101,6 +102,8 @@ class Runs:
     timing: Timing = field(default_factory=Timing)
     results: tuple[Result, ...] = ()
     """The last results and the failures that were known at the last change, for the history."""
+    specs: dict[str, TaskGroup] = field(default_factory=dict)
+    """The job's groups, by name."""
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -156,6 +159,7 @@ class Runs:
         if job.JobModifyIndex > self._modified:
             self.name, self._modified = job.ID, job.JobModifyIndex
             self._main_tasks = {group.Name: group.main_tasks for group in job.TaskGroups or () if group.Count}
+            self.specs = {group.Name: group for group in job.TaskGroups or ()}
             self._is_parameterized = job.ParameterizedJob is not None
             self.schedule(job.Periodic, job.SubmitTime / NANOSECONDS, now)
             if job.Periodic is None and job.ParameterizedJob is None:
@@ -203,7 +207,7 @@ class Runs:
     def allocation(self, allocation: Allocation, now: float) -> None:
         """Apply an allocation of this job or of a descendant."""
         run = self._runs.get(allocation.JobID)
-        if run is not None and run.allocation(allocation, now):
+        if run is not None and run.allocation(allocation, now, self.specs.get(allocation.TaskGroup)):
             self.open[run.job] = run
 
     def evaluation(self, evaluation: Evaluation) -> None:
@@ -294,6 +298,11 @@ class Runs:
         """Return the most failures within a run that Nomad keeps retrying, and the last of them."""
         return max((run.retries() for run in self.open.values()), default=(0, FailedRun()))
 
+    def error_behind(self, failed: FailedRun) -> RunError:
+        """Return the details of a failure, if its run is still known."""
+        run = self._runs.get(failed.job)
+        return run.error_behind(failed) if run else NO_RUN_ERROR
+
     def is_busy_since(self, moment: float) -> bool:
         """Return whether a run that was placed before *moment* has not finished."""
         return any((at := run.placed_at()) is not None and at <= moment for run in self.open.values())
@@ -323,7 +332,9 @@ class Runs:
         if self.failures:
             yield Sampled(series.RUNS_FAILED, float(self.failures), (*key, *self.last_failure, *owner.labels))
         if (wait := self.timing.wait) is not None and now - wait.since >= _WAIT_SECONDS_MIN:
-            yield Sampled(series.RUN_WAITING_SECONDS, now - wait.since, (*key, *wait[1:], *owner.labels))
+            yield Sampled(
+                series.RUN_WAITING_SECONDS, now - wait.since, (*key, wait.job, wait.group, wait.reason, *owner.labels)
+            )
         for metric, seconds in (
             (series.RUN_SECONDS, self.timing.running),
             (series.LATE_SECONDS, self.timing.late),

@@ -6,7 +6,7 @@ import msgspec
 
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.records import AlertEvidence
+from telemetry.alerting.records import AlertEvidence, Brief
 from telemetry.alerting.results import Finding
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey
@@ -18,10 +18,8 @@ from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.job_bodies import JobStub
 
-_CAUSE = (
-    "The job is gone from Nomad, which has no record of a purge. The servers have probably lost their data, or got an"
-    " older snapshot. If you need the job, run it again."
-)
+_GONE = "The job is gone from Nomad, which has no record of a purge."
+_EXPLANATION = "The servers have probably lost their data, or got an older snapshot."
 
 
 class VanishedGroup(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -95,13 +93,15 @@ def vanished_schedules(jobs: Iterable[StoredRuns], now: float) -> Iterator[Findi
 
 def _finding(subject: tuple[str, ...], owner: tuple[str, str, str], since: float, now: float) -> Finding:
     """Return a finding that expires if nobody submits the job again within a day."""
+    cause = Cause(CauseKind.DATA, since=since)
     return Finding(
         subject,
-        _CAUSE,
+        f"{_GONE} {_EXPLANATION} {cause.step}",
         owner=owner,
-        cause=Cause(CauseKind.DATA, since=since),
+        cause=cause,
         age_seconds=now - since,
         extra_for_seconds=DOWN_AFTER_SECONDS,
         evidence=AlertEvidence(at=since, expires_at=since + RETENTION_SECONDS, may_vanish=True),
         has_logs=False,
+        brief=Brief(cause=_GONE, step=cause.step, evidence=_EXPLANATION, since=since),
     )

@@ -8,8 +8,19 @@ from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
+from telemetry.jobs.statements import (
+    MISSING_DATA,
+    Sentence,
+    Statement,
+    as_label,
+    failure_statement,
+    first_line,
+    placement_statement,
+    stated,
+    unless_only,
+)
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
-from telemetry.nomad.diagnosis import CLIENT_LOST
+from telemetry.nomad.diagnosis import CLIENT_LOST, Failure
 from telemetry.nomad.job_bodies import TaskGroup
 from telemetry.shared.durations import duration_in_words
 
@@ -22,37 +33,75 @@ class _Ending(NamedTuple):
     """Something that ended a task or an allocation."""
 
     at: float
-    sentence: str
+    sentence: Sentence
 
 
 def outage_text(timeline: Timeline, status: GroupStatus, cause: Cause | None = None) -> str:
-    """Return in a sentence or two what broke, and what keeps the group from serving now."""
+    """Return the `outage_sentences` for the label of a series, without Nomad's own words."""
+    return " ".join(map(as_label, outage_sentences(timeline, status, cause)))[:LETTERS_MAX]
+
+
+def outage_sentences(timeline: Timeline, status: GroupStatus, cause: Cause | None = None) -> list[Sentence]:
+    """Return what broke, and what keeps the group from serving now."""
     last_ending = _last_ending(timeline, status.since)
     sentences = [_obstacle(timeline, status)]
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
         sentences += sorted({barrier.value for barrier in barriers if barrier})
     names_lost_client = cause is not None and cause.kind is CauseKind.CLIENTS and not cause.through
-    if names_lost_client and last_ending == CLIENT_LOST:
-        return _joined(sentences)
-    return _joined([last_ending, *sentences]) or "No allocation runs."
+    if names_lost_client and as_label(last_ending) == CLIENT_LOST:
+        return list(filter(None, sentences))
+    return list(filter(None, (last_ending, *sentences))) or ["No allocation runs."]
+
+
+def task_failure(
+    intro: str, failure: Failure, allocation: ObservedAllocation, spec: TaskGroup, group: str = ""
+) -> Statement:
+    """Return a *failure* of *allocation*. Its full text follows *intro*."""
+    error = allocation.faults.error_of(failure)
+    task = unless_only(failure.task, spec)
+    return failure_statement(intro, failure.reason, error, task=task, client=allocation.client, group=group)
+
+
+def unplaced(intro: str, timeline: Timeline, group: str = "") -> Sentence:
+    """Return why Nomad finds no client, or "". Its full text follows *intro*."""
+    if timeline.blocked is None:
+        return ""
+    reason = timeline.blocked.reason[:LETTERS_MAX]
+    return placement_statement(intro, reason, lacks_room=bool(timeline.placement.exhausted), group=group)
 
 
 def wait_of(timeline: Timeline) -> str:
     """Return what an allocation that does not start waits for, and on which client; "" if none waits."""
+    return as_label(wait_sentence(timeline))
+
+
+def wait_sentence(timeline: Timeline) -> Sentence:
+    """Return the same as `wait_of`, with Nomad's words about missing data."""
     stopping = {allocation.slot: allocation for allocation in timeline.allocations if allocation.is_stopping}
-    waits = []
+    waits: list[Sentence] = []
     for allocation in timeline.allocations:
         if not allocation.is_pending:
             continue
         is_first_start = not allocation.tasks.have_started
         if is_first_start and allocation.slot in stopping:
-            waits.append(_on_client("The new allocation waits for the old one to stop.", stopping[allocation.slot]))
+            old = stopping[allocation.slot]
+            waits.append(stated(_on_client("The new allocation waits for the old one to stop.", old)))
         elif allocation.tasks.waiting:
-            waits.append(_on_client(allocation.tasks.waiting, allocation))
+            waits.append(_task_wait(allocation, timeline.spec))
         elif is_first_start and not allocation.faults.failures:
             waits.append(_on_client("The allocation has not been set up.", allocation))
-    return min(waits, default="")
+    return min(waits, key=as_label, default="")
+
+
+def _task_wait(allocation: ObservedAllocation, spec: TaskGroup) -> Sentence:
+    text = _on_client(allocation.tasks.waiting, allocation)
+    if missing := allocation.tasks.missing:
+        return Statement(f"{text} {first_line(missing)}", first_line(missing), MISSING_DATA, label=text)
+    if allocation.faults.failures:
+        return text  # The failure says why it has not started.
+    tasks = spec.Tasks or []
+    return Statement(text, text.replace(f"Task {tasks[0].Name} ", "The task ", 1) if len(tasks) == 1 else text)
 
 
 def missed_deadline(timeline: Timeline, since: float) -> str:
@@ -120,47 +169,47 @@ def templates_of(spec: TaskGroup, task: str) -> str:
     return " or ".join(paths)[:LETTERS_MAX]
 
 
-def _joined(sentences: list[str]) -> str:
-    return " ".join(filter(None, sentences))[:LETTERS_MAX]
-
-
 def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
     if not allocation.client:
         return sentence
     return f"{sentence.removesuffix('.')} on client {allocation.client:.80}."
 
 
-def _obstacle(timeline: Timeline, status: GroupStatus) -> str:
+def _obstacle(timeline: Timeline, status: GroupStatus) -> Sentence:
     broken = ", ".join(sorted(timeline.services.broken)[:NAMES_MAX])
     if timeline.is_stopped_by_revert:
-        return "The job is stopped, because Nomad reverted it to a stopped version."
+        return stated("The job is stopped, because Nomad reverted it to a stopped version.")
     if broken and timeline.services.has_left_consul:
-        return f"Consul has no instance of service {broken}."
+        return stated(f"Consul has no instance of service {broken}.")
     if broken:
-        return f"The checks of service {broken} fail on every allocation."
+        return stated(f"The checks of service {broken} fail on every allocation.")
     if timeline.blocked:
-        return f"Nomad cannot place the group: {timeline.blocked.reason}."
+        return unplaced("Nomad cannot place the group", timeline)
     if timeline.counts.disconnected:
         return Barrier.DISCONNECTED.value
     if not timeline.counts.serving:
-        return wait_of(timeline)
+        return wait_sentence(timeline)
     return "" if status.state is GroupState.STARTING else RUNNING_AGAIN
 
 
-def _last_ending(timeline: Timeline, since: float) -> str:
-    endings = [ending for allocation in timeline.allocations for ending in _endings(allocation, since)]
+def _last_ending(timeline: Timeline, since: float) -> Sentence:
+    endings = [ending for allocation in timeline.allocations for ending in _endings(allocation, timeline.spec, since)]
     recent = [ending for ending in endings if ending.at >= since]
-    last = max(recent, default=_Ending(since, ""))
+    last = max(recent, key=_order, default=_Ending(since, ""))
     if last.at > since:
         return last.sentence
     # If a replacement failed before the old tasks had stopped, that explains more than the stop.
     failure = timeline.failed_replacements.get(since)
     if failure is None or not failure.allocation.faults.failures:
         return last.sentence
-    return max(_endings(failure.allocation, since), default=last).sentence
+    return max(_endings(failure.allocation, timeline.spec, since), key=_order, default=last).sentence
 
 
-def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_Ending]:
+def _order(ending: _Ending) -> tuple[float, str]:
+    return ending.at, as_label(ending.sentence)
+
+
+def _endings(allocation: ObservedAllocation, spec: TaskGroup, down_since: float) -> Iterator[_Ending]:
     faults = allocation.faults
     has_failed = allocation.client_status == "failed"
     # A dead sidecar is a cause only if it failed the allocation.
@@ -173,14 +222,15 @@ def _endings(allocation: ObservedAllocation, down_since: float) -> Iterator[_End
         if has_failed and allocation.ran:
             # The main tasks end a moment after the sidecar that failed their allocation.
             at = max(at, allocation.ran[-1].end)
-        yield _Ending(at, f"Task {failure.task} failed: {faults.reason_of(failure)}.")
+        yield _Ending(at, task_failure(f"Task {failure.task} failed", failure, allocation, spec))
     for restart in faults.restarts:
         if restart.is_of_main_task:
-            yield _Ending(restart.at, f"Task {restart.task} was {restart.reason}.")
+            short = first_line(restart.reason, task=unless_only(restart.task, spec))
+            yield _Ending(restart.at, Statement(f"Task {restart.task} was {restart.reason}.", short))
     if faults.ended_by:
         # A restarted client reports its old allocations again, which a new process takes for a change.
         has_ended = allocation.client_status == "complete" and allocation.ran
-        yield _Ending(allocation.ran[-1].end if has_ended else allocation.changed_at, faults.ended_by)
+        yield _Ending(allocation.ran[-1].end if has_ended else allocation.changed_at, stated(faults.ended_by))
     elif allocation.was_stopped_at(down_since):
         reason = Reason.DRAIN if allocation.is_migrated else Reason.UPDATE
         yield _Ending(down_since, f"{reason.text}.")

@@ -27,7 +27,7 @@ from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_sampl
 from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
-from telemetry.jobs.alerts.warnings import evaluate_warnings
+from telemetry.jobs.alerts.warnings import evaluate_warnings, follow_crash_loops
 from telemetry.jobs.deployments import Progress
 from telemetry.jobs.evaluated import EVERY_NAMESPACE, EvaluatedJobs, Recorder
 from telemetry.jobs.groups import Group, GroupKey
@@ -49,11 +49,11 @@ from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_s
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.group_bodies import TaskGroup
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Registration,
 )
-from telemetry.nomad.templates import Template
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Progress", "Workload"]
 
@@ -216,19 +216,19 @@ class Workload(JobTable):
             }
 
     def required_variables(self) -> dict[Variable, set[JobKey]]:
-        """Return the variables that templates need, each with its jobs."""
+        """Return the variables that templates and secret blocks need, each with its jobs."""
         found = defaultdict(set)
         with self._lock:
-            for key, template in self._templates():
-                for path in template.variables:
+            for key, spec in self._watched_specs():
+                for path in spec.required_variables(key[0]):
                     found[Variable(key[0], path)].add(key)
         return found
 
-    def _templates(self) -> Iterator[tuple[JobKey, Template]]:
+    def _watched_specs(self) -> Iterator[tuple[JobKey, TaskGroup]]:
         for key, known in self._jobs.items():
             for group in known.groups.values():
                 if known.owner.alerts and group.spec.Count:
-                    yield from ((key, template) for template in group.spec.templates)
+                    yield key, group.spec
 
     def suspects(self, now: float) -> dict[JobKey, Suspect]:
         """Return the jobs whose new version may have broken them."""
@@ -318,6 +318,7 @@ class Workload(JobTable):
             register = self._register_of(visibility)
             self._take_evidence(moment.evidence)
             self._restless.update(follow_pages(register, moment, self.alert_store))
+            follow_crash_loops(register, moment, self.alert_store)
 
             seen = {
                 key: self._jobs[key] for key in self._restless if visibility is None or key[0] in visibility.watched
@@ -466,9 +467,11 @@ class Workload(JobTable):
                 for key, group in (self._checked.items() if is_warned else ())
                 if self._jobs[key[:2]].owner.alerts and _lacks_results(group)
             }
-            templates = self._templates() if visibility.is_consul_lost else ()
+            specs = self._watched_specs() if visibility.is_consul_lost else ()
             return JobCoverage(
-                reading_consul={"/".join(key) for key, template in templates if template.watches_consul},
+                reading_consul={
+                    "/".join(key) for key, spec in specs if any(each.watches_consul for each in spec.templates)
+                },
                 reasons=self._stale_reasons(now, visibility, list(self._unwatched(now, restless_only=True))),
                 neglected=list(skipped.neglected(self._left_out, visibility)),
                 unread=unread,

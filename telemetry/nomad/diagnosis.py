@@ -27,10 +27,11 @@ _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
 """The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
 _PULL = re.compile(
-    r"(?<![\w/-])pull|failed to create image|find docker auth|manifest (for .* )?(unknown|not found)", re.IGNORECASE
+    r"(?<![\w/\"-])pull|failed to create image|find docker auth|manifest (for .* )?(unknown|not found)", re.IGNORECASE
 )
 _NO_IMAGE = re.compile(
-    r"Failed to pull `([\w.:/-]{1,200}(?:@sha256:\w{64})?)`.*(?:manifest unknown|name unknown|not found)", re.DOTALL
+    r"Failed to pull `([\w.:/-]{1,200}(?:@sha256:\w{64})?)`.*(?:manifest unknown|name unknown|not found|pull access denied)",
+    re.DOTALL,
 )
 """Only a plain name is taken from the driver's message, which can hold secrets."""
 _FROM_PROXY = re.compile(r"error parsing HTTP|page not found|404 not found|<html|host not found", re.IGNORECASE)
@@ -44,6 +45,10 @@ _DOWNLOADS = re.compile(r"Downloading image|Docker image pull progress|Client is
 _SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
 _OUT_OF_MEMORY = "out of memory"
 _SIGKILL = 9
+_SIGKILL_EXIT_CODE = 137
+"""Docker and shells report a signal as 128 plus its number."""
+_BY_SIGNAL_9 = "signal 9, possibly out of memory"
+_BY_CODE_137 = "exit code 137 (SIGKILL), possibly out of memory"
 _CHECK_NAME = re.compile(r'healthcheck: check "([\w.:-]{1,60})" unhealthy')
 _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
 
@@ -52,10 +57,23 @@ NO_SECRET = "no secret from Vault"  # noqa: S105
 NO_CONSUL = "its template cannot read from Consul"
 CLIENT_LOST = "Its client was lost."
 BY_TEMPLATE = "restarted by a template"
+BY_VAULT = "restarted for a new Vault token"
+BY_PERSON = "restarted on request"
+_RESTARTED_BY = {
+    "Template": BY_TEMPLATE,
+    "Vault": BY_VAULT,
+    "Identity": "restarted for a new identity token",
+    "User requested": BY_PERSON,
+}
+"""The reason of a restart, by the start of the event "Restart Signaled"."""
+SIGKILLED = (_BY_SIGNAL_9, _BY_CODE_137)
+"""The failure reasons for a SIGKILL that Nomad did not send."""
 NO_IMAGE = "does not exist"
 NOT_FOUND = "was not found"
 """containerd reports every 404 as "not found", even that of a proxy. Only a registry says "unknown"."""
-ABOUT_IMAGE = (NO_IMAGE, NOT_FOUND)
+DENIED = "does not exist or needs a login"
+"""Docker Hub gives one answer for a mistyped repository and for a private one."""
+ABOUT_IMAGE = (NO_IMAGE, NOT_FOUND, DENIED)
 """The ends of a failure reason that names a missing image."""
 WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
 
@@ -87,7 +105,7 @@ class Kind(Enum):
 
 
 _QUOTED = frozenset({Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START})
-"""Unrelated tasks often exit with the same code, so an exit is not quoted."""
+"""The event of an exit has no more than the code, so it is not quoted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,7 +150,7 @@ class Failure(NamedTuple):
     @property
     def is_like_a_stop(self) -> bool:
         """Whether it ended as a container does that Docker stops: cleanly, by SIGKILL or by SIGTERM."""
-        return self.reason in {"exit code 0", "exit code 137", "exit code 143"}
+        return self.reason in {"exit code 0", _BY_CODE_137, "exit code 143"}
 
     @property
     def is_of_driver(self) -> bool:
@@ -220,6 +238,7 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
         task=task,
         is_about_vault=needs_vault,
         is_blocked=is_blocked,
+        message=last[task] if kind is Kind.MISSING else "",
     )
 
 
@@ -308,8 +327,7 @@ def _read(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
         case "Failed Artifact Download":
             return Kind.ARTIFACT, event.Type.lower(), f"cannot download its artifact: {message}"
         case "Driver Failure" if (image := _NO_IMAGE.search(message)) and not _FROM_PROXY.search(message):
-            verdict = NO_IMAGE if "unknown" in message else NOT_FOUND
-            return Kind.PULL, f"image {image[1]} {verdict}", f"cannot pull its image: {message}"
+            return Kind.PULL, f"image {image[1]} {_about_image(message)}", f"cannot pull its image: {message}"
         case "Driver Failure" if _PULL.search(message):
             return Kind.PULL, event.Type.lower(), f"cannot pull its image: {message}"
         case "Driver Failure" | "Setup Failure" | "Failed Validation" | "Task hook failed":
@@ -318,6 +336,12 @@ def _read(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
             return _failed_start(message, "killed by Nomad")
         case _:
             return None
+
+
+def _about_image(message: str) -> str:
+    if "pull access denied" in message:
+        return DENIED
+    return NO_IMAGE if "unknown" in message else NOT_FOUND
 
 
 def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEvent]) -> _Cause | None:
@@ -331,17 +355,24 @@ def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
         return Kind.CHECK, f"killed by check_restart, because {check} failed", text
     restart = next((each for each in after if each.Type in _RESTARTS or each.Type == "Started"), None)
     if restart is not None and _is_counted(restart) and not (before and before[-1].Type == "Killing"):
-        if event.Signal == _SIGKILL:
-            # Nomad does not flag every such kill: not for `raw_exec` with cgroups v1.
-            text = "was killed by signal 9, which Nomad did not send. The kernel's log shows whether memory ran out."
-            return Kind.EXIT, "signal 9, possibly out of memory", text
-        if event.Signal:
-            return Kind.EXIT, f"signal {event.Signal}", f"was killed by signal {event.Signal}."
-        return Kind.EXIT, f"exit code {event.ExitCode}", f"exited with code {event.ExitCode}."
+        return _crash(event)
     if request is None:
         return None
-    reason = BY_TEMPLATE if request.startswith("Template") else "restarted on request"
+    reasons = (reason for start, reason in _RESTARTED_BY.items() if request.startswith(start))
+    reason = next(reasons, "restarted by Nomad" if request else BY_PERSON)
     return Kind.RESTART, reason, f"was {reason}: {request}"
+
+
+def _crash(event: TaskEvent) -> _Cause:
+    # Nomad does not flag every memory kill: not for `raw_exec` with cgroups v1, and often not for Docker with v2.
+    hint = "The kernel's log shows whether memory ran out."
+    if event.Signal == _SIGKILL:
+        return Kind.EXIT, _BY_SIGNAL_9, f"was killed by signal 9, which Nomad did not send. {hint}"
+    if event.Signal:
+        return Kind.EXIT, f"signal {event.Signal}", f"was killed by signal {event.Signal}."
+    if event.ExitCode == _SIGKILL_EXIT_CODE:
+        return Kind.EXIT, _BY_CODE_137, f"exited with code 137, which means SIGKILL. {hint}"
+    return Kind.EXIT, f"exit code {event.ExitCode}", f"exited with code {event.ExitCode}."
 
 
 def _missing(message: str) -> str:
@@ -360,6 +391,6 @@ def _failed_start(message: str, reason: str) -> _Cause:
         return Kind.TEMPLATE, NO_CONSUL, f"cannot read from Consul: {message}"
     if message.lower().startswith("template"):
         return Kind.TEMPLATE, Kind.TEMPLATE.value, f"cannot render a template: {message}"
-    if re.search(r"(?<![\w./-])(vault|secrets?)(?![\w/-]|\.\w)", message, re.IGNORECASE):
+    if message.lower().startswith(("vault:", "secrets:")):  # The name of the hook that failed.
         return Kind.MISSING, reason, f"cannot get a secret: {message}"
     return Kind.START, reason, f"could not be started: {message}"

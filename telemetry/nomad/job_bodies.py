@@ -7,18 +7,37 @@ write null where events omit a field. Source: recorded streams of Nomad 1.3.14 a
 
 import re
 from datetime import datetime
-from enum import Enum
 from typing import Any, TypeVar
 
 import msgspec
 
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.check_results import CheckResult, passes_of
-from telemetry.nomad.retries import Rescheduling, Restarting
+from telemetry.nomad.group_bodies import (
+    NANOSECONDS,
+    Check,
+    Limits,
+    Role,
+    Service,
+    Strategy,
+    Task,
+    TaskGroup,
+    TaskLifecycle,
+)
 from telemetry.nomad.templates import Template
-from telemetry.nomad.upstreams import Mesh, services_in_settings
 
-NANOSECONDS = 1e9
+__all__ = [
+    "NANOSECONDS",
+    "Check",
+    "Limits",
+    "Role",
+    "Service",
+    "Strategy",
+    "Task",
+    "TaskGroup",
+    "TaskLifecycle",
+    "Template",
+]
 
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
@@ -139,191 +158,6 @@ class Allocation(msgspec.Struct, frozen=True, gc=False):
 
 STEADY_SECONDS = 10.0
 """How long a task must run to count as having served: Nomad's default `min_healthy_time`."""
-
-
-class Limits(msgspec.Struct, frozen=True, gc=False):
-    """A group's autoscaling limits."""
-
-    Max: int = 0
-    Enabled: bool = False
-
-
-class TaskLifecycle(msgspec.Struct, frozen=True, gc=False):
-    """The `lifecycle` block of a task. Main tasks have none."""
-
-    Hook: str = ""
-    Sidecar: bool = False
-
-
-class Role(Enum):
-    """What a task with a `lifecycle` is for."""
-
-    SIDECAR = "sidecar"
-    PRESTART = "prestart"
-    OTHER = "other"
-
-
-class Check(msgspec.Struct, frozen=True, gc=False):
-    """A check of a service."""
-
-    OnUpdate: str = ""
-
-
-class Service(msgspec.Struct, frozen=True, gc=False):
-    """A service of a group or task."""
-
-    Name: str
-    Provider: str = ""
-    Checks: list[Check] | None = None
-    Tags: list[str] | None = None
-    CanaryTags: list[str] | None = None
-    Connect: Mesh | None = None
-
-    def __post_init__(self) -> None:
-        if self.Tags is not None and not self.CanaryTags:  # Tags can take more memory than the rest of a job.
-            msgspec.structs.force_setattr(self, "Tags", None)
-
-    @property
-    def provider(self) -> str:
-        """The provider that runs the checks: "nomad" or "consul"."""
-        return self.Provider or "consul"
-
-    @property
-    def decides_health(self) -> bool:
-        """Whether a check-based deployment waits for all of this service's checks."""
-        return all(check.OnUpdate != "ignore" for check in self.Checks or ())
-
-
-class Strategy(msgspec.Struct, frozen=True, gc=False):
-    """The `update` or `migrate` block of a group."""
-
-    MaxParallel: int = 1
-    HealthCheck: str = "checks"
-    HealthyDeadline: int = 0
-    ProgressDeadline: int = 0
-
-
-class Task(msgspec.Struct, frozen=True, gc=False):
-    """A task of a group."""
-
-    Name: str
-    Lifecycle: TaskLifecycle | None = None
-    Services: list[Service] | None = None
-    Driver: str = ""
-    Templates: list[Template] | None = None
-    Env: dict[str, Any] | None = None
-    Config: dict[str, Any] | None = None
-    """Both are dropped at once, because they can hold secrets."""
-    named: tuple[tuple[str, str], ...] = ()
-    """Not from Nomad: the provider and the name of each service in its environment and arguments."""
-
-    def __post_init__(self) -> None:
-        if self.Env is not None or self.Config is not None:
-            msgspec.structs.force_setattr(self, "named", services_in_settings(self.Env or {}, self.Config or {}))
-            msgspec.structs.force_setattr(self, "Env", None)
-            msgspec.structs.force_setattr(self, "Config", None)
-
-
-class _Disconnection(msgspec.Struct, frozen=True, gc=False):
-    LostAfter: int = 0
-    Replace: bool | None = None
-
-
-class _Disk(msgspec.Struct, frozen=True, gc=False):
-    Migrate: bool = False
-
-
-class TaskGroup(msgspec.Struct, frozen=True, gc=False):
-    """A group of a job."""
-
-    Name: str
-    Count: int = 1
-    Scaling: Limits | None = None
-    Tasks: list[Task] | None = None
-    Services: list[Service] | None = None
-    Update: Strategy | None = None
-    Migrate: Strategy | None = None
-    Disconnect: _Disconnection | None = None
-    MaxClientDisconnect: int | None = None
-    EphemeralDisk: _Disk | None = None
-    RestartPolicy: Restarting | None = None
-    ReschedulePolicy: Rescheduling | None = None
-    PreventRescheduleOnLost: bool | None = None
-
-    @property
-    def migrates_data(self) -> bool:
-        """Whether a replacement fetches the data of the previous allocation from that allocation's client."""
-        return self.EphemeralDisk is not None and self.EphemeralDisk.Migrate
-
-    @property
-    def lost_after_seconds(self) -> float:
-        """How long the allocations of a silent client stay unknown before they are lost; 0 without such a setting."""
-        lost_after = self.Disconnect.LostAfter if self.Disconnect is not None else 0
-        return (lost_after or self.MaxClientDisconnect or 0) / NANOSECONDS
-
-    @property
-    def may_disconnect(self) -> bool:
-        """Whether Nomad marks the allocations of a silent client as unknown, not as lost."""
-        return bool(self.lost_after_seconds)
-
-    @property
-    def main_services(self) -> tuple[Service, ...]:
-        """The services that are registered while the main tasks run."""
-        of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
-        return (*(self.Services or ()), *of_tasks)
-
-    @property
-    def upstreams(self) -> set[tuple[str, str]]:
-        """The provider and the name of each local service that a task reads or names, or that a Connect proxy forwards to."""
-        found = {each for task in self.Tasks or () for template in task.Templates or () for each in template.services}
-        found.update(each for task in self.Tasks or () for each in task.named)
-        return found.union(*(each.Connect.services for each in self.Services or () if each.Connect))
-
-    @property
-    def templates(self) -> list[Template]:
-        """The templates of the tasks without which the group cannot serve."""
-        tasks = (task for task in self.Tasks or () if task.Lifecycle is None or task.Lifecycle.Hook == "prestart")
-        return [template for task in tasks for template in task.Templates or ()]
-
-    @property
-    def roles(self) -> dict[str, Role]:
-        """The tasks with a `lifecycle`."""
-        return {
-            task.Name: Role.SIDECAR if cycle.Sidecar else Role.PRESTART if cycle.Hook == "prestart" else Role.OTHER
-            for task in self.Tasks or ()
-            if (cycle := task.Lifecycle) is not None
-        }
-
-    @property
-    def checked_services(self) -> tuple[Service, ...]:
-        """The services of the group and its tasks that have checks."""
-        of_tasks = (service for task in self.Tasks or () for service in task.Services or ())
-        return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
-
-    @property
-    def registrations(self) -> int:
-        """The minimum number of Nomad catalog entries per allocation while its main tasks run."""
-        return len({each.Name for each in self.main_services if each.provider == "nomad"})
-
-    @property
-    def is_deployed(self) -> bool:
-        """Whether a new version gets a deployment."""
-        return self.Update is not None and self.Update.MaxParallel > 0
-
-    @property
-    def is_decided_by_checks(self) -> bool:
-        """Whether Nomad looks at the checks before it calls an allocation healthy."""
-        return ((self.Update if self.is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
-
-    @property
-    def main_tasks(self) -> frozenset[str]:
-        """The names of the tasks without `lifecycle`."""
-        return frozenset(task.Name for task in self.Tasks or () if task.Lifecycle is None)
-
-    @property
-    def is_at_maximum(self) -> bool:
-        """Whether the group has reached its autoscaling maximum."""
-        return self.Scaling is not None and self.Scaling.Enabled and 0 < self.Scaling.Max <= self.Count
 
 
 class Schedule(msgspec.Struct, frozen=True, gc=False):

@@ -1,61 +1,151 @@
-"""Reduces a message of Nomad to its plain words, so that it can be compared and shown without a token. Pure.
+"""Filters a message of Nomad, so that it can be shown without a token. Pure.
 
-A message can have a URL with a password, a rendered value, or an ID. Everything that is quoted, or is not an ordinary
-word, is left out.
+A message can have a URL with a password, a rendered value, or an ID. So only ordinary words and the job's own names
+pass. Everything else becomes a gap.
 """
 
-import errno
-import os
 import re
 from collections.abc import Collection
 
 LETTERS_MAX = 110
+"""The length of `plain_words`."""
+QUOTE_LETTERS_MAX = 160
+FIRST_LINE_LETTERS = 88
+"""A lock screen shows 90 letters. A wrapping error stays only if the root still fits."""
+GAP = "\N{HORIZONTAL ELLIPSIS}"
+
 _READ_MAX = 2_000
 _WORDS_LEAST = 2
 _GAP = "..."
+_GAPS = re.compile(r"\.\.\.(?:[:,]? \.\.\.)+")
 _QUOTED = re.compile(r""""(?:[^"\\]|\\.)*"?|`[^`]*`?|(?<!\w)'[^']*'?|\[[^\]]*\]|<[^>]*>|\{.*\}""", re.DOTALL)
 _WORD = re.compile(r"[A-Za-z][a-z]{0,15}(?:-[a-z]{1,10}|'t)?|[A-Z]{2,5}|[345]\d\d|x509|i/o")
 _BEFORE_SECRET = re.compile(r"(?i)pass\w*|token|secret|key|bearer|basic|credentials?|value")
-_GAPS = re.compile(r"\.\.\.(?:[:,]? \.\.\.)+")
 
-SCRIPT_FAILED = "script failed"
-_NO_PROGRAM = "executable file not found"
-_NO_PROGRAM_OF_EXECUTOR = re.compile(r'binary "[^"]*" could not be found|not found under path')
-_ROOT_ERRORS = (
-    *(os.strerror(code) for code in errno.errorcode),
-    SCRIPT_FAILED,
-    _NO_PROGRAM,
-    "bind source path does not exist",
-    "certificate has expired",
-    "certificate signed by unknown authority",
-    "checksums did not match",
-    "context deadline exceeded",
-    "failed to find plugin",
-    "i/o timeout",
-    "no cluster leader",
-    "no matching manifest",
-    "no such host",
-    "port is already allocated",
-    "pull access denied",
-    "pull rate limit",
-    "unknown user",
+_PROSE = (
+    r"(?:access|bad|block|cannot|context|could|does|error|exists|expired|failed|file|for|from|has|in|invalid|is (?:not|"
+    r"expired|invalid|required)|missing|must|no|not|of|or|permission|rpc|to|unable|unexpected|was not)(?![^\s:;,])"
 )
-_ROOT_ERROR = re.compile(
-    "|".join(map(re.escape, sorted(_ROOT_ERRORS, key=len, reverse=True))) + r"|response code: [45]\d\d", re.IGNORECASE
+"""How a sentence goes on after a word such as "token", if no value follows."""
+_LABEL = r"(?:pass(?:word|wd|phrase)?|pwd|token|secret|key|credentials?|authorization|value|pin)s?"
+_VALUE = re.compile(
+    rf"((?:{_LABEL}:|(?<![\w/.-])(?:{_LABEL}|bearer|basic(?! auth)|iterate over|can't use|environment variable:))"
+    rf"\s+(?![\s\"`]|{_PROSE}|(?:Get|Put|Post) \")|(?<=\w)(?<!code)(?<!desc)\s?=\s*(?![\s\"]))(?:(?!: ).)+",
+    re.IGNORECASE | re.DOTALL,
 )
+"""A label or an equals sign, and its value. The value can have spaces, so it takes the rest of the clause."""
+_PRIVATE_KEY = re.compile(r"-----BEGIN.*", re.DOTALL)
+_URL = re.compile(r"(?<![\w+])[\w+]+://(?:[^\s\"`]*[^\s\"`:,;])?")
+_NESTED = re.compile(r'(?:\{"message":|(?<=caused ))"((?:[^"\\]|\\.)*)"\}?')
+"""Docker and runc put a whole error into quotes."""
+_BOILERPLATE = re.compile(
+    r"rpc error: (?:code = \w+ desc = )?|API error \(\d+\): |Error response from daemon: |failed to setup alloc: "
+    r"|pre-?(?:run|start) hook \"\w+\" failed: |\d+ errors? occurred:\s+\* |^volumes: |: unknown$"
+    r"|Error making API request\.\s+(?:Namespace: \S+\s+)?URL: \w+ \S+\s+Code: \d+\. (?:Errors:\s+\* |Raw Message:\s+)"
+    r"|plugin type=\"[\w-]+\" (?:name=\"[\w-]+\" )?failed \(add\): |\(dynamic\): |template: :[\d:]+ "
+    r"|^Failed to start container \w+: |^failed to launch command with executor: |^Template failed: (?=[a-z.]+\()"
+    r"|\b(?:Get|Head|Put|Post) \"[^\"\\]*\": |(?<=\n\t)\* "
+)
+_TOKEN = re.compile(rf"(?P<quoted>{_QUOTED.pattern})|(?P<space>\s+)|[^\s\"`\[<{{]+|.", re.DOTALL)
+_PUNCTUATED = re.compile(r"(\(?)(.*?)([).,:;?]{0,3})", re.DOTALL)
+_DEPENDENCY = re.compile(r"((?:vault|kv|nomad|health|catalog)(?:\.[a-z]{1,10}){1,2})\(([^@|?)]*)\S*?\)?([:,]?)")
+_TERM = re.compile(
+    r"(?:No|[A-Z][a-z]{2,11}){2,4}|[a-z]{2,10}_[a-z]{2,10}|\$PATH|[a-z]+/(?:amd|arm)64|IPv[46]|S3|fork/exec|[Ii]nput/output|="
+)
+"""Technical words, such as AccessDenied and port_map."""
+_UNSPEAKABLE = re.compile(r"[b-df-hj-np-tv-xz]{6}")
+_BEFORE_NUMBER = frozenset({"status", "code", "line", "port", "signal"})
+_BEFORE_BUILT_IN = frozenset({"plugin", "function", "driver"})
+_REPEATED_GAPS = re.compile(rf"\(?{GAP}\)?(?:[,;]? ?\(?{GAP}\)?)+|\({GAP}\)(?<!\w\({GAP}\))")
+_WRAPPING = re.compile(r"(?i)\b(?:failed|error|unable|could not|cannot|executing)\b")
+_WRAPPING_WORDS_MAX = 3
 
 
-def root_error(message: str) -> str:
-    """Return the last well-known error in *message*, or "". It comes from a fixed list, so it reveals no value."""
-    found: list[str] = _ROOT_ERROR.findall(_NO_PROGRAM_OF_EXECUTOR.sub(_NO_PROGRAM, message[-_READ_MAX:]))
-    return found[-1].lower() if found else ""
+def quote(message: str, names: Collection[str] = ()) -> str:
+    """Return the error in *message* without any value, or "" if no word is left. *names* are the job's own names."""
+    text = _NESTED.sub(_unescaped, message[:_READ_MAX].strip())
+    text = _without_values(_BOILERPLATE.sub("", text))
+    text = _REPEATED_GAPS.sub(GAP, _filtered(text, names))
+    clauses = [clause.strip(" .,;:") for clause in text.split(": ")]
+    clauses = list(dict.fromkeys(clause for clause in clauses if re.search(r"\w", clause)))
+    text = ": ".join(_around_root(clauses))
+    if len(text) > QUOTE_LETTERS_MAX:
+        text = f"{text[: QUOTE_LETTERS_MAX - 1].rpartition(' ')[0]} {GAP}"
+    return text
+
+
+def _unescaped(nested: re.Match[str]) -> str:
+    return re.sub(r'\\(["\\])', r"\1", nested[1])
+
+
+def _without_values(text: str) -> str:
+    """Remove the values that look like ordinary words. Text in quotes is left to the caller."""
+    text = _URL.sub(GAP, _PRIVATE_KEY.sub(GAP, text))
+    # The quoted parts are masked, so that no value begins or ends inside of one.
+    masked = _QUOTED.sub(lambda found: '"' * len(found[0]), text)
+    for value in reversed(list(_VALUE.finditer(masked))):
+        text = f"{text[: value.end(1)]}{GAP}{text[value.end() :]}"
+    return text
+
+
+def _filtered(text: str, names: Collection[str]) -> str:
+    parts = []
+    previous = ""
+    for token in _TOKEN.finditer(text):
+        if token["space"]:
+            parts.append(" ")
+            continue
+        parts.append(_quoted_part(token[0], previous, names) if token["quoted"] else _word(token[0], previous, names))
+        previous = token[0].rstrip(":").lower()
+    return "".join(parts)
+
+
+def _quoted_part(token: str, previous: str, names: Collection[str]) -> str:
+    content = token[1:-1]
+    is_built_in = previous in _BEFORE_BUILT_IN and _WORD.fullmatch(content)
+    return content if content and (content in names or is_built_in) else GAP
+
+
+def _word(token: str, previous: str, names: Collection[str]) -> str:
+    if dependency := _DEPENDENCY.fullmatch(token):
+        function, path, punctuation = dependency.groups()
+        return f"{function}({path if path in names else GAP}){punctuation}"
+    parts = _PUNCTUATED.fullmatch(token)
+    assert parts is not None
+    opening, word, punctuation = parts.groups()
+    is_ordinary = (_WORD.fullmatch(word) or _TERM.fullmatch(word)) and not _UNSPEAKABLE.search(word)
+    is_number = previous in _BEFORE_NUMBER and re.fullmatch(r"\d{1,5}", word)
+    return token if not word or word in names or is_ordinary or is_number else f"{opening}{GAP}{punctuation}"
+
+
+def _around_root(clauses: list[str]) -> list[str]:
+    """Return the root of a Go error, after as many wrapping errors as fit. The outermost one names the subject."""
+    start = 0
+    while start < len(clauses) - 1 and _is_wrapping(clauses[start]):
+        start += 1
+    kept = list(range(start, len(clauses)))
+    for place in (0, *range(start - 1, 0, -1)) if start else ():
+        if len(": ".join(clauses[each] for each in (place, *kept))) <= FIRST_LINE_LETTERS:
+            kept.append(place)
+        elif place:
+            break
+    return [clauses[place] for place in sorted(kept)]
+
+
+def _is_wrapping(clause: str) -> bool:
+    if clause == "Missing":
+        return False  # The list of dependencies that follows is no error by itself.
+    return _WRAPPING.search(clause) is not None or len(clause.split()) <= _WRAPPING_WORDS_MAX
 
 
 def plain_words(message: str, names: Collection[str] = ()) -> str:
-    """Return the end of *message*, where Go puts the root of an error; "" if too little is left. *names* are left out."""
+    """Return the end of *message* without *names*, so that it is equal for all jobs; "" if too little is left.
+
+    The result identifies a shared incident, and is stored.
+    """
     words = []
     previous = ""
-    for token in _QUOTED.sub(_GAP, message[:_READ_MAX]).split():
+    for token in _QUOTED.sub(_GAP, _without_values(message[:_READ_MAX])).split():
         word = token.strip("().,:;")
         is_plain = _WORD.fullmatch(word) and word not in names and not _BEFORE_SECRET.fullmatch(previous)
         punctuation = token[-1] if token[-1] in ":," else ""
@@ -67,5 +157,4 @@ def plain_words(message: str, names: Collection[str] = ()) -> str:
     if len(text) > LETTERS_MAX:
         text = text[:LETTERS_MAX].rpartition(" ")[0]
     text = text.strip(".:, ")
-    # A full stop before a space would end the cause in a notification's title.
-    return text.replace(_GAP, "\N{HORIZONTAL ELLIPSIS}") if len(text.replace(_GAP, "").split()) >= _WORDS_LEAST else ""
+    return text.replace(_GAP, GAP) if len(text.replace(_GAP, "").split()) >= _WORDS_LEAST else ""

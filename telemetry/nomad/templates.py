@@ -16,6 +16,7 @@ _OF_CONSUL = re.compile(
     r"(?<![\w.$])(?:key|keyExists|keyOrDefault|ls|safeLs|tree|safeTree|services?|connect|nodes?|datacenters|caLeaf|caRoots)\b"
 )
 _VARIABLE = re.compile(r"""(?<![\w.$])nomadVar\s+["`]([\w~/-]{1,128})["`]""")
+_PATH = re.compile(r"""(?<![\w.$])(?:nomadVar|secrets?|key)\s+["`]([\w~./-]{1,128})["`@?]""")
 _SHORT_CIRCUIT = re.compile(r"(?<![\w.$])(?:and|or)\s")
 _KEYWORD = re.compile(r"(?:if|with|range|define|block|else|end)\b")
 
@@ -35,6 +36,8 @@ class Template(msgspec.Struct, frozen=True, gc=False):
     variables: tuple[str, ...] = ()
     """The Nomad variables without which it cannot render."""
     watches_consul: bool = False
+    paths: tuple[str, ...] = ()
+    """The literal paths of the variables, secrets and keys that it reads."""
 
     def __post_init__(self) -> None:
         if text := self.EmbeddedTmpl:
@@ -44,6 +47,7 @@ class Template(msgspec.Struct, frozen=True, gc=False):
             reads_consul = any(_OF_CONSUL.search(_STRING.sub("", action)) for action in actions)
             force_setattr(self, "services", tuple(dict.fromkeys(services)))
             force_setattr(self, "variables", tuple(dict.fromkeys(_required_variables(actions))))
+            force_setattr(self, "paths", tuple(sorted({path for action in actions for path in _PATH.findall(action)})))
             force_setattr(self, "watches_consul", reads_consul and not self.Once)
         for name in ("EmbeddedTmpl", "LeftDelim", "RightDelim"):
             force_setattr(self, name, "")

@@ -9,16 +9,20 @@ from msgspec.structs import replace
 from telemetry.alerting.causes import Cause, CauseKind, sentence
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.evidence import BadVersion, ClusterEvidence
-from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Brief, Ending, Subject
+from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Ending, Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.thresholds import Thresholds
+from telemetry.jobs.alerts.briefs import brief_of, never_worked
 from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
 from telemetry.jobs.policies.shortfall import pending_seconds
+from telemetry.jobs.statements import Sentence, failure_statement, in_full
 from telemetry.jobs.timeline.model import Timeline
+from telemetry.jobs.wording import task_failure, unplaced
 from telemetry.nomad.diagnosis import ABOUT_IMAGE
+from telemetry.nomad.task_errors import NO_ERROR
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,25 +78,25 @@ class JobCase:
 
     def found(
         self,
-        *sentences: str,
+        *sentences: Sentence,
         step: str = "",
+        since: float = 0.0,
         argument: str = "",
         evidence: AlertEvidence = NO_EVIDENCE,
         shares: bool = True,
         may_open: bool = True,
     ) -> Finding:
-        """Return a finding. The first of *sentences* says what broke, and *step* what to do about it.
+        """Return a finding. Its message begins with each `Statement` among *sentences*, or else with the first sentence.
 
-        *shares* is False for a fault that must not join the incident of a shared cause.
+        *step* says what to do, and *since* when the trouble began. *shares* is False for a fault that must not join
+        the incident of a shared cause.
         """
         text, cause, version = self.cause() if shares else GroupCause()
-        first, *more = [sentence for sentence in sentences if sentence] or [""]
-        brief = Brief(
-            cause=f"{text} {first}".strip(), step=step, evidence=" ".join(more), is_only_group=len(self.job.groups) <= 1
-        )
+        revert_to = version.good if version and not self.reverted else None
+        brief = brief_of(sentences, cause, version, self.key[0], may_revert=revert_to is not None)
         return Finding(
             self.subject,
-            " ".join(filter(None, (text, *sentences))),
+            " ".join(filter(None, (text, *map(in_full, sentences)))),
             argument,
             self.job.owner.labels,
             cause,
@@ -100,9 +104,9 @@ class JobCase:
             evidence=replace(evidence, index=evidence.index or self.index, may_vanish=self.job.may_vanish),
             is_new_version=version is not None,
             names_cause=bool(text),
-            revert_to=version.good if version and not self.reverted else None,
+            revert_to=revert_to,
             has_logs=not shares or self.has_logs(),
-            brief=brief,
+            brief=replace(brief, step=step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1),
         )
 
     def has_logs(self) -> bool:
@@ -148,20 +152,25 @@ class GroupCase(JobCase):
         return streak.last.task if (streak := self.failures.worst_streak) else ""
 
     @property
-    def failure(self) -> str:
-        """A sentence about the last failure, if there was one."""
+    def failing_since(self) -> float:
+        """When the first failure that still counts happened, or 0."""
+        return min((streak.first_at for streak in self.failures.streaks.values()), default=0.0)
+
+    def failure(self, *, names_group: bool = False) -> Sentence:
+        """Return the last failure, or "". *names_group* is for an alert about a job with several groups."""
         streak = self.failures.worst_streak
         if not streak:
             return ""
         last = streak.last
-        reasons = (each.faults.reason_of(last) for each in self.timeline.allocations if last in each.faults.failures)
-        return f"Last failure of task {last.task}: {next(reasons, last.reason)}."
+        intro = f"Last failure of task {last.task}"
+        for allocation in self.timeline.allocations:
+            if last in allocation.faults.failures:
+                return task_failure(intro, last, allocation, self.timeline.spec, self.name if names_group else "")
+        return failure_statement(intro, last.reason, NO_ERROR)
 
-    @property
-    def unplaced(self) -> str:
-        """A sentence about a failed placement, if there was one."""
-        blocked = self.timeline.blocked
-        return f"Nomad cannot place group {self.name}: {blocked.reason:.300}. {self.room}".rstrip() if blocked else ""
+    def unplaced(self, *, names_group: bool = False) -> Sentence:
+        """Return why a placement has failed, or ""."""
+        return unplaced(f"Nomad cannot place group {self.name}", self.timeline, self.name if names_group else "")
 
     @property
     def room(self) -> str:
@@ -190,7 +199,7 @@ class GroupCase(JobCase):
         if streak and streak.last.reason.endswith(ABOUT_IMAGE) and counts.serving < counts.asked:
             texts.append(f"I{streak.last.reason[1:]}.")
         if version:
-            texts.append(f"Version {version.number} has never worked.")
+            texts.append(never_worked(version))
         return GroupCause(" ".join(texts), cause, version)
 
 

@@ -12,7 +12,6 @@ from telemetry.jobs.policies.durations import SHUTDOWN_SECONDS, SKEW_SECONDS
 from telemetry.jobs.policies.reboots import Break, reboot_behind, start_of_outage
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
-from telemetry.nomad.quoting import SCRIPT_FAILED
 
 
 def last_break(group: Group) -> Break | None:
@@ -73,7 +72,7 @@ def _docker_restart(timeline: Timeline, broken: Break, evidence: ClusterEvidence
 
 def _has_own_error(broken: Break) -> bool:
     """Return whether Nomad states an error that a changed variable only brings to light, such as a denied read."""
-    return any(allocation.faults.root_error not in {"", SCRIPT_FAILED} for allocation in broken.allocations)
+    return not all(allocation.faults.error.may_come_from_data for allocation in broken.allocations)
 
 
 def could_break(changed_at: float, broken_at: float) -> bool:

@@ -6,10 +6,18 @@ from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator, groups_of
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.policies.shortfall import is_renewed
-from telemetry.jobs.wording import missed_deadline
+from telemetry.jobs.statements import Sentence, Statement, in_full, stated
+from telemetry.jobs.wording import missed_deadline, wait_sentence
 from telemetry.nomad.job_bodies import NANOSECONDS
 
-_STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
+_STUCK: dict[str, Sentence] = {
+    "paused": Statement("It is paused.", "The deployment is paused.", "Resume the deployment, or fail it."),
+    "promotion": Statement(
+        "The canaries are healthy and are waiting to be promoted.",
+        "The canaries are healthy and are waiting to be promoted.",
+        "Promote the deployment, or fail it.",
+    ),
+}
 
 
 def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
@@ -21,14 +29,30 @@ def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     is_reported = all(progress.at <= each.group.reported_at for each in groups)
     if record is None and is_repaired and is_reported:
         return None
-    failure = max((each.failure for each in groups), default="")
-    unplaced = max((each.unplaced for each in groups), default="")
     began_at = progress.deployment.CreateTime / NANOSECONDS
     too_slow = max((missed_deadline(each.timeline, began_at) for each in groups), default="")
     evidence = AlertEvidence(index=progress.deployment.JobSpecModifyIndex)
     return case.found(
-        "Nomad has marked the deployment as failed.", failure or too_slow, unplaced, case.reverted, evidence=evidence
+        "Nomad has marked the deployment as failed.",
+        _failure(case) or stated(too_slow),
+        *_unplaced(case),
+        case.reverted,
+        since=min(filter(None, (progress.at, *(each.failing_since for each in groups))), default=0.0),
+        evidence=evidence,
     )
+
+
+def _failure(case: JobCase) -> Sentence:
+    groups = groups_of(case)
+    return max((each.failure(names_group=len(groups) > 1) for each in groups), key=in_full, default="")
+
+
+def _unplaced(case: JobCase) -> tuple[Sentence, ...]:
+    groups = groups_of(case)
+    for group in groups:
+        if sentence := group.unplaced(names_group=len(groups) > 1):
+            return sentence, group.room
+    return ()
 
 
 def _is_deployed_again(case: JobCase, record: AlertRecord) -> bool | Ending:
@@ -47,9 +71,11 @@ def _stuck(case: JobCase, _: AlertRecord | None) -> Finding | None:
     seconds = case.moment.now - progress.at
     if seconds <= case.moment.thresholds.number(alerts.DEPLOYMENT_STUCK, threshold):
         return None
-    unplaced = next((each.unplaced for each in groups_of(case) if each.unplaced), "")
+    wait = next(filter(None, (wait_sentence(each.timeline) for each in groups_of(case))), "")
     text = f"The deployment has made no progress for {over(seconds)}."
-    return case.found(text, _STUCK.get(progress.status, ""), unplaced)
+    return case.found(
+        text, _STUCK.get(progress.status, ""), *_unplaced(case), _failure(case) or wait, since=progress.at
+    )
 
 
 def _has_progressed(case: JobCase, record: AlertRecord) -> bool | Ending:

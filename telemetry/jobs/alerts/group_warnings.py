@@ -10,10 +10,14 @@ from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import GroupCase, Moment, WarningEvaluator
 from telemetry.jobs.policies import shortfall
-from telemetry.jobs.policies.durations import OOM_SECONDS, TEMPLATE_LOOP_SECONDS, WELL_SECONDS
+from telemetry.jobs.policies.durations import OOM_SECONDS, WELL_SECONDS
+from telemetry.jobs.policies.failures import Loop
+from telemetry.jobs.statements import MORE_MEMORY, Sentence, Statement, first_line, stated, unless_only
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
-from telemetry.jobs.wording import not_replaced, templates_of, wait_of
+from telemetry.jobs.wording import not_replaced, templates_of, wait_sentence
+from telemetry.nomad.diagnosis import BY_VAULT
 from telemetry.nomad.job_bodies import NANOSECONDS
+from telemetry.nomad.task_errors import memory_limit_of
 from telemetry.shared.durations import duration_in_words
 
 _CHECKS = "/checks"
@@ -56,7 +60,14 @@ def _sidecar_down(case: GroupCase, record: AlertRecord | None) -> Finding | None
     affected = (each for each in case.timeline.allocations if each.runs and each.tasks.dead_sidecars)
     task = min(dead)
     text = f"Sidecar {task} is not running. Allocations affected: {dead[task]}."
-    return case.found(text, case.failure, argument=task, evidence=_slots_of(affected, record), may_open=not is_reported)
+    return case.found(
+        text,
+        case.failure(),
+        since=case.failing_since,
+        argument=task,
+        evidence=_slots_of(affected, record),
+        may_open=not is_reported,
+    )
 
 
 def _service_failing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
@@ -64,7 +75,7 @@ def _service_failing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     if not services:
         return None
     text = f"The health checks for service {services[0]:.300} are failing on every allocation."
-    return case.found(text, argument=case.failed_task, evidence=AlertEvidence(tuple(services)))
+    return case.found(stated(text), case.failure(), argument=case.failed_task, evidence=AlertEvidence(tuple(services)))
 
 
 def _service_passes(case: GroupCase, record: AlertRecord) -> bool:
@@ -78,8 +89,9 @@ def _disconnected(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     names = sorted(allocation.id for allocation in case.timeline.allocations if allocation.is_disconnected)
     no_replacement = not_replaced(case.timeline)
     return case.found(
-        no_replacement,
+        stated(no_replacement),
         f"Allocations on disconnected clients: {len(names)}.",
+        since=min(case.timeline.disconnected_at, case.moment.now),
         evidence=AlertEvidence(tuple(names[:NAMES_MAX])),
         # The message of the client's incident only lists the job, and would hide that it needs a person.
         shares=not no_replacement,
@@ -99,16 +111,36 @@ def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | Non
         last_at = max(streak.last.seconds for streak in looping.values())
         evidence = AlertEvidence(tuple(sorted(looping)[:NAMES_MAX]), at=last_at)
         text = f"An allocation failed at least {most} times in a row."
-        return case.found(text, case.failure, case.reverted, argument=case.failed_task, evidence=evidence)
-    loop = case.failures.loop
+        return case.found(
+            text, case.failure(), case.reverted, since=case.failing_since, argument=case.failed_task, evidence=evidence
+        )
+    loop = case.failures.lasting_loop
+    if loop is not None and loop.last_at < case.group.status.recovered_at:
+        loop = None  # The page has reported it.
+    if record is not None and loop is None:
+        # A new process sees only the last two restarts.
+        loop = case.failures.loop or min(case.failures.slow_loops.values(), default=None)
     if loop is None:
         return None
-    is_long = loop.last_at - loop.first_at >= TEMPLATE_LOOP_SECONDS
-    is_reported_by_page = loop.last_at < case.group.status.recovered_at
-    if record or (is_long and not is_reported_by_page):
-        text = f"Template {templates_of(case.timeline.spec, loop.task)} keeps restarting task {loop.task}."
-        return case.found(text, argument=loop.task)
-    return None
+    return case.found(_restart_loop(case, loop), since=loop.first_at, argument=loop.task)
+
+
+def _restart_loop(case: GroupCase, loop: Loop) -> Statement:
+    spec = case.timeline.spec
+    count = f"{loop.restarts} times in {duration_in_words(loop.seconds)}"
+    task = unless_only(loop.task, spec)
+    if loop.is_by_template:
+        templates = templates_of(spec, loop.task)
+        return Statement(
+            full=f"Template {templates} keeps restarting task {loop.task}.",
+            short=first_line(f"restarted by template {templates}, {count}", task=task),
+            step="Find the value that keeps changing in the template.",
+        )
+    return Statement(
+        full=f"Task {loop.task} was {loop.reason}, {count}.",
+        short=first_line(f"{loop.reason}, {count}", task=task),
+        step="Check the token lifetimes of the task's Vault role." if loop.reason == BY_VAULT else "",
+    )
 
 
 def _runs_steadily(case: GroupCase, record: AlertRecord) -> bool:
@@ -118,8 +150,8 @@ def _runs_steadily(case: GroupCase, record: AlertRecord) -> bool:
         return not case.failures.streaks and _is_whole(case)
     if not slots.isdisjoint(case.failures.streaks):
         return False
-    if case.group.status.recovered_at > record.evidence.at and _is_whole(case):
-        return True  # The page has ended, and has reported these failures.
+    if max(case.group.status.recovered_at, case.group.fixed_at) > record.evidence.at and _is_whole(case):
+        return True  # A revert has fixed these failures, or the page that reported them has ended.
     wanted = [allocation for allocation in case.timeline.wanted if allocation.slot in slots]
     are_well = all(each.serves and case.moment.now - each.started_at >= WELL_SECONDS for each in wanted)
     are_filled = {allocation.slot for allocation in wanted} == slots
@@ -137,7 +169,28 @@ def _out_of_memory(case: GroupCase, record: AlertRecord | None) -> Finding | Non
     if record is None and max(kills) <= case.group.reported_at:
         return None
     text = f"Tasks killed at their memory limit within an hour: {len(kills)}."
-    return case.found(text, argument=case.failed_task, evidence=AlertEvidence(at=max(kills)), shares=False)
+    evidence = AlertEvidence(at=max(kills))
+    return case.found(
+        text, _last_kill(case), since=min(kills), argument=case.failed_task, evidence=evidence, shares=False
+    )
+
+
+def _last_kill(case: GroupCase) -> Sentence:
+    timeline = case.timeline
+    kills = [
+        (failure, each.version)
+        for each in timeline.allocations
+        for failure in each.faults.failures
+        if failure.is_out_of_memory
+    ]
+    if not kills:
+        return ""
+    kill, number = max(kills)
+    version = timeline.version_numbered(number)
+    limit = memory_limit_of(version.spec.task(kill.task) if version else None)
+    text = f"killed at its memory limit of {limit}" if limit else "killed at its memory limit"
+    short = first_line(text, task=unless_only(kill.task, timeline.spec))
+    return Statement(f"Task {kill.task} was {text}.", short, MORE_MEMORY)
 
 
 def _has_enough_memory(case: GroupCase, record: AlertRecord) -> bool:
@@ -150,14 +203,14 @@ def _not_starting(case: GroupCase, record: AlertRecord | None) -> Finding | None
     seconds = case.pending_seconds
     if seconds <= case.moment.thresholds.number(alerts.NOT_STARTING, "patience"):
         return None
-    sentences = [
+    sentences: list[Sentence] = [
         f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started.",
-        wait_of(case.timeline),
+        wait_sentence(case.timeline),
     ]
     if case.job.lacks_secrets:
         sentences.append("One of the job's tasks cannot get its secrets from Vault.")
     evidence = _slots_of(shortfall.unstarted(case.timeline, case.failures), record)
-    return case.found(*sentences, argument=case.failed_task, evidence=evidence)
+    return case.found(*sentences, since=case.moment.now - seconds, argument=case.failed_task, evidence=evidence)
 
 
 def _has_started(case: GroupCase, _: AlertRecord) -> bool:
@@ -180,16 +233,19 @@ def _missing(case: GroupCase) -> Finding | None:
         count = timeline.blocked.allocations
     if not count:
         return None
-    text = f"Missing allocations: {count}."
+    sentences: list[Sentence] = [f"Missing allocations: {count}."]
     if timeline.unusable:
-        text = f"Missing or unusable allocations: {count}. {min(timeline.unusable.values())}"
+        reason = min(timeline.unusable.values())
+        sentences = [f"Missing or unusable allocations: {count}.", stated(reason)]
     names = set(timeline.placement.failed_on)
     for allocation in timeline.unusable:
         names.add(CATALOG if allocation in timeline.unregistered else _CHECKS)
     return case.found(
-        text,
-        case.unplaced,
-        case.failure,
+        *sentences,
+        case.unplaced(),
+        case.room,
+        case.failure(),
+        since=case.failing_since,
         argument=case.failed_task,
         evidence=AlertEvidence(tuple(sorted(names))),
         may_open=case.moment.schedules and not _is_reported_with_clients(case),
@@ -217,7 +273,9 @@ def _at_maximum(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     since = case.timeline.at_maximum_since
     if since is None or case.moment.now - since <= case.moment.thresholds.number(alerts.AT_MAXIMUM, "patience"):
         return None
-    return case.found(f"The group has been at its maximum count for {over(case.moment.now - since)}.", shares=False)
+    return case.found(
+        f"The group has been at its maximum count for {over(case.moment.now - since)}.", since=since, shares=False
+    )
 
 
 def _is_below_maximum(case: GroupCase, _: AlertRecord) -> bool:
@@ -225,7 +283,7 @@ def _is_below_maximum(case: GroupCase, _: AlertRecord) -> bool:
 
 
 def _variables_of(case: GroupCase) -> list[Variable]:
-    return [Variable(case.key[0], path) for template in case.group.spec.templates for path in template.variables]
+    return [Variable(case.key[0], path) for path in case.group.spec.required_variables(case.key[0])]
 
 
 def _cannot_restart(case: GroupCase, _: AlertRecord | None) -> Finding | None:
@@ -234,9 +292,14 @@ def _cannot_restart(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     if not missing:
         return None
     namespace, path = min(missing)
-    text = f"A template needs the variable {path}, which does not exist."
+    block = case.group.spec.required_variables(namespace)[path]
+    statement = Statement(
+        full=f"A {block} needs the variable {path}, which does not exist.",
+        short=f"Variable {path} does not exist, and a {block} needs it.",
+        step="Restore the variable before a task restarts.",
+    )
     is_running = case.job.is_deployed and case.timeline.counts.serving > 0 and not case.timeline.counts.pending
-    finding = case.found(text, shares=False, may_open=is_running)
+    finding = case.found(statement, shares=False, may_open=is_running)
     return replace(finding, cause=Cause(CauseKind.NO_VARIABLE, path, namespace=namespace))
 
 

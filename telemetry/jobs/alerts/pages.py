@@ -4,8 +4,6 @@ import math
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-import msgspec
-
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.incidents import Candidate
@@ -21,7 +19,7 @@ from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.timeline.model import CATALOG, Timeline
-from telemetry.jobs.wording import missed_deadline, outage_text
+from telemetry.jobs.wording import missed_deadline, outage_sentences
 from telemetry.metrics.registry import Sampled
 
 
@@ -82,18 +80,18 @@ def _new_page(case: GroupCase, cause: Cause | None) -> Finding:
     group = case.group
     now = case.moment.now
     finding = case.found(
-        outage_text(case.timeline, group.status, cause),
+        *outage_sentences(case.timeline, group.status, cause),
         case.room,
         missed_deadline(case.timeline, group.status.stopped_at),
         case.reverted,
+        since=group.status.stopped_at,
         argument=case.failed_task,
         evidence=_evidence(case.timeline.broken_services),
         may_open=may_open_page(group.status, group.situation(now)),
     )
     # The store sees a booting group as pending. Otherwise its wait would look like a recovery to the relay.
     for_seconds = math.inf if group.status.state is GroupState.BOOTING else group.down_after_seconds
-    brief = msgspec.structs.replace(finding.brief, since=group.status.stopped_at)
-    return replace(finding, age_seconds=now - _start(group), extra_for_seconds=for_seconds, brief=brief)
+    return replace(finding, age_seconds=now - _start(group), extra_for_seconds=for_seconds)
 
 
 def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:

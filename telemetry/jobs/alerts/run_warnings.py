@@ -8,6 +8,7 @@ from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.attempts import FailedRun
 from telemetry.jobs.runs import STEADY_RUNS, Runs
+from telemetry.jobs.statements import Sentence, Statement, failure_statement, first_line, unless_only
 from telemetry.shared.durations import duration_in_words
 
 
@@ -27,32 +28,45 @@ def _until_success(case: JobCase, record: AlertRecord | None) -> Finding | None:
     return case.found(evidence=AlertEvidence(at=record.evidence.at or record.opened_at), shares=False)
 
 
-def _failure(case: JobCase, text: str, run: FailedRun, at: float) -> Finding:
-    expires_at = 0.0 if _runs(case).is_scheduled else at + RETENTION_SECONDS
-    return case.found(text, argument=run.job, evidence=AlertEvidence(at=at, expires_at=expires_at), shares=False)
+def _failure(case: JobCase, intro: str, run: FailedRun, at: float, *, before: str = "", after: str = "") -> Finding:
+    """Return the finding about a failed *run*. Its reason follows *intro*, between the sentences *before* and *after*."""
+    runs = _runs(case)
+    error = runs.error_behind(run)
+    statement = failure_statement(
+        intro,
+        run.reason,
+        error.details,
+        task=unless_only(error.task, runs.specs.get(run.group)),
+        client=error.client,
+        group=run.group if len(runs.specs) > 1 else "",
+    )
+    evidence = AlertEvidence(at=at, expires_at=0.0 if runs.is_scheduled else at + RETENTION_SECONDS)
+    return case.found(
+        before, statement, after, since=error.first_at or at, argument=run.job, evidence=evidence, shares=False
+    )
 
 
 def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     runs = _runs(case)
     count, run = runs.retries()
     if count > case.moment.thresholds.number(alerts.RUN_FAILED, "failures"):
-        text = (
-            f"Run {run.job} has failed at least {count} times in group {run.group}: {run.reason}. Nomad keeps trying."
-        )
+        intro = f"Run {run.job} has failed at least {count} times in group {run.group}"
         # Whole minutes, because each change of the evidence is saved.
-        return _failure(case, text, run, case.moment.now // 60 * 60)
+        return _failure(case, intro, run, case.moment.now // 60 * 60, after="Nomad keeps trying.")
     is_flapping = runs.is_scheduled and runs.is_flapping
     if runs.last_failed or (runs.is_dispatched and runs.failed) or (is_flapping and record):
         run = runs.last_failure
-        text = f"Run {run.job} failed in group {run.group}: {run.reason}. Nomad will not retry it."
-        if is_flapping:
-            text = f"{FLAPPING} This alert ends after {STEADY_RUNS} successful runs in a row. {text}"
-        return _failure(case, text, run, runs.failed_at)
+        intro = f"Run {run.job} failed in group {run.group}"
+        note = f"{FLAPPING} This alert ends after {STEADY_RUNS} successful runs in a row." if is_flapping else ""
+        return _failure(case, intro, run, runs.failed_at, before=note, after="Nomad will not retry it.")
     return _until_success(case, record)
 
 
-def _waiting(runs: Runs) -> str:
-    return f"Nomad has not started {wait.job}: {wait.reason}." if (wait := runs.timing.wait) else ""
+def _waiting(runs: Runs) -> Sentence:
+    wait = runs.timing.wait
+    if wait is None:
+        return ""
+    return Statement(f"Nomad has not started {wait.job}: {wait.reason}.", first_line(wait.event or wait.reason))
 
 
 def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
@@ -60,7 +74,8 @@ def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     if runs.timing.late <= case.moment.thresholds.number(alerts.RUN_MISSED, "patience"):
         return _until_success(case, record)
     text = f"The job should have started {over(runs.timing.late)} ago."
-    return case.found(text, _waiting(runs), evidence=AlertEvidence(at=round(now - runs.timing.late)), shares=False)
+    due_at = round(now - runs.timing.late)
+    return case.found(text, _waiting(runs), since=due_at, evidence=AlertEvidence(at=due_at), shares=False)
 
 
 def _is_on_time(case: JobCase, record: AlertRecord) -> bool | Ending:
@@ -73,7 +88,7 @@ def _not_starting(case: JobCase, _: AlertRecord | None) -> Finding | None:
     if wait is None or now - wait.since <= case.moment.thresholds.number(alerts.RUN_NOT_STARTING, "patience"):
         return None
     text = f"The run has waited for {over(now - wait.since)}."
-    return case.found(text, _waiting(runs), argument=wait.job, shares=False)
+    return case.found(text, _waiting(runs), since=wait.since, argument=wait.job, shares=False)
 
 
 def _has_started(case: JobCase, record: AlertRecord) -> bool:
@@ -105,7 +120,8 @@ def _blocking(case: JobCase, record: AlertRecord | None) -> Finding | None:
         has_limit and not record
     ):
         return None
-    return case.found(f"Nomad has skipped every scheduled run for {over(runs.timing.blocked)}.", shares=False)
+    text = f"Nomad has skipped every scheduled run for {over(runs.timing.blocked)}."
+    return case.found(text, since=case.moment.now - runs.timing.blocked, shares=False)
 
 
 def _has_finished(case: JobCase, record: AlertRecord) -> bool:

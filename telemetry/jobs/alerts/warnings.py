@@ -21,6 +21,7 @@ from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.group_warnings import OF_GROUPS
 from telemetry.jobs.alerts.run_warnings import OF_RUNS
+from telemetry.jobs.policies.durations import SKEW_SECONDS, WELL_SECONDS
 
 _PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
 GENERAL = (
@@ -78,6 +79,15 @@ def evaluate_warnings(
 
     secrets = [*_secrets(unhealthy, register, alert_store)]
     alert_store.evaluate({alerts.SECRETS_UNAVAILABLE: secrets}, moment.now, is_complete=is_complete)
+
+
+def follow_crash_loops(register: Register, moment: Moment, alert_store: AlertStore) -> None:
+    """Tell each group about a crash loop that a peer or an earlier process saw end, so that it opens no second warning."""
+    for record in alert_store.ended(alerts.CRASH_LOOPING, moment.now - WELL_SECONDS):
+        if record.ending is Ending.RECOVERED and record.evidence.at:
+            case = register.fate(record, moment)
+            if isinstance(case, GroupCase):
+                case.group.fixed_at = max(case.group.fixed_at, record.evidence.at + SKEW_SECONDS)
 
 
 def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Sequence[JobCase]]:
@@ -222,7 +232,7 @@ def _faults(case: JobCase) -> dict[AlertDefinition, str]:
         return faults
     failures = case.failures
     failing = f"{case.name} fails"
-    if failures.streaks or failures.loops:
+    if failures.streaks or failures.loop:
         faults[alerts.CRASH_LOOPING] = failing
     if failures.oom_kills:
         faults[alerts.OUT_OF_MEMORY] = f"{case.name} lacks memory"

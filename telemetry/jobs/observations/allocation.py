@@ -48,6 +48,8 @@ class Tasks(NamedTuple):
     """Whether every main task has started at least once."""
     waiting: str = ""
     """Which main task does not run, as a sentence."""
+    missing: str = ""
+    """Nomad's filtered words about the data for which that task waits."""
     waits_for_vault: bool = False
     blocked_at: float = OPEN
     """Since when a task has been waiting for a value that somebody must write."""

@@ -208,7 +208,8 @@ class Observations:
             return
         if body.JobVersion is not None:
             known = replace(known, version=body.JobVersion)
-        self._put(updates.reported(known, body, self.versions.roles(known.version)))
+        version = self.versions.find(known.version) or self.versions.current
+        self._put(updates.reported(known, body, self.versions.roles(known.version), version.spec))
 
     def record_collection(self, allocation: str, now: float) -> None:
         """Record that Nomad has garbage-collected an allocation."""

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, cause_in, symptom_in
 from telemetry.jobs.intervals import OPEN, Interval, union
-from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure, Kind, diagnose
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
-from telemetry.nomad.quoting import root_error
+from telemetry.nomad.diagnosis import BY_PERSON, BY_TEMPLATE, Failure, Kind, diagnose
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskGroup, TaskState, seconds_of
+from telemetry.nomad.task_errors import NO_ERROR, TaskError, error_of
 
 EVENTS_KEPT = 10
 HISTORY_MAX = 30
@@ -21,7 +21,7 @@ _ENDING_EVENTS = frozenset({"Terminated", "Killed", "Restarting", "Not Restartin
 
 
 class Restart(NamedTuple):
-    """A restart that an operator or a template requested."""
+    """A restart that a person, a template or a new token requested."""
 
     at: float
     task: str
@@ -32,6 +32,11 @@ class Restart(NamedTuple):
     def is_by_template(self) -> bool:
         """Whether a template requested it."""
         return self.reason == BY_TEMPLATE
+
+    @property
+    def is_by_person(self) -> bool:
+        """Whether it was requested through Nomad's API."""
+        return self.reason == BY_PERSON
 
 
 class Faults(NamedTuple):
@@ -45,13 +50,12 @@ class Faults(NamedTuple):
     """The last cause in its events that other jobs can share."""
     symptom: Cause | None = None
     """What Nomad says about its last failure."""
-    root_error: str = ""
-    """The well-known error behind the last of *failures*, such as "permission denied"."""
+    error: TaskError = NO_ERROR
+    """The details of the last of *failures*."""
 
-    def reason_of(self, failure: Failure) -> str:
-        """Return the reason of *failure*, with its root error if that is known."""
-        is_known = self.root_error and self.failures[-1] == failure
-        return f"{failure.reason} ({self.root_error})" if is_known else failure.reason
+    def error_of(self, failure: Failure) -> TaskError:
+        """Return the details of *failure*. Only those of the last failure are kept."""
+        return self.error if self.failures[-1] == failure else NO_ERROR
 
 
 NO_FAULTS = Faults()
@@ -64,7 +68,7 @@ class _Edge(NamedTuple):
     is_start: bool
 
 
-def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role]) -> Faults:
+def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role], spec: TaskGroup) -> Faults:
     """Return the *known* faults together with those in a newer state of the allocation."""
     diagnosed = diagnose(allocation)
     if not diagnosed and not known.ended_by:
@@ -74,14 +78,14 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
     cause = known.cause
     ended_by = ""
     last = next((fault for fault in reversed(diagnosed) if fault.task), None)
-    error = known.root_error
+    error = known.error
     for fault in diagnosed:
         key = fault.counted_at, fault.task
         # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
         if fault.counted_at and key not in failures:
             failures[key] = Failure(fault.counted_at, fault.task, fault.reason)
             if key == max(failures):
-                error = root_error(fault.message)
+                error = error_of(fault, spec)
         if fault.kind is Kind.RESTART:
             restarts.add(Restart(fault.at, fault.task, fault.reason, is_of_main_task=fault.task not in roles))
         if not fault.task:
@@ -93,7 +97,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         ended_by=ended_by,
         cause=cause,
         symptom=symptom_in(last) if last else known.symptom,
-        root_error=error,
+        error=error,
     )
 
 

@@ -21,11 +21,14 @@ from telemetry.jobs.observations.tasks import (
     with_pauses,
 )
 from telemetry.nomad.diagnosis import waiting
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskState, seconds_of
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskGroup, TaskState, seconds_of
+from telemetry.nomad.task_errors import quote_of
 
 
-def reported(known: ObservedAllocation, body: Allocation, roles: Mapping[str, Role]) -> ObservedAllocation:
-    """Apply a newer state from Nomad. *roles* has the tasks with a `lifecycle`."""
+def reported(
+    known: ObservedAllocation, body: Allocation, roles: Mapping[str, Role], spec: TaskGroup
+) -> ObservedAllocation:
+    """Apply a newer state from Nomad. *roles* has the tasks with a `lifecycle`, and *spec* is the group that it runs."""
     found = replace(known, modified_index=body.ModifyIndex, replacement=body.NextAllocation or "")
     if known.end.is_collected:
         found = replace(found, end=known.end._replace(is_collected=False, has_vanished=False))
@@ -40,12 +43,12 @@ def reported(known: ObservedAllocation, body: Allocation, roles: Mapping[str, Ro
         is_rescheduled=body.RescheduleTracker is not None,
         is_migrated=body.DesiredTransition is not None and bool(body.DesiredTransition.Migrate),
         is_canary=body.DeploymentStatus is not None and body.DeploymentStatus.Canary,
-        faults=faults_after(known.faults, body, roles),
+        faults=faults_after(known.faults, body, roles, spec),
     )
     found = _with_status(found, body)
     found = _with_health(found, body)
     main_tasks = {task: state for task, state in (body.TaskStates or {}).items() if task not in roles}
-    found = replace(found, tasks=_tasks(found, body, main_tasks, roles))
+    found = replace(found, tasks=_tasks(found, body, main_tasks, roles, spec))
     ended_at = found.changed_at
     # The tasks of a disconnected client may have run long after its last heartbeat, so that loss is not backdated.
     if found.client_status == "lost" and known.client_status != "unknown":
@@ -165,7 +168,11 @@ def _with_health(known: ObservedAllocation, body: Allocation) -> ObservedAllocat
 
 
 def _tasks(
-    known: ObservedAllocation, body: Allocation, main_tasks: Mapping[str, TaskState], roles: Mapping[str, Role]
+    known: ObservedAllocation,
+    body: Allocation,
+    main_tasks: Mapping[str, TaskState],
+    roles: Mapping[str, Role],
+    spec: TaskGroup,
 ) -> Tasks:
     runs = dict(known.tasks.runs)
     forgotten_until = known.tasks.forgotten_until
@@ -183,6 +190,7 @@ def _tasks(
         are_set_up=any(map(_is_set_up, (body.TaskStates or {}).values())),
         have_started=bool(main_tasks) and all(seconds_of(state.StartedAt) for state in main_tasks.values()),
         waiting=wait.reason if wait else "",
+        missing=quote_of(wait.message, body, spec) if wait and wait.message else "",
         waits_for_vault=wait is not None and wait.is_about_vault,
         blocked_at=min(known.tasks.blocked_at, wait.at) if wait and wait.is_blocked else OPEN,
         dead_sidecars=dead_sidecars(body, roles, known.faults),

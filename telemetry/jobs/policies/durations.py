@@ -41,6 +41,14 @@ LOOP_GAP_SECONDS = 90.0
 """Restarts by a template form a loop if they are at most this far apart. That includes data that changes every minute."""
 TEMPLATE_LOOP_SECONDS = 300.0
 """Such a loop warns after this long. A few restarts are normal while a service that the template reads is deployed."""
+SLOW_TEMPLATE_LOOP_SECONDS = 1_200.0
+"""Restarts by a template that are up to `WELL_SECONDS` apart warn after this long. That outlasts a slow deployment."""
+LOOP_RESTARTS = 4
+"""Other restarts that are up to `WELL_SECONDS` apart warn at this count. No deployment explains a new token."""
+REVERTED_SECONDS = 80.0
+"""After a revert, a run this long resets the count. It outlasts a crash after a minute, and ends the warning in 100 s."""
+REVERTED_MARGIN = 1.25
+"""That run must also be this many times as long as the longest run that failed."""
 OOM_SECONDS = 3_600.0
 """An out-of-memory kill counts this long, because a leak needs time to fill the memory again."""
 REPLACED_SECONDS = 300.0

@@ -1,4 +1,4 @@
-"""The recent failures of a group that the warnings count: crash loops, template loops and out-of-memory kills. Pure."""
+"""The recent failures of a group that the warnings count: crash loops, restart loops and out-of-memory kills. Pure."""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
@@ -6,9 +6,17 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from telemetry.jobs.intervals import Interval, without
-from telemetry.jobs.policies.durations import LOOP_GAP_SECONDS, OOM_SECONDS, WELL_SECONDS
+from telemetry.jobs.observations.tasks import Restart
+from telemetry.jobs.policies.durations import (
+    LOOP_GAP_SECONDS,
+    LOOP_RESTARTS,
+    OOM_SECONDS,
+    SLOW_TEMPLATE_LOOP_SECONDS,
+    TEMPLATE_LOOP_SECONDS,
+    WELL_SECONDS,
+)
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
-from telemetry.nomad.diagnosis import Failure
+from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure
 
 
 @dataclass(slots=True)
@@ -17,14 +25,35 @@ class Streak:
 
     failed: int
     last: Failure
+    first_at: float = 0.0
 
 
 class Loop(NamedTuple):
-    """Restarts of a task by its templates, each soon after the last."""
+    """Restarts of a task that no person requested, each soon after the last."""
 
     first_at: float
     last_at: float
     task: str
+    reason: str = BY_TEMPLATE
+    restarts: int = 1
+
+    @property
+    def seconds(self) -> float:
+        """The time from its first to its last restart."""
+        return self.last_at - self.first_at
+
+    @property
+    def is_by_template(self) -> bool:
+        """Whether templates requested the restarts."""
+        return self.reason == BY_TEMPLATE
+
+
+class LoopKey(NamedTuple):
+    """Tasks that each restart once, or a token and the template that follows it, make no loop."""
+
+    allocation: str
+    task: str
+    reason: str
 
 
 class Failures(NamedTuple):
@@ -33,8 +62,10 @@ class Failures(NamedTuple):
     streaks: Mapping[str, Streak] = {}
     """By slot."""
     loops: Mapping[str, Loop] = {}
-    """By allocation."""
+    """The restarts by templates that are up to `LOOP_GAP_SECONDS` apart, by allocation."""
     oom_kills: Sequence[float] = ()
+    slow_loops: Mapping[LoopKey, Loop] = {}
+    """The restarts that are up to `WELL_SECONDS` apart."""
 
     @property
     def worst_streak(self) -> Streak | None:
@@ -43,26 +74,43 @@ class Failures(NamedTuple):
 
     @property
     def loop(self) -> Loop | None:
-        """The loop that began first."""
-        return min(self.loops.values(), default=None)
+        """The loop that began first. A few slow restarts by a template are normal, and do not count."""
+        slow = (loop for loop in self.slow_loops.values() if not loop.is_by_template or _is_lasting(loop))
+        return min((*self.loops.values(), *slow), default=None)
+
+    @property
+    def lasting_loop(self) -> Loop | None:
+        """The first loop that is long enough for a warning."""
+        fast = (loop for loop in self.loops.values() if loop.seconds >= TEMPLATE_LOOP_SECONDS)
+        return min((*fast, *filter(_is_lasting, self.slow_loops.values())), default=None)
+
+
+def _is_lasting(slow: Loop) -> bool:
+    return slow.seconds >= SLOW_TEMPLATE_LOOP_SECONDS if slow.is_by_template else slow.restarts >= LOOP_RESTARTS
 
 
 NO_FAILURES = Failures()
 
 
 def failures_of(timeline: Timeline, last: Failures, *, reported_until: float, now: float) -> Failures:
-    """Return the failures that count *now*. A page has reported those before *reported_until*."""
+    """Return the failures that count *now*. An alert that has ended has reported those before *reported_until*."""
     if not any(each.faults.failures or each.faults.restarts for each in timeline.allocations):
         return NO_FAILURES
     loops = {}
+    slow_loops = {}
     for allocation in timeline.wanted:
-        if loop := _loop(allocation, last.loops.get(allocation.id), now):
+        by_template = [restart for restart in allocation.faults.restarts if restart.is_by_template]
+        if loop := _loop(by_template, last.loops.get(allocation.id), LOOP_GAP_SECONDS, now):
             loops[allocation.id] = loop
+        for key, restarts in _automatic_restarts(allocation).items():
+            if loop := _loop(restarts, last.slow_loops.get(key), WELL_SECONDS, now):
+                slow_loops[key] = loop
     all_failures = (failure for allocation in timeline.allocations for failure in allocation.faults.failures)
     kills = (failure.seconds for failure in all_failures if failure.is_out_of_memory)
     return Failures(
         streaks=_streaks(timeline, reported_until, now) if timeline.spec.Count else {},
         loops=loops,
+        slow_loops=slow_loops,
         oom_kills=tuple(at for at in kills if now - at < OOM_SECONDS),
     )
 
@@ -98,24 +146,32 @@ def _last_well_at(slot: Sequence[ObservedAllocation], now: float) -> float:
 def _streak(slot: Sequence[ObservedAllocation], since: float) -> Streak | None:
     """Count each allocation's task that failed most often. Four tasks that each end once are one failure."""
     count = 0
+    earliest = []
     latest = []
     for allocation in slot:
         recent = [failure for failure in allocation.faults.failures if failure.seconds >= since]
         if recent:
             count += max(Counter(failure.task for failure in recent).values())
+            earliest.append(recent[0].seconds)
             latest.append(recent[-1])
-    return Streak(count, max(latest)) if count else None
+    return Streak(count, max(latest), min(earliest)) if count else None
 
 
-def _loop(allocation: ObservedAllocation, loop: Loop | None, now: float) -> Loop | None:
-    """Continue the known *loop*, which may have begun before the oldest restart on the timeline."""
+def _automatic_restarts(allocation: ObservedAllocation) -> dict[LoopKey, list[Restart]]:
+    found = defaultdict(list)
     for restart in allocation.faults.restarts:
-        if not restart.is_by_template:
-            continue
-        if loop is None or restart.at - loop.last_at > LOOP_GAP_SECONDS:
-            loop = Loop(restart.at, restart.at, restart.task)
+        if not restart.is_by_person:
+            found[LoopKey(allocation.id, restart.task, restart.reason)].append(restart)
+    return found
+
+
+def _loop(restarts: Sequence[Restart], loop: Loop | None, gap_seconds: float, now: float) -> Loop | None:
+    """Continue the known *loop*, which may have begun before the oldest restart on the timeline."""
+    for restart in restarts:
+        if loop is None or restart.at - loop.last_at > gap_seconds:
+            loop = Loop(restart.at, restart.at, restart.task, restart.reason)
         elif restart.at > loop.last_at:
-            loop = Loop(loop.first_at, restart.at, restart.task)
-    if loop is None or loop.first_at == loop.last_at or now - loop.last_at > LOOP_GAP_SECONDS:
+            loop = Loop(loop.first_at, restart.at, restart.task, restart.reason, loop.restarts + 1)
+    if loop is None or loop.first_at == loop.last_at or now - loop.last_at > gap_seconds:
         return None
     return loop

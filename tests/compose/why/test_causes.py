@@ -10,7 +10,8 @@ from compose.inspection.why.job import explain
 from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.groups import Group
-from telemetry.jobs.wording import outage_text
+from telemetry.jobs.statements import in_full
+from telemetry.jobs.wording import outage_sentences
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Check, Evaluation, Reschedules, Service, Task, TaskLifecycle, Transition
@@ -268,7 +269,7 @@ def page(*allocations):
 
 
 def cause_in_page(group):
-    return outage_text(group.timeline, group.status)
+    return " ".join(map(in_full, outage_sentences(group.timeline, group.status)))
 
 
 def restarted(ago, message):
@@ -290,14 +291,14 @@ LOOP = [
         ([event("Template", 60, "Missing: kv.block(hunter2)")], "pending", "missing variable or secret", "a template"),
         ([*restarted(60, "healthcheck: hunter2")[:2], COUNTED], "pending", "failing check", "check_restart, because a check failed"),
         ([*restarted(60, 'healthcheck: check "ready" unhealthy hunter2')[:2], COUNTED], "pending", "failing check", "check ready failed"),
-        ([event("Driver Failure", 60, 'binary "/hunter2" could not be found'), COUNTED], "pending", "failed start", "(executable file not found)"),
-        ([event("Driver Failure", 60, "file hunter2 not found under path /a"), COUNTED], "pending", "failed start", "(executable file not found)"),
+        ([event("Driver Failure", 60, 'binary "/hunter2" could not be found'), COUNTED], "pending", "failed start", "(binary … could not be found)"),
+        ([event("Driver Failure", 60, "file hunter2 not found under path /a"), COUNTED], "pending", "failed start", "(file … not found under path …)"),
         ([event("Driver Failure", 60, "bind source path does not exist: /hunter2"), COUNTED], "pending", "failed start", "(bind source path does not exist)"),
         (LOOP, "running", "repeated restarts", "restarted by a template"),
     ],
 )  # fmt: skip
 def test_the_page_and_why_name_the_same_cause(events, status, kind, words):
-    """Only `why` quotes Nomad, because a page is readable without a token."""
+    """Only `why` shows values, because a page is readable without a token."""
     broken = allocation(900, [event("Started", 899), *events], status)
 
     answer, group = why([OLD], broken), page(broken)

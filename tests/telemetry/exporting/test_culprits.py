@@ -188,8 +188,9 @@ def test_the_title_says_when_several_jobs_fail_with_new_versions():
         ("`r.example:5000/a:2`: API error (404): manifest for r.example:5000/a:2 not found: manifest unknown", "image r.example:5000/a:2 does not exist", None),
         ('`a:2`: failed to resolve reference "docker.io/library/a:2": docker.io/library/a:2: not found', "image a:2 was not found", None),
         ("`r.example/a:2`: 503 Service Unavailable", "driver failure", CauseKind.REGISTRY),
-        ("`r.example/a:2`: pull access denied, repository does not exist or may require 'docker login'", "driver failure", CauseKind.REGISTRY),
-        ("`me:secret@r.example/a:2`: manifest unknown", "driver failure", CauseKind.REGISTRY),
+        ("`r.example/a:2`: pull access denied, repository does not exist or may require 'docker login'", "image r.example/a:2 does not exist or needs a login", None),
+        ("`me:secret@r.example/a:2`: manifest unknown", "driver failure", None),
+        ("`timeout:2`: invalid reference format", "driver failure", None),
     ],
 )  # fmt: skip
 def test_a_missing_image_does_not_blame_the_registry(message, reason, cause):
@@ -207,6 +208,8 @@ def test_a_missing_image_does_not_blame_the_registry(message, reason, cause):
         ('Failed to find docker auth for repo "r.example/photo-vault": the role has expired', "failed pull"),
         ("failed to start container photo-vault", "failed start"),
         ("exec /bin/pull-jobs: no such file secrets.txt", "failed start"),
+        ('failed to start task "vault": exec format error', "failed start"),
+        ("file vault not found under path /alloc", "failed start"),
         ("vault: server is sealed", "missing variable or secret"),
     ],
 )

@@ -163,8 +163,16 @@ def test_no_cause_is_named_without_evidence(evidence):
 @pytest.mark.parametrize(
     ("kind", "text", "cause"),
     [
-        (Kind.PULL, "Failed to pull `reg.example:5000/a/b:1`: secret", "Images cannot be pulled from reg.example:5000"),
-        (Kind.PULL, "Failed to pull `redis:7.2`: a/b", "Images cannot be pulled from the default registry"),
+        (
+            Kind.PULL,
+            "Failed to pull `reg.example:5000/a/b:1`: secret: EOF",
+            "Images cannot be pulled from reg.example:5000",
+        ),
+        (
+            Kind.PULL,
+            "Failed to pull `redis:7.2`: a/b: i/o timeout",
+            "Images cannot be pulled from the default registry",
+        ),
         (Kind.PULL, "Failed to pull `a.b/c`: Cannot connect to the Docker daemon", "Driver docker is unhealthy"),
         (Kind.MISSING, "Vault: failed to derive vault token", "Tasks get no secrets from Vault"),
         (Kind.MISSING, 'waits for the Nomad variable "x"', None),

@@ -184,13 +184,13 @@ def test_jobs_that_fail_with_one_message_get_it_as_their_title(kind, message, ti
     assert (title is None) == ("does not exist" in pages["blog"].cause)
 
 
-def test_an_error_message_is_not_quoted_for_a_single_job():
+def test_an_error_message_is_no_shared_cause_for_a_single_job():
     region = Region({"a": "", "b": ""})
     for job, at in (("a", 100), ("b", 300)):
         region.until(at)
         report(region, job, at, "failed", ("Setup Failure", CNI))
 
-    assert [False, False] == ["pre-run hook" in page.cause for page in region.until(340).values()]
+    assert [False, False] == ["Nomad reports" in page.cause for page in region.until(340).values()]
 
 
 @pytest.mark.parametrize(
@@ -198,12 +198,12 @@ def test_an_error_message_is_not_quoted_for_a_single_job():
     [
         (
             "Template failed: nomad.var.block(db): Unexpected response code: 403 (Permission denied)",
-            " (permission denied)",
+            "(Permission denied))",
             False,
         ),
-        ("Template failed: error rendering: read /hunter2/c: is a directory", " (is a directory)", False),
-        ("Template script failed, task is being killed", " (script failed)", True),
-        ("Template failed: cannot parse hunter2", "", True),
+        ("Template failed: error rendering: read /hunter2/c: is a directory", ": is a directory)", False),
+        ("Template script failed, task is being killed", "script failed, task is being killed)", True),
+        ("Template failed: cannot parse hunter2", "cannot parse …)", True),
     ],
 )
 def test_a_specific_template_error_outranks_a_changed_variable(message, reason, is_variable_blamed):
@@ -214,7 +214,7 @@ def test_a_specific_template_error_outranks_a_changed_variable(message, reason, 
 
     cause = region.until(140)["a"].cause
 
-    assert f"template error{reason}." in cause
+    assert cause.endswith(f"{reason}.")
     assert (is_variable_blamed, False) == ("was changed" in cause, "hunter2" in cause)
 
 

@@ -189,7 +189,7 @@ def test_a_replacement_that_fails_ends_the_grace_even_if_the_old_task_still_ran(
 
     workload.evaluate(NOW - 10)
 
-    assert alerts(workload).startswith("NomadJobDown: Task app failed: setup failure (input/output error).")
+    assert alerts(workload).startswith("NomadJobDown: Task app failed: setup failure (write …: input/output error).")
 
 
 @pytest.mark.parametrize("goes_on", [False, True])

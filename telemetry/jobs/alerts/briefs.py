@@ -1,0 +1,36 @@
+"""Orders the sentences of a finding for a lock screen: the cause, what to do, and then the evidence. Pure."""
+
+from collections.abc import Sequence
+
+from telemetry.alerting.causes import Cause, CauseKind, short_sentence
+from telemetry.alerting.evidence import BadVersion
+from telemetry.alerting.records import Brief
+from telemetry.jobs.statements import Sentence, Statement
+
+
+def never_worked(version: BadVersion) -> str:
+    """Return the sentence that blames a job version."""
+    return f"Version {version.number} has never worked."
+
+
+def brief_of(
+    sentences: Sequence[Sentence], cause: Cause | None, version: BadVersion | None, namespace: str, *, may_revert: bool
+) -> Brief:
+    """Return the parts of the message about a job in *namespace*."""
+    if cause and cause.kind is CauseKind.JOB and not cause.through:
+        cause = None  # The job is itself the cause of an incident.
+    statements = [sentence for sentence in sentences if isinstance(sentence, Statement)]
+    first_line = [statement.short for statement in statements]
+    evidence = [sentence for sentence in sentences if sentence and isinstance(sentence, str)]
+    if cause and (cause.through or not cause.definition.restates_error or not statements):
+        first_line.insert(0, short_sentence(cause, namespace))
+    if not first_line and evidence:
+        first_line.append(evidence.pop(0))
+    if version:
+        first_line.append(never_worked(version))
+    if cause and cause.through:
+        needed = "/".join(cause.through).removeprefix(f"{namespace}/")
+        evidence.insert(0, f"This job depends on {needed:.200}.")
+    steps = [cause.step if cause else "", *(statement.step for statement in statements)]
+    step = "" if may_revert else next(filter(None, steps), "")
+    return Brief(cause=" ".join(first_line), step=step, evidence=" ".join(evidence))

@@ -1,0 +1,98 @@
+"""What Nomad reports about a failure, worded for the record and for the first line of a message. Pure."""
+
+from typing import NamedTuple
+
+from telemetry.nomad.diagnosis import ABOUT_IMAGE, SIGKILLED, Kind
+from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.nomad.quoting import GAP
+from telemetry.nomad.task_errors import TaskError
+
+MORE_MEMORY = "Raise the task's memory limit, or fix its leak."
+MISSING_DATA = "Check that the data exists, and that the task may read it."
+
+_STEPS = {
+    Kind.OUT_OF_MEMORY: MORE_MEMORY,
+    Kind.TEMPLATE: "Check the template, and the data that it reads.",
+    Kind.ARTIFACT: "Check the artifact's source, and that the client can reach it.",
+}
+_DEPENDS_ON_CLIENT = frozenset({Kind.START, Kind.PULL, Kind.ARTIFACT})
+
+
+class Statement(NamedTuple):
+    """A reason why a job fails. Each text is whole sentences."""
+
+    full: str
+    """For the record. It names everything."""
+    short: str
+    """For the first line of a message. It begins with the error."""
+    step: str = ""
+    label: str = ""
+    """For a series, if *full* has words of Nomad."""
+
+
+Sentence = Statement | str
+"""A plain string describes the effect, or adds evidence."""
+
+
+def stated(text: str) -> Sentence:
+    """Return a reason that has only one wording, or "" without a *text*."""
+    return Statement(text, text) if text else ""
+
+
+def in_full(sentence: Sentence) -> str:
+    """Return the wording for a record."""
+    return sentence.full if isinstance(sentence, Statement) else sentence
+
+
+def as_label(sentence: Sentence) -> str:
+    """Return the wording for a series, which has few possible values."""
+    return (sentence.label or sentence.full) if isinstance(sentence, Statement) else sentence
+
+
+def failure_statement(
+    intro: str, reason: str, error: TaskError, *, task: str = "", client: str = "", group: str = ""
+) -> Statement:
+    """Return a task's failure. Its full text follows *intro*. Leave out a *task* or *group* that is the only one."""
+    if error.kind is Kind.OUT_OF_MEMORY and error.memory_limit:
+        text = f"out of memory: killed at the limit of {error.memory_limit}"
+    else:
+        text = error.quote or error.after(reason)
+    shown_client = client if error.kind in _DEPENDS_ON_CLIENT else ""
+    return Statement(
+        full=f"{intro}: {error.after(reason)}.",
+        short=first_line(text, group=group, task=task, client=shown_client),
+        step=_step(reason, error, client or "the client"),
+        label=f"{intro}: {reason}.",
+    )
+
+
+def placement_statement(intro: str, reason: str, *, lacks_room: bool, group: str = "") -> Statement:
+    """Return the scheduler's *reason* for finding no client."""
+    step = "Check the job's constraints, and that a matching client is ready and eligible."
+    if lacks_room:
+        step = "Free that resource on a client, or add a client."
+    return Statement(f"{intro}: {reason}.", first_line(f"no client fits: {reason}", group=group), step)
+
+
+def first_line(error: str, **places: str) -> str:
+    """Return *error* as a sentence that ends with its *places*, such as "(task web, client c1)"."""
+    if error.split(" ", 1)[0].rstrip(":").isalpha():
+        error = error[0].upper() + error[1:]
+    if where := ", ".join(f"{kind} {name:.80}" for kind, name in places.items() if name):
+        return f"{error} ({where})."
+    return error if error.endswith(GAP) else f"{error}."
+
+
+def unless_only(task: str, spec: TaskGroup | None) -> str:
+    """Return the name of *task*, or "" if its group has no other task."""
+    return task if spec is not None and len(spec.Tasks or ()) > 1 else ""
+
+
+def _step(reason: str, error: TaskError, client: str) -> str:
+    if reason in SIGKILLED:
+        return f"Look for a memory kill in the kernel log of {client}."
+    if reason.endswith(ABOUT_IMAGE):
+        return "Check the image's name and tag, and the login for its registry."
+    if error.quote.startswith("host volume validation error: missing"):
+        return f"Restore the volume on {client}."
+    return _STEPS.get(error.kind, "")

@@ -1,0 +1,59 @@
+"""What an alert may say about a task's failure: Nomad's filtered words, or the memory limit. Pure."""
+
+import re
+from typing import NamedTuple
+
+from telemetry.nomad.diagnosis import SIGKILLED, Fault, Kind
+from telemetry.nomad.job_bodies import Allocation, Task, TaskGroup
+from telemetry.nomad.quoting import quote
+
+_READS_OR_WRITES = re.compile(r"Template failed: (?:error rendering|[a-z.]+\()")
+
+
+class TaskError(NamedTuple):
+    """The details of one failure. They vary too much for the label of a series."""
+
+    kind: Kind = Kind.UNKNOWN
+    quote: str = ""
+    memory_limit: str = ""
+    """Set if memory ran out, or may have."""
+    may_come_from_data: bool = True
+    """Whether a new value in a template can explain it. That is not so for a denied read or a failed pull."""
+
+    def after(self, reason: str) -> str:
+        """Return the fixed *reason* of the failure, followed by these details."""
+        details = f"limit {self.memory_limit}" if self.memory_limit else self.quote
+        return f"{reason} ({details})" if details else reason
+
+
+NO_ERROR = TaskError()
+
+
+def error_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
+    """Return the details of *fault*. *spec* is the group in the allocation's job version."""
+    if fault.kind is Kind.OUT_OF_MEMORY or fault.reason in SIGKILLED:
+        return TaskError(fault.kind, memory_limit=memory_limit_of(spec.task(fault.task) if spec else None))
+    if not fault.message or fault.allocation is None:
+        return TaskError(fault.kind)
+    return TaskError(
+        fault.kind,
+        quote_of(fault.message, fault.allocation, spec),
+        may_come_from_data=fault.kind is Kind.TEMPLATE and not _READS_OR_WRITES.match(fault.message),
+    )
+
+
+def quote_of(message: str, allocation: Allocation, spec: TaskGroup | None) -> str:
+    """Return the *message* of a task event, with the job's own names and without values."""
+    names = {allocation.JobID, allocation.TaskGroup, allocation.NodeName, *(allocation.TaskStates or ())}
+    return quote(message, names | spec.names if spec else names)
+
+
+def memory_limit_of(task: Task | None) -> str:
+    """Return the memory limit of *task* in words, or "" if it is not known."""
+    resources = task.Resources if task else None
+    if resources is None or not resources.MemoryMB or (resources.MemoryMaxMB or 0) < 0:
+        return ""
+    if (resources.MemoryMaxMB or 0) > resources.MemoryMB:
+        # Only the scheduler's configuration says which of the two applies.
+        return f"{resources.MemoryMB} MiB, or {resources.MemoryMaxMB} MiB with oversubscription"
+    return f"{resources.MemoryMB} MiB"

@@ -1,0 +1,231 @@
+"""The first line of a message has Nomad's own reason, with the job's names and without any value."""
+
+import errno
+import json
+import os
+import random
+import string
+import time
+from pathlib import Path
+
+import pytest
+
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.evidence import BadVersion, ClusterEvidence
+from telemetry.nomad import job_bodies as bodies
+from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
+from tests.telemetry.exporting.workload_life import START, Life, moment
+
+TEMPLATE = '{{ with secret "kv/data/shop" }}{{ end }}{{ with nomadVar "nomad/jobs/shop" }}{{ end }}'
+TASK = {
+    "Driver": "docker",
+    "User": "www",
+    "Config": {"image": "acme/shop:2", "command": "/bin/shop"},
+    "Resources": {"MemoryMB": 32},
+    "Templates": [{"EmbeddedTmpl": TEMPLATE}],
+}
+PULL_DENIED = "Failed to pull `acme/shop:2`: pull access denied for acme/shop, repository does not exist"
+
+
+def groups(*tasks, **more):
+    group = {
+        "Name": "g",
+        "Tasks": [{"Name": name, **TASK, **more} for name in tasks or ("app",)],
+        "Volumes": {"data": {"Source": "pgdata"}},
+        "Networks": [{"DynamicPorts": [{"Label": "http"}]}],
+    }
+    job = {"ID": "shop", "Namespace": "default", "Type": "service", "TaskGroups": [group]}
+    return bodies.decode_job(json.dumps(job).encode()).TaskGroups
+
+
+def event(kind, message="", at=100, **more):
+    return bodies.TaskEvent(kind, int((START + at) * 1e9), DisplayMessage=message, **more)
+
+
+def crash(**more):
+    return event("Terminated", **more), event("Not Restarting", RestartReason="Policy allows no restarts")
+
+
+def broken(*events, kind="service", tasks=("app",), status="failed", evidence=None, jobs=("shop",), until=135):
+    """Return the life of jobs whose first task has *events* at second 100."""
+    life = Life()
+    for name in jobs:
+        life.job(name=name, kind=kind, TaskGroups=groups(*tasks))
+        state = bodies.TaskState("dead", moment(0), moment(100), list(events))
+        if status == "pending":
+            state = bodies.TaskState("pending", Events=list(events))
+        allocation = bodies.Allocation(
+            name, "default", name, "g", f"{name}.g[0]", status, "run", NodeName="c1", ModifyIndex=9,
+            CreateTime=int(START * 1e9), ModifyTime=int((START + 100) * 1e9), TaskStates={tasks[0]: state},
+        )  # fmt: skip
+        life.workload.take([allocation], START + 100)
+    for now in (101, until - 4, until):
+        life.workload.evaluate(START + now, evidence=evidence or ClusterEvidence())
+    return life
+
+
+def record_of(life):
+    [record] = life.workload.alert_store.records()
+    return record
+
+
+def real_errors():
+    lines = Path(__file__).with_name("task_errors.txt").read_text().splitlines()
+    lines = [line for line in lines if line and not line.startswith("#")]
+    for report, first_line in zip(lines[::2], lines[1::2], strict=True):
+        kind, _, message = report.partition(" | ")
+        yield pytest.param(
+            kind, message.replace("\\n", "\n").replace("\\t", "\t"), first_line.strip(), id=first_line[2:42]
+        )
+
+
+@pytest.mark.parametrize(("kind", "message", "first_line"), list(real_errors()))
+def test_the_first_line_has_the_root_of_a_real_error(kind, message, first_line):
+    assert first_line == record_of(broken(event(kind, message, FailsTask=True))).brief.cause
+
+
+@pytest.mark.parametrize("kind", ["service", "batch"])
+def test_a_missing_host_volume_is_named_with_its_client(kind):
+    message = "volumes: host volume validation error: 1 error occurred:\n\t* missing pgdata\n\n"
+
+    record = record_of(broken(event("Task hook failed", message, FailsTask=True), kind=kind))
+
+    assert "Host volume validation error: missing pgdata (client c1)." == record.brief.cause
+    assert ("Restore the volume on c1.", START + 100) == (record.brief.step, record.brief.since)
+    assert "task hook failed (host volume validation error: missing pgdata)." in record.cause
+
+
+@pytest.mark.parametrize(
+    ("exit_event", "tasks", "first_line"),
+    [
+        ({"ExitCode": 1}, ["app"], "Exit code 1."),
+        ({"ExitCode": 1}, ["app", "logs"], "Exit code 1 (task app)."),
+        ({"ExitCode": 137}, ["app"], "Exit code 137 (SIGKILL), possibly out of memory (limit 32 MiB)."),
+        (
+            {"ExitCode": 137, "Details": {"oom_killed": "true"}},
+            ["app"],
+            "Out of memory: killed at the limit of 32 MiB.",
+        ),
+    ],
+)
+def test_an_exit_is_explained(exit_event, tasks, first_line):
+    assert first_line == record_of(broken(*crash(**exit_event), tasks=tasks)).brief.cause
+
+
+@pytest.mark.parametrize(
+    ("message", "revert_to"), [(PULL_DENIED, 0), ("Failed to pull `acme/shop:2`: i/o timeout", None)]
+)
+def test_a_mistyped_image_blames_the_version_and_not_the_registry(message, revert_to):
+    evidence = ClusterEvidence()
+    evidence.bad_versions = {("default", "shop"): {"g": BadVersion(1, 0, 1)}}
+
+    record = record_of(broken(event("Driver Failure", message, FailsTask=True), evidence=evidence))
+
+    assert revert_to == record.details.revert_to
+    assert (revert_to is None, revert_to is None) == ("cannot be pulled" in record.cause, bool(record.brief.step))
+
+
+def test_two_jobs_that_are_denied_their_images_share_an_incident():
+    life = broken(event("Driver Failure", PULL_DENIED, FailsTask=True), jobs=("shop", "blog"))
+
+    assert {"Images cannot be pulled from the default registry: 2 jobs"} == {
+        record.about for record in life.workload.alert_store.records()
+    }
+
+
+def test_a_cause_outside_the_job_comes_before_the_error():
+    evidence = ClusterEvidence()
+    evidence.variables = {("default", "shop"): Cause(CauseKind.VARIABLE, "db", START + 99, namespace="default")}
+
+    brief = record_of(broken(*crash(ExitCode=1), evidence=evidence)).brief
+
+    assert "Variable db was changed at 08:01:39 UTC. Exit code 1." == brief.cause
+    assert "Check the new value of db." == brief.step
+
+
+@pytest.mark.parametrize(("kind", "until"), [("service", 700), ("batch", 4_000)])
+def test_a_task_that_waits_for_a_secret_names_its_path(kind, until):
+    life = broken(event("Template", "Missing: vault.read(kv/data/shop)"), kind=kind, status="pending", until=until)
+
+    causes = [record.brief.cause for record in life.workload.alert_store.records() if record.job]
+
+    assert ["Missing: vault.read(kv/data/shop)."] == causes
+
+
+def test_the_common_errors_of_the_system_pass_unchanged():
+    codes = (
+        errno.EIO,
+        errno.EROFS,
+        errno.ENOSPC,
+        errno.EACCES,
+        errno.EMFILE,
+        errno.EADDRINUSE,
+        errno.ENOMEM,
+        errno.EBUSY,
+    )
+    errors = [os.strerror(code).lower() for code in codes]
+
+    assert errors == [quote(error) for error in errors]
+
+
+SHAPES_OF_ANY_VALUE = (
+    '"a {} b"', "'{}'", "`a {}`", '"cut {}', "[a {}]", "<{}>", '{{"k": "{}"}}', "https://me:{}@host/x", "/run/{}/x",
+    "https://host/x?sig={}", "me:{}@host", "password={}", "DB_PASS = {}", "--token={}", "password: {}", "token: {}",
+    "API_KEY: {}", "passphrase: my {} horse", "Authorization: Bearer {}", "secret {}", "password is {}",
+    'parsing "x\\"{}": invalid syntax', "range can't iterate over {}", "invalid environment variable: {}",
+    "-----BEGIN PRIVATE KEY-----\n{}\n", "vault.read(kv/{})", "kv.block({})", 'password: "a: {} b"', "hvs.{}",
+    '{{"message":"bad password: {}"}}',
+)  # fmt: skip
+
+
+def planted(chance):
+    """Return a secret, and a text that has it. A secret that looks like a word always has a label or quotes."""
+    word = "zq" + "".join(chance.choice("bdklmt") + chance.choice("aeiou") for _ in range(4))
+    token = "".join(chance.choices(string.ascii_letters + string.digits, k=chance.randint(20, 60)))
+    secret = chance.choice([word, word.title(), token, f"{word}7", f"{chance.getrandbits(128):032x}"])
+    shapes = SHAPES_OF_ANY_VALUE if secret.lower() == word else (*SHAPES_OF_ANY_VALUE, "{}", "({})", "{}:")
+    return secret, chance.choice(shapes).format(secret)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_no_finding_and_no_label_has_a_planted_secret(seed):
+    chance = random.Random(seed)
+    errors = [each.values[:2] for each in real_errors()]
+    for _ in range(100):
+        secret, text = planted(chance)
+        kind, message = chance.choice([*errors, *[("Template", "Missing: data")] * 10])
+        clauses = message.split(": ") if not {"{", "\\"} & set(message) else [message]
+        clauses.insert(chance.randint(1, len(clauses)), chance.choice(["", "failed with "]) + text)
+        is_waiting = kind == "Template"
+        life = broken(
+            event(kind, ": ".join(clauses), FailsTask=not is_waiting),
+            kind=chance.choice(["service", "batch"]),
+            status="pending" if is_waiting else "failed",
+            jobs=chance.choice([["shop"], ["shop", "blog"]]),
+            until=4_000 if is_waiting else 135,
+        )
+
+        records = life.workload.alert_store.records()
+        shown = repr((records, [sample.labels for sample in life.workload.samples(START + 4_001)]))
+
+        assert records
+        assert secret.lower() not in shown.lower(), clauses
+
+
+def test_no_label_of_a_failure_has_the_quote():
+    life = broken(event("Driver Failure", "port is already allocated", FailsTask=True))
+
+    assert "allocated" in record_of(life).cause
+    assert "allocated" not in repr(life.results(136))
+
+
+@pytest.mark.parametrize(
+    "part", ["a", "a ", "a: ", "[", "{", "<", "'", '"', "\\", "a=", "(", "a.", "token ", " ", "… "]
+)
+def test_a_huge_message_gives_a_short_quote_at_once(part):
+    began = time.process_time()
+
+    text = quote(f"error {part * 1_000_000}")
+
+    assert len(text) <= QUOTE_LETTERS_MAX
+    assert time.process_time() - began < 0.5
