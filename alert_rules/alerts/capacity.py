@@ -257,7 +257,7 @@ AT_MAXIMUM = decided(
     ),
     summary=group_summary("has reached its autoscaling maximum"),
     description=f"""
-    {CAUSE} Raise `max` in the group's `scaling` block if the cluster has capacity.
+    {CAUSE} {alerts.AT_MAXIMUM.step}
     """,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
     fault="scaled-to-maximum",

@@ -119,8 +119,8 @@ OUT_OF_MEMORY = decided(
     " when the group has served again for 30 s.",
     summary=group_summary("ran out of memory"),
     description=f"""
-    {cause_or("In the last hour, the kernel killed a task that reached its memory limit. " + LOOK)} Raise `memory` in the
-    task's `resources`, or fix the leak.
+    {cause_or("In the last hour, the kernel killed a task that reached its memory limit. " + LOOK)}
+    {alerts.OUT_OF_MEMORY.step}
     """,
     panels=("Out-of-memory kills", "Memory usage by allocation"),
     see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are affected"),),
@@ -252,8 +252,7 @@ SERVICE_FAILING = decided(
     hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
     summary=group_summary("is failing its health checks"),
     description=f"""
-    The checks have been failing for $hold. Outrider has never seen them pass. {CAUSE} Make sure that the health
-    check uses the right port and path for the task.
+    The checks have been failing for $hold. Outrider has never seen them pass. {CAUSE} {alerts.SERVICE_FAILING.step}
     """,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="check-never-passes",

@@ -215,7 +215,7 @@ SIDECAR_DOWN = _of_group(
 SERVICE_FAILING = _of_group(
     "NomadJobServiceFailing",
     titles=Titles("{name} fail{s} {its} checks", "{name} {has} passed {its} checks"),
-    step="Make sure that the check has the task's port and path.",
+    step="Make sure that the health check uses the right port and path for the task.",
     phrase="fails its checks",
     for_seconds=300.0,
     series=workload.SERVICE_FAILING,
@@ -246,7 +246,7 @@ CRASH_LOOPING = _of_group(
 OUT_OF_MEMORY = _of_group(
     "NomadJobOutOfMemory",
     titles=Titles("{name} ran out of memory", "{name} {has} enough memory again"),
-    step="Raise the task's memory, or fix the leak.",
+    step="Raise `memory` in the task's `resources`, or fix the leak.",
     phrase="ran out of memory",
     has_fallback=True,
     advice=(CAUSE, WHY, LOGS),
@@ -312,7 +312,7 @@ CANNOT_RESTART = _of_group(
 AT_MAXIMUM = _of_group(
     "NomadJobAtMaximum",
     titles=Titles("{name} cannot scale up", "{name} can scale up again"),
-    step="Raise the group's maximum if the cluster has capacity.",
+    step="Raise `max` in the group's `scaling` block if the cluster has capacity.",
     phrase="is at its maximum count",
     numbers={"patience": 3_600.0},
     advice=(

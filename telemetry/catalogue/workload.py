@@ -189,8 +189,7 @@ UNUSABLE = _trouble(
 TEMPLATE_LOOP_SECONDS = _trouble(
     "outrider_job_template_loop_seconds",
     Unit.SECONDS,
-    "How long templates have been restarting `task` in a loop. `template` lists the templates that can"
-    " restart it.",
+    "How long templates have been restarting `task` in a loop. `template` lists the templates that can restart it.",
     *_GROUP,
     "task",
     "template",

@@ -3,31 +3,45 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from telemetry.alerting import alerts
-from telemetry.alerting.records import AlertEvidence, AlertRecord, listed
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Brief, listed
 from telemetry.alerting.results import Clear, Finding, Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.jobs.skipped import Neglect
 from telemetry.jobs.visibility import StaleReason, Visibility
 
-_REMEDIES = {
-    StaleReason.STARTING: "Read the log of the serve process. It has not finished reading the jobs.",
-    StaleReason.DENIED: (
-        "Give the serve process a token that has the read-only policy from Outrider's manual. The current token expired, was revoked"
-        " or lacks permissions."
+_EXPLANATIONS = {
+    StaleReason.STARTING: Brief(
+        cause="The serve process has not finished reading the jobs.", step="Read the log of the serve process."
     ),
-    StaleReason.UNREACHABLE: (
-        "Check the server addresses, the TLS settings and the firewall. The serve process cannot reach any Nomad"
-        " server."
+    StaleReason.DENIED: Brief(
+        cause="The current token expired, was revoked or lacks permissions.",
+        step="Give the serve process a token that has the read-only policy from Outrider's manual.",
     ),
-    StaleReason.NO_LEADER: "Check the Nomad servers. They report that the cluster has no leader.",
-    StaleReason.UNREADABLE: "Read the log of the serve process. It cannot parse a response from Nomad.",
-    StaleReason.CLOCK: "Check the clocks of the Nomad servers. Their time was set back, so alerts can come and end late.",
-    StaleReason.CHECKS: (
-        "Check the token of the serve process. Also check that the Nomad servers can reach the clients. The process cannot read"
-        " the results of health checks."
+    StaleReason.UNREACHABLE: Brief(
+        cause="The serve process cannot reach any Nomad server.",
+        step="Check the server addresses, the TLS settings and the firewall.",
     ),
-    StaleReason.CONSUL: "Check Consul, and its address and token in outrider.yaml. The serve process cannot read Consul's health checks.",
+    StaleReason.NO_LEADER: Brief(
+        cause="The servers report that the cluster has no leader.", step="Check the Nomad servers."
+    ),
+    StaleReason.UNREADABLE: Brief(
+        cause="The serve process cannot parse a response from Nomad.", step="Read the log of the serve process."
+    ),
+    StaleReason.CLOCK: Brief(
+        cause="The servers' time was set back, so alerts can come and end late.",
+        step="Check the clocks of the Nomad servers.",
+    ),
+    StaleReason.CHECKS: Brief(
+        cause="The serve process cannot read the results of health checks.",
+        step="Check the token of the serve process. Also check that the Nomad servers can reach the clients.",
+    ),
+    StaleReason.CONSUL: Brief(
+        cause="The serve process cannot read Consul's health checks.",
+        step="Check Consul, and its address and token in outrider.yaml.",
+    ),
 }
 _AT_RISK = "If Consul is down, Nomad kills these jobs in a few minutes, because their templates read it:"
 _PREFIX = "/"
@@ -77,11 +91,12 @@ def _jobs(view: JobCoverage, visibility: Visibility, access: Access, record: Ale
         evidence = AlertEvidence(
             tuple(sorted({*before, *visibility.denied, *(_PREFIX + each.value for each in view.reasons)}))
         )
-        # An election does not reset the timer, but opens no warning either.
-        text, may_open = f"{_REMEDIES[reason]} Reason: {reason.value}.", reason is not StaleReason.NO_LEADER
+        brief = _EXPLANATIONS[reason]
         if view.reading_consul:
-            text = f"{_AT_RISK} {listed(view.reading_consul):.220}. {text}"
-        yield Finding((), text, may_open=may_open, evidence=evidence)
+            brief = replace(brief, evidence=f"{_AT_RISK} {listed(view.reading_consul):.220}.")
+        text = f"{brief.evidence} {brief.step} {brief.cause} Reason: {reason.value}.".lstrip()
+        # An election does not reset the timer, but opens no warning either.
+        yield Finding((), text, may_open=reason is not StaleReason.NO_LEADER, evidence=evidence, brief=brief)
     elif view.is_current and not view.reasons:
         # A process that has just started has not yet found out what it cannot read.
         is_hidden = visibility.is_partial and any(

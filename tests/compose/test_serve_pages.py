@@ -22,7 +22,7 @@ from compose.serve.web.lazy import lazy
 from compose.serve.web.site import Site, Visit
 from compose.serve.web.visitors import SESSIONS_MAX, VisitorSessions
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
 from telemetry.alerting.stored import unpacked
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster.quorum import Server, quorum_of
@@ -285,6 +285,16 @@ def test_visitors_do_not_wait_for_each_other():
 
     with ThreadPoolExecutor(2) as threads:
         assert [(0, 0), (1, 1)] == sorted(threads.map(lambda view: (view.rows, view.rows), (View(), View())))
+
+
+@pytest.mark.parametrize(("ending", "word"), [(Ending.TURNED_OFF, "Alerts off"), (Ending.STOPPED, "Stopped")])
+def test_the_home_page_does_not_call_an_end_without_a_recovery_resolved(serve, ending, word):
+    pages = serve()
+    pages.store(down("muted", 900, 60, ending=ending))
+
+    page = pages.get("")
+
+    assert (True, False) == (f"{word} ·" in page, "Resolved" in page)
 
 
 def test_the_home_page_lists_open_incidents_first(serve):

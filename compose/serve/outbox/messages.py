@@ -56,13 +56,14 @@ class Messages:
         description = self._description(record.alert, place)
         step = " ".join(filter(None, (brief.step, advice.step))) or record.definition.step or description.step
         why = command(place, "outrider why", quote=place_word) if description.closing else ""
+        impact = "" if description.impact == record.definition.step else description.impact
         return Message(
             effect=effect_of(record),
             place=self._shown_place,
             cause=_without_commands(brief.cause or record.plain_cause),
             step=_without_commands(step) if brief.step else step,
             command=advice.command or why,
-            evidence=" ".join(filter(None, (_without_commands(brief.evidence), advice.notes, description.impact))),
+            evidence=" ".join(filter(None, (_without_commands(brief.evidence), advice.notes, impact))),
             since=began_at(record),
             link=self._links(record, instance).get("incident_url", ""),
             alert=record.alert,

@@ -303,3 +303,37 @@ def test_the_heartbeat_needs_working_notifications_and_reports_its_own_failure(w
     assert (["GET", "POST"], "") == ([request.method for request in wire.requests], heartbeat.problem)
     heartbeat.beat()
     assert "the dead man's switch cannot be reached (ConnectionError)" == heartbeat.problem
+
+
+LINK = "https://outrider.invalid/incident?alert=NomadJobDown&exported_job=a%2Fb"
+
+
+@pytest.mark.parametrize(
+    ("url", "field", "expected"),
+    [
+        (NTFY, "click", LINK),
+        (GOTIFY, "extras", {"client::notification": {"click": {"url": LINK}}}),
+        (PUSHOVER, "url", LINK),
+        ("barks://bark.invalid/key", "url", LINK),
+        (PAGERDUTY, "links", [{"href": LINK}]),
+    ],
+)
+def test_a_tap_opens_the_incident(wire, url, field, expected):
+    send(url, replace(PAGE, link=LINK), PAGE)
+
+    assert [expected, None] == wire.fields(field)
+
+
+def test_a_link_in_the_url_of_the_service_wins(wire):
+    send(f"{NTFY}?click=https://wiki.invalid", replace(PAGE, link=LINK))
+
+    assert [None] == wire.fields("click")
+    assert "wiki.invalid" in wire.fields("X-Click")[0]
+
+
+def test_slack_has_the_title_and_the_cause_as_its_preview(wire):
+    send(SLACK, replace(PAGE, lines=("It <!channel> failed.", "Fix it."), link=LINK))
+
+    [[attachment]] = wire.fields("attachments")
+    assert "CRITICAL: web. It &lt;!channel&gt; failed." == attachment["fallback"]
+    assert LINK == attachment["title_link"]

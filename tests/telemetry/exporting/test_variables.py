@@ -1,6 +1,5 @@
 """A variable counts as missing only if the token would list it."""
 
-
 import pytest
 
 from compose.install.builder.serve_files import policy_text
