@@ -20,6 +20,7 @@ nav:
       - Install without monitoring: start/deploy.md
   - On call:
       - When you are paged: on-call/paged.md
+      - Read a message: on-call/messages.md
       - Incidents: on-call/incidents.md
       - The web pages: on-call/web.md
       - The quorum: on-call/quorum.md

@@ -61,7 +61,7 @@ first has sent "resolved".
 
 ## Notifications about jobs
 
-Each job gets its own notification. The title has the job as `namespace/job`, the text has each group with its cause,
+Each job gets its own notification. [The message](../on-call/messages.md) has the effect and the cause,
 and the silence link covers this alert for all groups of this job.
 
 Jobs that fail together, or for one cause, are one [incident](../on-call/incidents.md). Prometheus decides some warnings

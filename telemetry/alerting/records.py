@@ -65,7 +65,7 @@ class Ending(Enum):
             case Ending.EXPIRED:
                 return "This is no recovery. The alert expired, because Outrider cannot find out whether the problem is over."
             case Ending.TURNED_OFF:
-                return "This is no recovery. A setting has turned the alert off."
+                return "This is no recovery. The alert was turned off."
             case Ending.REPLACED:
                 return "This is no recovery. A newer client or job version has taken its place."
         return f"This is no recovery. It was {self.value}, so its alert has ended."

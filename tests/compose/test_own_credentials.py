@@ -11,7 +11,7 @@ from compose.install.builder.serve_files import UNIT_FILE, serve_files
 from compose.serve.plan import Options, read_plan
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.alerting.advice import advice
+from telemetry.alerting.advice import advice_of, description_of, fields_of
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.configuration import scrape_configs
@@ -102,9 +102,9 @@ def test_no_alert_has_a_command_that_leaves_the_place_to_the_shell():
         rule.document(settings.rules.links)["annotations"]["description"] for rule in rule_set(settings.rules).alerts
     ]
     cause = "It failed. To go back, revert to version 1."
-    texts += [
-        advice(alert, ("x",) * len(alert.subject), cause, "x", PLACE, 2_000, revert_to=1) for alert in BY_NAME.values()
-    ]
+    for alert in BY_NAME.values():
+        fields = fields_of(alert, ("x",) * len(alert.subject), "x", revert_to=1)
+        texts += [description_of(alert, cause, fields, PLACE, 2_000), f"`{advice_of(alert, fields, PLACE).command or 'none'}`"]
 
     commands = re.findall(r"`((?:nomad |outrider (?!serve|build|check|alert|deploy))[^`]*)`", " ".join(texts))
 

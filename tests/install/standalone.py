@@ -168,7 +168,7 @@ def prove(machine, phone):
     (machine.folder / "job-7.broken").unlink()
     wait_until(lambda: phone.messages[1:], 100, "its end")
     page, end = received(phone)
-    assert ("CRITICAL: NomadJobDown default/job-7 in nomad/global", True) == (page.title, page.is_loud)
+    assert ("CRITICAL: job-7 is down", True) == (page.title, page.is_loud)
     assert ("RESOLVED", False) == (end.title.partition(":")[0], end.is_loud)
 
     print("Nomad's machine reboots, while `serve` watches from elsewhere.", flush=True)
@@ -177,8 +177,8 @@ def prove(machine, phone):
     machine.start_nomad()
     machine.wait_for_tasks()
     pause(QUIET_SECONDS)
-    titles = [message.title.partition(" (")[0] for message in received(phone)]
-    assert ["CRITICAL: Nomad is not running on nuc", "RESOLVED: Nomad is not running on nuc"] == titles
+    titles = [message.title for message in received(phone)]
+    assert ["CRITICAL: Nomad is not running on nuc", "RESOLVED: Nomad has a leader again"] == titles
     status = Path(f"/proc/{machine.processes['serve'].pid}/status").read_text()
     megabytes = int(re.search(r"VmHWM:\s+(\d+)", status)[1]) * 1024 / 1e6
     assert megabytes <= 120

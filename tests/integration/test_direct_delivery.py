@@ -112,10 +112,11 @@ def chain(request, tmp_path, monkeypatch):
 def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_state(chain):
     with chain.alertmanager():
         chain.down("ab")
-        assert "*Down:* ns/a, ns/b" in chain.message(1)
+        assert chain.message(1).startswith("CRITICAL: ns/a and ns/b are down\n")
         time.sleep(timing.FIRST_MESSAGE_SECONDS)
         chain.down("bc")
-        assert "*New:* ns/c\n*Over:* ns/a\n*Down:* ns/" in chain.message(2)
+        assert chain.message(2).startswith("CRITICAL: ns/b and ns/c are down\n")
+        assert "*New:* ns/c (group g)\n*Over:* ns/a (group g)\n" in chain.message(2)
         time.sleep(1)  # Alertmanager logs a notification after the receiver's answer.
     with chain.alertmanager():
         wait_until(lambda: len(get(chain.port, "alerts")) == 3, 60, "the alerts are back")
@@ -125,7 +126,7 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
         wait_until(lambda: len(chain.alert_store.open(JOB_DOWN)) == 2, 60, "the records are taken over")
         wait_until(lambda: chain.down("") or not chain.alert_store.open(JOB_DOWN), 60, "the records end")
 
-        assert chain.message(3).startswith("RESOLVED: Client c1 is lost")
+        assert chain.message(3).startswith("RESOLVED: ns/b and ns/c work again")
         wait_until(lambda: len(chain.found.to("/shop")) > 1, 60, "the team is notified")
         assert [["firing"], ["resolved"]] == [
             [alert["status"] for alert in each.body["alerts"]] for each in chain.found.to("/shop")

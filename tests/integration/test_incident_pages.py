@@ -6,7 +6,7 @@ import os
 import re
 import threading
 from contextlib import ExitStack
-from html import unescape
+from html import escape, unescape
 from pathlib import Path
 
 import pytest
@@ -28,7 +28,7 @@ from tests.harness.waiting import wait_until
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 JOBS = ("checkout", "search", "q&a")
-TITLE = "Variable nomad/jobs in namespace default was changed: 3 jobs"
+TITLE = "checkout, q&a and search are down"
 SCRIPT = "grep -q good local/db && exec sleep 600; echo 'cannot connect to the database' >&2; exit 1"
 TEMPLATE = {"EmbeddedTmpl": '{{ with nomadVar "nomad/jobs" }}{{ .db }}{{ end }}', "DestPath": "local/db", "Splay": 0}
 
@@ -84,7 +84,7 @@ class Scene:
         """Return which of the title, another job, the log and the server are on the two pages."""
         text = "".join(visitor.get(url, timeout=60).text for url in (self.url, self.link))
         assert not re.search("hunter2|q&a(?!mp)", text)
-        return [each in text for each in (TITLE, "default/search", "cannot connect", "nomad-1")]
+        return [each in text for each in (escape(TITLE), "default/search", "cannot connect", "nomad-1")]
 
 
 @pytest.fixture(scope="module")

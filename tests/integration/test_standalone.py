@@ -62,8 +62,7 @@ def test_a_refused_page_survives_a_kill_and_a_start_without_nomad_addr(tmp_path,
             cluster.start()
             wait_until(lambda: phone.messages[1:], 120, "its end")
 
-    title = "Quorum lost: 2 of 3 servers are down (NomadQuorumLost in nomad/global)"
-    assert [(f"CRITICAL: {title}", True), (f"RESOLVED: {title}", False)] == [
+    assert [("CRITICAL: Quorum lost: 2 of 3 servers are down", True), ("RESOLVED: Nomad has a leader again", False)] == [
         (each.title, each.is_loud) for each in phone.messages
     ]
     assert "ntfy (URL 1) has been failing" in shown
