@@ -166,17 +166,17 @@ class _Disconnection(msgspec.Struct, frozen=True, gc=False):
     Replace: bool | None = None
 
 
-class _Volume(msgspec.Struct, frozen=True, gc=False):
+class _VolumeRequest(msgspec.Struct, frozen=True, gc=False):
     Source: str = ""
 
 
-class _Port(msgspec.Struct, frozen=True, gc=False):
+class _LabelledPort(msgspec.Struct, frozen=True, gc=False):
     Label: str = ""
 
 
-class _Network(msgspec.Struct, frozen=True, gc=False):
-    ReservedPorts: list[_Port] | None = None
-    DynamicPorts: list[_Port] | None = None
+class _GroupNetwork(msgspec.Struct, frozen=True, gc=False):
+    ReservedPorts: list[_LabelledPort] | None = None
+    DynamicPorts: list[_LabelledPort] | None = None
 
 
 class _Disk(msgspec.Struct, frozen=True, gc=False):
@@ -199,8 +199,8 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     RestartPolicy: Restarting | None = None
     ReschedulePolicy: Rescheduling | None = None
     PreventRescheduleOnLost: bool | None = None
-    Volumes: dict[str, _Volume] | None = None
-    Networks: list[_Network] | None = None
+    Volumes: dict[str, _VolumeRequest] | None = None
+    Networks: list[_GroupNetwork] | None = None
 
     def task(self, name: str) -> Task | None:
         """Return the task with this name, if the group has one."""

@@ -30,7 +30,8 @@ _PROSE = (
 _LABEL = r"(?:pass(?:word|wd|phrase)?|pwd|token|secret|key|credentials?|authorization|value|pin)s?"
 _VALUE = re.compile(
     rf"((?:{_LABEL}:|(?<![\w/.-])(?:{_LABEL}|bearer|basic(?! auth)|iterate over|can't use|environment variable:))"
-    rf"\s+(?![\s\"`]|{_PROSE}|(?:Get|Put|Post) \")|(?<=\w)(?<!code)(?<!desc)\s?=\s*(?![\s\"]))(?:(?!: ).)+",
+    rf"\s+(?![\s\"`]|{_PROSE}|(?:Get|Put|Post) \")|(?<=\w)(?<!code)(?<!desc)\s?=\s*(?![\s\"]))"
+    rf"(?:{_LABEL}: |(?!: ).)+",
     re.IGNORECASE | re.DOTALL,
 )
 """A label or an equals sign, and its value. The value can have spaces, so it takes the rest of the clause."""

@@ -71,7 +71,7 @@ def _stuck(case: JobCase, _: AlertRecord | None) -> Finding | None:
     seconds = case.moment.now - progress.at
     if seconds <= case.moment.thresholds.number(alerts.DEPLOYMENT_STUCK, threshold):
         return None
-    wait = next(filter(None, (wait_sentence(each.timeline) for each in groups_of(case))), "")
+    wait = max((wait_sentence(each.timeline) for each in groups_of(case)), key=in_full, default="")
     text = f"The deployment has made no progress for {over(seconds)}."
     return case.found(
         text, _STUCK.get(progress.status, ""), *_unplaced(case), _failure(case) or wait, since=progress.at

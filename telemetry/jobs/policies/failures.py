@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from telemetry.jobs.intervals import Interval, without
-from telemetry.jobs.observations.tasks import Restart
 from telemetry.jobs.policies.durations import (
     LOOP_GAP_SECONDS,
     LOOP_RESTARTS,
@@ -15,7 +14,7 @@ from telemetry.jobs.policies.durations import (
     TEMPLATE_LOOP_SECONDS,
     WELL_SECONDS,
 )
-from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
+from telemetry.jobs.timeline.model import ObservedAllocation, Restart, Timeline
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure
 
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.group import Placement, Rollout
+from telemetry.jobs.observations.tasks import Restart
 from telemetry.jobs.observations.versions import Version
 from telemetry.jobs.timeline.replacements import FailedReplacement
 from telemetry.nomad.job_bodies import TaskGroup
@@ -19,6 +20,7 @@ __all__ = [
     "Counts",
     "ObservedAllocation",
     "Reason",
+    "Restart",
     "Services",
     "ServingStatus",
     "StatusInterval",

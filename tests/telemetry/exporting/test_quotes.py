@@ -152,6 +152,44 @@ def test_a_task_that_waits_for_a_secret_names_its_path(kind, until):
     assert ["Missing: vault.read(kv/data/shop)."] == causes
 
 
+def test_a_memory_warning_begins_with_the_limit():
+    life = Life()
+    life.job(TaskGroups=groups("t"))
+    life.allocation(101, "running", started=101, failed=[100], details={"oom_killed": "true"})
+    for now in (140, 145):
+        life.workload.evaluate(START + now)
+
+    brief = record_of(life).brief
+
+    assert ("Killed at its memory limit of 32 MiB.", START + 100) == (brief.cause, brief.since)
+    assert "memory" in brief.step
+
+
+def test_a_failed_deployment_begins_with_the_failure_and_dates_from_it():
+    life = Life()
+    life.job(TaskGroups=groups("t"))
+    life.allocation(100, "failed", created=99, failed=[100])
+    life.deployment(130, "failed")
+    for now in (131, 135):
+        life.workload.evaluate(START + now)
+
+    brief = record_of(life).brief
+
+    assert ("Exit code 1.", "Nomad has marked the deployment as failed.") == (brief.cause, brief.evidence)
+    assert START + 100 == brief.since
+
+
+def test_a_failed_placement_begins_with_the_reason_of_the_scheduler():
+    life = Life()
+    life.job()
+    failure = bodies.PlacementFailure(1, DimensionExhausted={"memory": 1})
+    life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 1}, {"g": failure}, 5)], START + 1)
+    for now in range(2, 1_000, 20):
+        life.workload.evaluate(START + now)
+
+    assert "No client fits: memory exhausted." == record_of(life).brief.cause
+
+
 def test_the_common_errors_of_the_system_pass_unchanged():
     codes = (
         errno.EIO,
@@ -174,7 +212,7 @@ SHAPES_OF_ANY_VALUE = (
     "API_KEY: {}", "passphrase: my {} horse", "Authorization: Bearer {}", "secret {}", "password is {}",
     'parsing "x\\"{}": invalid syntax', "range can't iterate over {}", "invalid environment variable: {}",
     "-----BEGIN PRIVATE KEY-----\n{}\n", "vault.read(kv/{})", "kv.block({})", 'password: "a: {} b"', "hvs.{}",
-    '{{"message":"bad password: {}"}}',
+    "token: password: {}", '{{"message":"bad password: {}"}}',
 )  # fmt: skip
 
 
