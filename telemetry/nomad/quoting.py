@@ -56,7 +56,7 @@ _TERM = re.compile(
 """Technical words, such as AccessDenied and port_map."""
 _UNSPEAKABLE = re.compile(r"[b-df-hj-np-tv-xz]{6}")
 _BEFORE_NUMBER = frozenset({"status", "code", "line", "port", "signal"})
-_BEFORE_BUILT_IN = frozenset({"plugin", "function", "driver"})
+_BEFORE_BUILT_IN = frozenset({"plugin", "function"})
 _REPEATED_GAPS = re.compile(rf"\(?{GAP}\)?(?:[,;]? ?\(?{GAP}\)?)+|\({GAP}\)(?<!\w\({GAP}\))")
 _WRAPPING = re.compile(r"(?i)\b(?:failed|error|unable|could not|cannot|executing)\b")
 _WRAPPING_WORDS_MAX = 3
@@ -97,7 +97,7 @@ def _filtered(text: str, names: Collection[str]) -> str:
             parts.append(" ")
             continue
         parts.append(_quoted_part(token[0], previous, names) if token["quoted"] else _word(token[0], previous, names))
-        previous = token[0].rstrip(":").lower()
+        previous = token[0].lower()
     return "".join(parts)
 
 
@@ -115,7 +115,7 @@ def _word(token: str, previous: str, names: Collection[str]) -> str:
     assert parts is not None
     opening, word, punctuation = parts.groups()
     is_ordinary = (_WORD.fullmatch(word) or _TERM.fullmatch(word)) and not _UNSPEAKABLE.search(word)
-    is_number = previous in _BEFORE_NUMBER and re.fullmatch(r"\d{1,5}", word)
+    is_number = previous.rstrip(":") in _BEFORE_NUMBER and re.fullmatch(r"\d{1,5}", word)
     return token if not word or word in names or is_ordinary or is_number else f"{opening}{GAP}{punctuation}"
 
 

@@ -212,7 +212,7 @@ SHAPES_OF_ANY_VALUE = (
     "API_KEY: {}", "passphrase: my {} horse", "Authorization: Bearer {}", "secret {}", "password is {}",
     'parsing "x\\"{}": invalid syntax', "range can't iterate over {}", "invalid environment variable: {}",
     "-----BEGIN PRIVATE KEY-----\n{}\n", "vault.read(kv/{})", "kv.block({})", 'password: "a: {} b"', "hvs.{}",
-    "token: password: {}", '{{"message":"bad password: {}"}}',
+    "token: password: {}", "plugin: '{}'", '{{"message":"bad password: {}"}}',
 )  # fmt: skip
 
 
