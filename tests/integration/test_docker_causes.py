@@ -128,7 +128,7 @@ def test_a_wrong_tag_a_slow_pull_and_a_hung_engine_are_named(tmp_path, prometheu
             until(lambda: waits in lab.outrider("why", "slow").stdout, 30, "word on the download")
             text = page(lab, "blog")
             assert f"Cause: Image {host}/blog:typo does not exist. Version 1 has never worked." in text
-            assert ("`nomad job revert -namespace default blog 0`" in text, "alloc logs" in text) == (True, False), text
+            assert ("-namespace default blog 0` reverts" in text, "alloc logs" in text) == (True, False), text
 
             relay.flows.clear()
             run(lab, "shop", deadline=25, hostname="changed")
