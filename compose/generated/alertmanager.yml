@@ -507,5 +507,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-945133b0
+- name: outrider/demo/built-344f79d2
   time_intervals: []

@@ -104,7 +104,10 @@ def test_no_alert_has_a_command_that_leaves_the_place_to_the_shell():
     cause = "It failed. To go back, revert to version 1."
     for alert in BY_NAME.values():
         fields = fields_of(alert, ("x",) * len(alert.subject), "x", revert_to=1)
-        texts += [description_of(alert, cause, fields, PLACE, 2_000), f"`{advice_of(alert, fields, PLACE).command or 'none'}`"]
+        texts += [
+            description_of(alert, cause, fields, PLACE, 2_000),
+            f"`{advice_of(alert, fields, PLACE).command or 'none'}`",
+        ]
 
     commands = re.findall(r"`((?:nomad |outrider (?!serve|build|check|alert|deploy))[^`]*)`", " ".join(texts))
 

@@ -62,9 +62,10 @@ def test_a_refused_page_survives_a_kill_and_a_start_without_nomad_addr(tmp_path,
             cluster.start()
             wait_until(lambda: phone.messages[1:], 120, "its end")
 
-    assert [("CRITICAL: Quorum lost: 2 of 3 servers are down", True), ("RESOLVED: Nomad has a leader again", False)] == [
-        (each.title, each.is_loud) for each in phone.messages
-    ]
+    assert [
+        ("CRITICAL: Quorum lost: 2 of 3 servers are down", True),
+        ("RESOLVED: Nomad has a leader again", False),
+    ] == [(each.title, each.is_loud) for each in phone.messages]
     assert "ntfy (URL 1) has been failing" in shown
     stored = "".join(file.read_text() for file in (tmp_path / "state").glob("*.json"))
     assert f"127.0.0.1:{phone_port}" not in shown + stored + (tmp_path / "log").read_text()

@@ -1656,7 +1656,7 @@ groups:
     annotations:
       title: Server {{ $labels.instance }} is down
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. Prometheus cannot scrape the server. The other servers of region {{ $labels.region }} still have a quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      description: Bring this server back before another one fails. Prometheus cannot scrape the server. The other servers of the region still have a quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
       incident_url: http://127.0.0.1:4650/incident?alert=NomadServerDown&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}&incident={{ $labels.incident | urlquery }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region | urlquery }}

@@ -32,7 +32,7 @@ _OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which 
 _RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
 
 
-class Role(NamedTuple):
+class IncidentRole(NamedTuple):
     """The part of an entry in the next message of its shared incident."""
 
     change: str = ""
@@ -49,12 +49,12 @@ class Role(NamedTuple):
         return self.change, self.lead.is_first, members
 
 
-NO_ROLE = Role()
+NO_ROLE = IncidentRole()
 
 
 def roles(
     outbox: Outbox, now: float, is_private: Callable[[OutboxEntry], bool]
-) -> Iterator[tuple[Fingerprint, OutboxEntry, Role]]:
+) -> Iterator[tuple[Fingerprint, OutboxEntry, IncidentRole]]:
     """Yield each entry with its role. An entry that *is_private* must name no other job."""
     updated_at = {}
     leads = {}
@@ -77,7 +77,7 @@ def roles(
             continue
         lead = leads.get(entry.incident)
         change = _change(outbox, entry, updated_at.get(entry.incident))
-        yield fingerprint, entry, Role(change, lead if lead and lead.entry is entry else None)
+        yield fingerprint, entry, IncidentRole(change, lead if lead and lead.entry is entry else None)
 
 
 def _change(outbox: Outbox, entry: OutboxEntry, updated_at: float | None) -> str:
@@ -115,7 +115,7 @@ class AlertWriter:
     record_time: float
     """The same moment on the clock of the records."""
 
-    def alert(self, entry: OutboxEntry, role: Role) -> PostedAlert:
+    def alert(self, entry: OutboxEntry, role: IncidentRole) -> PostedAlert:
         """Return the alert of a firing or resolved *entry*."""
         starts_at = min(entry.starts_at, self.now)
         ends_at = max(self.now, self.host_time) + RETENTION_SECONDS
@@ -152,7 +152,7 @@ class AlertWriter:
             labels=fallback.labels, annotations=fallback.annotations, starts_at=fallback.starts_at, ends_at=ends_at
         )
 
-    def _annotations(self, entry: OutboxEntry, role: Role) -> dict[str, str]:
+    def _annotations(self, entry: OutboxEntry, role: IncidentRole) -> dict[str, str]:
         record = entry.record
         messages = self.messages
         message = messages.message(record, self.place, self.instance)
@@ -188,6 +188,7 @@ def _printed(message: Message) -> dict[str, str]:
         "effect": message.effect,
         "place": message.place,
         "cause": message.cause,
+        "example": message.example,
         "next_step": message.step,
         "command": message.command,
         "affected": ", ".join(message.affected),

@@ -24,7 +24,7 @@ class Post(NamedTuple):
 
     fingerprint: Fingerprint
     entry: OutboxEntry
-    role: bodies.Role
+    role: bodies.IncidentRole
 
 
 class _Content(NamedTuple):
@@ -41,7 +41,7 @@ class _Sent(NamedTuple):
     content: _Content
 
 
-def _content(entry: OutboxEntry, role: bodies.Role) -> _Content:
+def _content(entry: OutboxEntry, role: bodies.IncidentRole) -> _Content:
     return _Content(entry.resolved_at is not None, entry.record.opened_at, entry.record.ended_at, role.content)
 
 
@@ -145,7 +145,7 @@ class Mirror:
     def _has_end(self, fingerprint: Fingerprint) -> bool:
         return fingerprint in self._sent and self._sent[fingerprint].content.is_end
 
-    def _lacks(self, fingerprint: Fingerprint, entry: OutboxEntry, role: bodies.Role, now: float) -> bool:
+    def _lacks(self, fingerprint: Fingerprint, entry: OutboxEntry, role: bodies.IncidentRole, now: float) -> bool:
         if not entry.is_firing:
             return not entry.is_waiting and self.url in entry.holders and not self._has_end(fingerprint)
         sent = self._sent.get(fingerprint)

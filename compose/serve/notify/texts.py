@@ -79,7 +79,7 @@ class NotificationWriter:
     def _firing(
         self, lead: Message, others: Sequence[OutboxEntry], change: GroupChange, *, is_first: bool
     ) -> Iterator[str]:
-        yield lead.cause
+        yield lead.first_line
         yield lead.step
         yield f"`{lead.command}`" if lead.command else ""
         over = self._over(change)
@@ -107,7 +107,7 @@ class NotificationWriter:
 
     def _ended(self, lead: Message, detail: str, others: Sequence[OutboxEntry]) -> Iterator[str]:
         yield detail
-        yield f"It was: {lead.cause}" if lead.cause else ""
+        yield f"It was: {lead.first_line}" if lead.cause else ""
         yield _affected(lead)
         yield _list("Also", (self._message(entry).name_with_end for entry in others))
 

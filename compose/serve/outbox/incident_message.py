@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from compose.serve.outbox.message import End, Message, began_at, end_of, headline, job_name, name_of
+from compose.serve.outbox.message import AlertEnd, Message, began_at, end_of, headline, job_name, name_of
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
@@ -14,7 +14,7 @@ NAMES_MAX = 200
 """It exceeds the number of jobs that `incidents.JOBS_BYTES_MAX` lets a first message name."""
 
 
-class Member(NamedTuple):
+class IncidentMember(NamedTuple):
     """A record of the incident. It can be down although it has ended, because its job has failed again."""
 
     record: AlertRecord
@@ -22,10 +22,10 @@ class Member(NamedTuple):
     is_down: bool
 
 
-def lead_of(members: Iterable[Member]) -> Member:
+def lead_of(members: Iterable[IncidentMember]) -> IncidentMember:
     """Return the member whose effect and cause come first: a page before a warning, and a cause before its effects."""
 
-    def rank(member: Member) -> tuple[bool, bool, bool, bool, Subject]:
+    def rank(member: IncidentMember) -> tuple[bool, bool, bool, bool, Subject]:
         record = member.record
         is_cause = not record.job or record.job == record.culprit
         return bool(record.ended_at), not member.is_down, not member.is_page, not is_cause, record.subject
@@ -33,7 +33,9 @@ def lead_of(members: Iterable[Member]) -> Member:
     return min(members, key=rank)
 
 
-def incident_message(members: Sequence[Member], lead: Member, message: Message, *, is_first: bool) -> Message:
+def incident_message(
+    members: Sequence[IncidentMember], lead: IncidentMember, message: Message, *, is_first: bool
+) -> Message:
     """Return the *message* of *lead*, widened to all *members*.
 
     The first message also names the jobs that have failed, but whose own alerts are still pending. The last one leaves
@@ -77,7 +79,7 @@ def _as_example(message: Message, lead: AlertRecord) -> Message:
     step = "They failed together, cause unknown. Look for something that they share."
     if lead.details and lead.details.revert_to is not None:
         step = f"They failed together. For {message.name}: {message.step}"
-    return replace(message, cause=f"{message.name}: {message.cause}", step=step)
+    return replace(message, example=message.name, step=step)
 
 
 def _pending_jobs(lead: AlertRecord, records: Sequence[AlertRecord]) -> list[Subject]:
@@ -99,7 +101,7 @@ def _effect(lead: AlertRecord, jobs: Sequence[Subject]) -> str:
     return f"{headline(effect, lead, job_name(lead.job))}, and {counted(others, 'job')} that {needs} it"
 
 
-def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> End:
+def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
     """An alert that has ended without a recovery decides the title, so that the incident does not read as repaired."""
     unrecovered = [record for record in records if record.ending not in {None, Ending.RECOVERED}]
     first = min(unrecovered, key=lambda record: (record.alert != JOB_DOWN.name, record.subject), default=lead)

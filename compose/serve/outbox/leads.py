@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from compose.serve.outbox.entries import OutboxEntry
-from compose.serve.outbox.incident_message import Member, incident_message, lead_of
+from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
 from compose.serve.outbox.outbox import Outbox
 
@@ -13,8 +13,8 @@ class Lead(NamedTuple):
     """The *entry* whose message describes all *members*. *is_first* holds until the incident's first update."""
 
     entry: OutboxEntry
-    member: Member
-    members: Sequence[Member]
+    member: IncidentMember
+    members: Sequence[IncidentMember]
     is_first: bool
 
     def widened(self, message: Message) -> Message:
@@ -27,8 +27,8 @@ def incident_lead(
 ) -> Lead:
     """Return the lead of the incident with these *entries*. It is one of those that the next message has *shown*."""
 
-    def member(entry: OutboxEntry) -> Member:
-        return Member(entry.record, entry.is_page, outbox.is_down(entry))
+    def member(entry: OutboxEntry) -> IncidentMember:
+        return IncidentMember(entry.record, entry.is_page, outbox.is_down(entry))
 
     chosen = lead_of(map(member, shown))
     lead = next(entry for entry in shown if entry.record is chosen.record)

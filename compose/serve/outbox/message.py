@@ -17,7 +17,7 @@ _SINGULAR = {"is": "is", "has": "has", "does": "does", "its": "its", "s": "s"}
 _PLURAL = {"is": "are", "has": "have", "does": "do", "its": "their", "s": ""}
 
 
-class End(NamedTuple):
+class AlertEnd(NamedTuple):
     """How an alert has ended. *word* begins the title, and only a recovery has the word RESOLVED."""
 
     word: str
@@ -39,6 +39,8 @@ class Message:
     place: str = ""
     """The cluster and the region, as far as several are watched."""
     cause: str = ""
+    example: str = ""
+    """The job that *cause* is about, if the others may have another one."""
     step: str = ""
     """What to do."""
     command: str = ""
@@ -51,9 +53,14 @@ class Message:
     alert: str = ""
     name: str = ""
     """What stands for its subject in a list."""
-    end: End | None = None
+    end: AlertEnd | None = None
     is_of_incident: bool = False
     """Whether it speaks for every alert of a shared incident."""
+
+    @property
+    def first_line(self) -> str:
+        """The cause, after the name of its job if that is only an example."""
+        return f"{self.example}: {self.cause}" if self.example else self.cause
 
     @property
     def name_with_end(self) -> str:
@@ -100,7 +107,7 @@ def began_at(record: AlertRecord) -> float:
     return min(record.brief.since or record.opened_at, record.opened_at)
 
 
-def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False) -> End:
+def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False) -> AlertEnd:
     """Return the end of *records*, which have one alert and have ended in the same way. *name* stands for them."""
     first = records[0]
     titles = first.definition.titles
@@ -108,14 +115,14 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     if ending is not Ending.RECOVERED:
         still = "still " if ending is Ending.TURNED_OFF else ""
         effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
-        return End(ending.word, effect, ending.explanation)
+        return AlertEnd(ending.word, effect, ending.explanation)
     start = min(map(began_at, records))
     seconds = max(record.brief.recovered_at or record.ended_at for record in records) - start
     lasted = "It lasted"
     if first.definition is JOB_DOWN:
         lasted = "They were down for" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
-    return End(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
+    return AlertEnd(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
 
 
 def minute(seconds: float) -> str:

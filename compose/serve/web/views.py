@@ -12,7 +12,7 @@ from compose.inspection.why.job import explain
 from compose.serve.callers import is_dark
 from compose.serve.evidence.incidents import Incident
 from compose.serve.history import KeptHistory
-from compose.serve.outbox.incident_message import Member, incident_message, lead_of
+from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
 from compose.serve.plan import Key
 from compose.serve.service import WatchedRegions
@@ -169,7 +169,7 @@ class RegionView:
     def message(self, incident: Incident) -> Message:
         """Return the message about all records of *incident*, as if they all still fired."""
         messages = self.watched.delivery.messages
-        members = [Member(record, self._is_page(record), is_down=True) for record in incident.records]
+        members = [IncidentMember(record, self._is_page(record), is_down=True) for record in incident.records]
         lead = lead_of(members)
         message = messages.message(lead.record, self.place, "")
         return incident_message(members, lead, message, is_first=False) if lead.record.shared_incident else message
