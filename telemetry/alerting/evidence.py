@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, JobKey
+from telemetry.nomad.probe_failures import ProbeFailure
 
 BOOT_TIMES_SECONDS = 10.0
 """The longest wait of a page for the first read of the boot times. A machine that has just booted answers slowly."""
@@ -25,6 +26,8 @@ class LossReport(NamedTuple):
     jobs: frozenset[JobKey] = frozenset()
     """The jobs on this client and on the clients that were lost with it."""
     answers: bool | None = None
+    """Whether its agent runs. A TLS error shows that, too."""
+    failure: ProbeFailure | None = None
 
 
 class Variable(NamedTuple):

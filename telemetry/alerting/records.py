@@ -98,6 +98,8 @@ NO_EVIDENCE = AlertEvidence()
 class Brief(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """What a message says about one finding, in the order in which a person needs it. Each text is whole sentences."""
 
+    title: str = ""
+    """Replaces the alert's usual title where that would mislead: a client that runs is not "down"."""
     cause: str = ""
     """The first line, of which a lock screen shows 90 letters. If it is empty, the record's whole `cause` is shown."""
     step: str = ""
@@ -267,8 +269,9 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def title(self) -> str:
-        """The title of an alert about servers; otherwise ""."""
-        return self.argument[:_TITLE_LETTERS_MAX] if self.definition.has_title else ""
+        """The title that its finding gave it; "" if it has the usual title of its alert."""
+        title = self.argument if self.definition.has_title else self.brief.title
+        return title[:_TITLE_LETTERS_MAX]
 
     @property
     def stated_cause(self) -> str:

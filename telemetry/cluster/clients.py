@@ -19,6 +19,7 @@ from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject, listed
 from telemetry.alerting.results import Clear, Finding, Gone, Result
 from telemetry.alerting.store import AlertStore
+from telemetry.cluster import client_texts
 from telemetry.cluster.quorum import RUNNING
 from telemetry.cluster.servers import ServerEvaluator
 from telemetry.nomad.bodies import GONE, ListedClient, NodeCounts
@@ -376,7 +377,13 @@ class ClientEvaluator:
         is_new = self.evidence.visits is not None and now - self._lost_at(lost[0]) < VISIT_SECONDS
         may_open = not (is_new and len(visits) < thresholds.number(alert, "clients"))
         jobs, age = _jobs(visits), self._age(lost[0], now)
-        return [Finding((), text, cause=cause, age_seconds=age, may_open=may_open, jobs=jobs, evidence=evidence)]
+        by_name = {client.name: visit for client in lost for visit in self._visits([client.node_id])}
+        brief = client_texts.brief_of_many(by_name, len(lost), text)
+        return [
+            Finding(
+                (), text, cause=cause, age_seconds=age, may_open=may_open, jobs=jobs, evidence=evidence, brief=brief
+            )
+        ]
 
     def _are_many(self, lost: int) -> bool:
         least, share = (
@@ -426,34 +433,33 @@ class ClientEvaluator:
             return Ending.RECOVERED
         return Ending.REPLACED if known.replaced_by else None if node in self.evidence.missing else Ending.REMOVED
 
-    def _state_of(self, client: ListedClient) -> str:
-        if client.status == "ready":
-            return "No server reaches the client."
-        state = f"Nomad lists the client as {client.status}."
-        if any(visit.answers for visit in self._visits([client.node_id])):
-            return (
-                f"{state} Its agent still ran then, so its log shows whether the servers are unreachable or refuse it."
-            )
-        return state
+    def _finding(self, client: ListedClient, now: float) -> Finding:
+        subject = self._subject(client)
+        state = (
+            "No server reaches the client."
+            if client.status == "ready"
+            else f"Nomad lists the client as {client.status}."
+        )
+        visit = next(iter(self._visits([client.node_id])), None)
+        brief = client_texts.brief_of_one(subject[0], visit, state)
+        return Finding(
+            subject,
+            f"{brief.cause} {state}".strip(),
+            client.node_id,
+            cause=self.evidence.lost.get(client.node_id),
+            age_seconds=self._age(client, now),
+            extra_for_seconds=TOGETHER_SECONDS,
+            zone=client.zone,
+            brief=brief,
+        )
 
     def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
         warned = self._alert_store.open(alerts.CLIENT_DOWN)
         clients = [each for each in self.missing if self._subject(each) in warned]
         if not self._alert_store.notified(alerts.MANY_CLIENTS_DOWN):
             clients += [each for each in alone if self._subject(each) not in warned]
-        return [
-            Finding(
-                self._subject(each),
-                self._state_of(each),
-                each.node_id,
-                cause=self.evidence.lost.get(each.node_id),
-                age_seconds=self._age(each, now),
-                extra_for_seconds=TOGETHER_SECONDS,
-                zone=each.zone,
-            )
-            for each in clients
-            if each.pool not in self.elastic_pools
-        ][:CLIENTS_MAX]
+        watched = [client for client in clients if client.pool not in self.elastic_pools]
+        return [self._finding(client, now) for client in watched[:CLIENTS_MAX]]
 
     def _subject(self, client: ListedClient) -> Subject:
         """Return the name under which Prometheus scrapes *client*, because silences and the fall-back use that name."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView, RaftPeer
+from telemetry.nomad.probe_failures import ProbeFailure
 
 RUNNING = (Answer.LEADER, Answer.NO_LEADER)
 UNREACHED = (Answer.SILENT, Answer.PROXY_ERROR)
@@ -39,6 +40,20 @@ class Server:
     """The servers that it lists. It shows them even if it rejects the token."""
     raft_address: str = ""
     """Empty on Nomad, whose Raft uses the RPC port."""
+    failure: ProbeFailure | None = None
+    """How the last request to it failed."""
+
+    @property
+    def has_tls_error(self) -> bool:
+        """Whether it runs, but the TLS handshake with it fails."""
+        return self.answer is Answer.DENIED and self.failure is not None and self.failure.is_about_tls
+
+    @property
+    def condition(self) -> str:
+        """What follows its name in a sentence. It is more exact than *answer*, which decides the alerts."""
+        if self.failure and (self.has_tls_error or self.answer is Answer.SILENT):
+            return str(self.failure.value)
+        return "is running" if self.answer is Answer.LEADER else str(self.answer.value)
 
     def lists(self, other: "Server") -> bool:
         """Return whether its own Raft configuration is known to have *other*."""
@@ -170,7 +185,7 @@ class Quorum:
         """
         own, newest = server.own, self.newest
         if server.answer is not Answer.LEADER:
-            return str(server.answer.value)
+            return server.condition
         if own is None or newest is None:
             return "does not show its Raft state"
         problems = {

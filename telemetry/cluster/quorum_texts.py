@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from telemetry.alerting.records import listed
+from telemetry.alerting.records import Brief, listed
 from telemetry.cluster.quorum import GONE, Quorum, Server
 from telemetry.nomad.answers import Answer
 
@@ -30,7 +30,11 @@ def outage_title(quorum: Quorum, *, is_lost: bool) -> str:
     """Return the title for a region without a leader."""
     if server := quorum.only_server:
         return _title_of_only(server)
-    state = down(quorum.gone, quorum.size) if quorum.gone else "the servers are running, but elect none"
+    state = "the servers are running, but elect none"
+    if quorum.gone:
+        state = down(quorum.gone, quorum.size)
+    elif rejected := [name for name, server in quorum.servers.items() if server.has_tls_error]:
+        state = f"TLS fails on {listed(rejected)}"
     return f"{'Quorum lost' if is_lost else 'No leader'}: {state}"
 
 
@@ -60,14 +64,36 @@ def outage(quorum: Quorum, seen: Mapping[str, LastSeen]) -> str:
     return " ".join((need(quorum), *states)).strip()
 
 
+def outage_brief(quorum: Quorum, seen: Mapping[str, LastSeen]) -> Brief:
+    """Return the same as `outage`, beginning with how the servers fail."""
+    servers = [quorum.servers[name] for name in sorted(quorum.servers)]
+    failed = [server for server in servers if server.answer in GONE or server.has_tls_error]
+    if not failed:
+        return Brief(
+            cause="The servers cannot elect a leader, although none is known to be down.", evidence=outage(quorum, seen)
+        )
+    evidence = [need(quorum)]
+    for server in servers:
+        last_seen = seen.get(server.name, LastSeen())
+        if server not in failed:
+            evidence.append(f"Server {server.name} {state(server, last_seen)}.")
+        elif details := _details(server, last_seen):
+            evidence.append(f"Server {server.name}: {details}.")
+    cause = " ".join(f"Server {server.name} {server.condition}." for server in failed)
+    return Brief(cause=cause, evidence=" ".join(filter(None, evidence)))
+
+
 def state(server: Server, seen: LastSeen) -> str:
     """Return what follows a server's name: "times out (last answer 12:03:11 UTC, log index 556)"."""
+    details = _details(server, seen)
+    return f"{server.condition} ({details})" if details else server.condition
+
+
+def _details(server: Server, seen: LastSeen) -> str:
     index = server.own.last_index if server.own else seen.last_index
     details = {
         "removed from Raft": server.is_removed,
         f"last answer {datetime.fromtimestamp(seen.at, UTC):%H:%M:%S} UTC": seen.at and server.answer in GONE,
         f"log index {index}": index,
     }
-    known = ", ".join(text for text, is_known in details.items() if is_known)
-    text = "is running" if server.answer is Answer.LEADER else server.answer.value
-    return f"{text} ({known})" if known else text
+    return ", ".join(text for text, is_known in details.items() if is_known)

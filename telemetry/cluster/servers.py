@@ -2,20 +2,21 @@
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting import alerts
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.records import AlertEvidence, Ending, listed
+from telemetry.alerting.records import AlertEvidence, Brief, Ending, listed
 from telemetry.alerting.results import Clear, Finding, Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster import quorum_texts as texts
 from telemetry.cluster.quorum import GONE, RUNNING, UNREACHED, Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView
+from telemetry.nomad.probe_failures import ProbeFailure
 
 REFUSED_SECONDS = 2.0
 """Leaderless time before paging if a majority refuses connections. No election can succeed, so three probes suffice."""
@@ -57,6 +58,7 @@ class ServerEvidence:
     """
 
     servers: Mapping[str, Answer]
+    failures: Mapping[str, ProbeFailure] = field(default_factory=dict)
     clients: Answer = Answer.UNCLEAR
     expected: int = 0
     voters: int = 0
@@ -171,6 +173,7 @@ class ServerEvaluator:
             known.address,
             is_behind=name in self._stuck,
             is_unheard=answer in GONE and known.member in self._unheard,
+            failure=evidence.failures.get(name),
         )
 
     def _note_contacts(self, pilot: Autopilot | None, now: float) -> None:
@@ -215,11 +218,18 @@ class ServerEvaluator:
         is_lost = quorum.is_lost and alert_store.thresholds.is_enabled(alerts.QUORUM_LOST)
         chosen = next(filter(alert_store.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
         cause = texts.outage(quorum, self.seen())
+        brief = texts.outage_brief(quorum, self.seen())
         title = texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST)
         return {
             each: [
                 Finding(
-                    (), cause, title, extra_for_seconds=wait, may_open=each is chosen, has_survivor=quorum.has_survivor
+                    (),
+                    cause,
+                    title,
+                    extra_for_seconds=wait,
+                    may_open=each is chosen,
+                    has_survivor=quorum.has_survivor,
+                    brief=brief,
                 )
             ]
             for each, wait in waits.items()
@@ -259,9 +269,10 @@ class ServerEvaluator:
         is_unhealthy = quorum.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
         is_shrunk = voters and quorum.expected > _SMALL and voters // 2 < quorum.expected // 2
         share = f"{voters} of {quorum.expected} voters"
-        shrunk = [
-            Finding((), f"Raft has {share}. {cause}", f"Cluster shrunk: {share} are left") if is_shrunk else Clear()
-        ]
+        shrunk: list[Result] = [Clear()]
+        if is_shrunk:
+            brief = Brief(cause=problems.strip(), evidence=f"Failures tolerated: {self.tolerated}.")
+            shrunk = [Finding((), f"Raft has {share}. {cause}", f"Cluster shrunk: {share} are left", brief=brief)]
         unhealthy = [Finding((), cause, self._title("Cluster unhealthy", pilot), evidence=self._evidence(evidence))]
         at_risk = None if disputed and self.tolerated else self._at_risk(evidence, cause, now)
         if at_risk is None:
@@ -353,9 +364,14 @@ class ServerEvaluator:
         """Return what is wrong with each server that is in trouble."""
         quorum = self.quorum
         found = dict.fromkeys(self._stuck & quorum.servers.keys(), "applies no new log entries")
-        found |= {name: quorum.answers[name].value for name in quorum.having(*GONE, Answer.NO_LEADER)}
-        if not found and pilot is not None:
-            found = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES}
+        found |= {name: quorum.servers[name].condition for name in quorum.gone}
+        found |= dict.fromkeys(quorum.having(Answer.NO_LEADER), "runs, but has no leader")
+        unhealthy = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES} if pilot else {}
+        for name, server in quorum.servers.items():
+            # If the other servers accept it, only Outrider's own TLS settings are wrong.
+            if server.has_tls_error and (server.is_removed or server.member in unhealthy):
+                found[name] = server.condition
+        found = found or unhealthy
         return dict(sorted(found.items()))
 
     def _title(self, start: str, pilot: Autopilot | None) -> str:

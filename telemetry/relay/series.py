@@ -122,7 +122,8 @@ class _TableSeries(TableListener):
 def labels_of(record: AlertRecord, place: Place) -> tuple[str, ...]:
     """Return the values of the labels of `outrider_alert`. The commands in its text go to *place*."""
     incident = record.shared_incident
-    tail = incident.jobs if incident else record.title
+    title = record.title if record.definition.has_title else ""
+    tail = incident.jobs if incident else title
     tail = tail and f"\t{tail}"
     text = record.text(place, LABEL_BYTES_MAX - len(tail.encode())) + tail
     cause = f"{record.stated_cause}\t{incident.jobs}" if incident else record.stated_cause

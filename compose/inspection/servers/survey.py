@@ -17,6 +17,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster.quorum import GONE, RUNNING, Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Health, Member, autopilot
+from telemetry.nomad.probe_failures import failure_of
 from telemetry.shared.agent_names import AgentNames, can_mean, matching
 
 TIMEOUT_SECONDS = 1.0
@@ -245,7 +246,10 @@ def _server(member: Member, roster: Roster, reply: Reply | None, alias: str) -> 
     )
     if reply is None:
         return server
-    return replace(server, own=reply.own, peer_addresses=tuple(reply.peers), raft_address=reply.raft_address)
+    failure = failure_of(reply.error) if reply.error else None
+    return replace(
+        server, failure=failure, own=reply.own, peer_addresses=tuple(reply.peers), raft_address=reply.raft_address
+    )
 
 
 def _given_hosts(member: Member, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Iterator[str]:

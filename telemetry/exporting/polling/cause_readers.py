@@ -14,7 +14,7 @@ import msgspec
 from telemetry.alerting.causes import Cause, CauseKind, JobKey
 from telemetry.alerting.evidence import LossReport
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.polling.probes import answering_server, is_alive, is_connected
+from telemetry.exporting.polling.probes import ClientReply, answering_server, is_connected, probe_client
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.jobs.alerts.causes import could_break
@@ -133,10 +133,10 @@ class LossReader(Asking):
         if new := sorted(lost.keys() - visits.keys()):
             since = min(lost[node].since for node in new)
             with ThreadPoolExecutor(1) as pool:
-                asked = pool.submit(_each, self._answers, new[:CLIENTS_ASKED])
+                asked = pool.submit(_each, self._probe, new[:CLIENTS_ASKED])
                 silent = self._silent() if lost[new[0]].kind is not CauseKind.ZONE else set()
             jobs = frozenset(region_state.workload.jobs_on({*new, *silent}, since) if region_state.workload else ())
-            visits |= {node: LossReport(lost[node].since, jobs, asked.result().get(node)) for node in new}
+            visits |= {node: _report(lost[node].since, jobs, asked.result().get(node)) for node in new}
         region_state.evidence.visits = visits
         cordoned = region_state.evidence.cordoned
         if region_state.workload is not None and cordoned != self._cordoned:
@@ -158,10 +158,16 @@ class LossReader(Asking):
         reached = _each(partial(is_connected, hurried, self._reading, server), list(ready))
         return {node for node, answers in reached.items() if answers is False}
 
-    def _answers(self, node: str) -> bool | None:
+    def _probe(self, node: str) -> ClientReply | None:
         found = self._find(f"/v1/node/{quote(node, safe='')}", NodeDetails)
         hurried = replace(self._settings, timeout_seconds=_HURRIED_SECONDS)
-        return is_alive(hurried, found.HTTPAddr) if found and is_host_port(found.HTTPAddr) else None
+        return probe_client(hurried, found.HTTPAddr) if found and is_host_port(found.HTTPAddr) else None
+
+
+def _report(lost_at: float, jobs: frozenset[JobKey], probe: ClientReply | None) -> LossReport:
+    if probe is None:
+        return LossReport(lost_at, jobs)
+    return LossReport(lost_at, jobs, answers=probe.is_running, failure=probe.failure)
 
 
 class FailureReader(Asking):

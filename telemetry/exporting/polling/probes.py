@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
+from typing import NamedTuple
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
@@ -13,6 +14,7 @@ from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.nomad import bodies
 from telemetry.nomad.answers import Answer, answer_of, ask_for_leader
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.probe_failures import ProbeFailure, failure_of
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 
@@ -23,6 +25,18 @@ _SILENT_SECONDS = 360.0
 """A client that Nomad still lists as ready after this long sends heartbeats, even if there was an election."""
 _AT_ONCE = 32
 """Maximum concurrent client probes."""
+
+
+class ClientReply(NamedTuple):
+    """The result of one direct request to a client's agent."""
+
+    has_answered: bool
+    failure: ProbeFailure | None = None
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the agent runs, even if TLS fails."""
+        return self.has_answered or (self.failure is not None and self.failure.is_running)
 
 
 class ServerProbe:
@@ -45,13 +59,15 @@ class ServerProbe:
     def step(self) -> float:
         """Probe the server once."""
         began = self._reading.clock.monotonic()
+        failure = None
         try:
             answer = ask_for_leader(self._api)
         except (ApiFailure, BodyError) as error:
             answer = answer_of(error)
+            failure = failure_of(error)
         now = self._reading.clock.monotonic()
         if not self._reading.is_over:
-            self._reading.region_state.probed(self._name, answer, now)
+            self._reading.region_state.probed(self._name, answer, now, failure)
         return max(0.0, began + PROBE_SECONDS - now)
 
 
@@ -145,20 +161,27 @@ class ZonesProbe:
         if server := answering_server(self._settings, self._reading):
             for zone, clients in self._reading.region_state.suspects().items():
                 with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
-                    answers = list(pool.map(partial(self._is_reached, server), clients[:CLIENTS_ASKED]))
+                    answers = list(pool.map(partial(self._is_running, server), clients[:CLIENTS_ASKED]))
                 if any(answers) or None not in answers:
                     reached[zone] = any(answers)
         if not self._reading.is_over:
             self._reading.region_state.zones_probed(reached)
         return PROBE_SECONDS
 
-    def _is_reached(self, server: Target, node_id: str) -> bool | None:
+    def _is_running(self, server: Target, node_id: str) -> bool | None:
+        """Like `_is_reached`, but a TLS error counts as a response: the client's zone has power and a network."""
+        return self._is_reached(server, node_id, accepts_tls_error=True)
+
+    def _is_reached(self, server: Target, node_id: str, *, accepts_tls_error: bool = False) -> bool | None:
         """Return whether the client responds, or None if *server* is unreachable or has no address for it."""
         if (address := address_of(self._settings, self._reading, server, node_id)) is None:
             return None
         if is_connected(self._settings, self._reading, server, node_id):
             return True
-        return is_alive(self._settings, address) if address else None
+        if not address:
+            return None
+        probe = probe_client(self._settings, address)
+        return probe.is_running if accepts_tls_error else probe.has_answered
 
 
 class ElectionProbe(ZonesProbe):
@@ -233,8 +256,17 @@ def address_of(settings: ExporterSettings, reading: Reading, server: Target, nod
 
 def is_alive(settings: ExporterSettings, address: str) -> bool:
     """Return whether the agent of a client answers this process."""
+    return probe_client(settings, address).has_answered
+
+
+def probe_client(settings: ExporterSettings, address: str) -> ClientReply:
+    """Ask the agent of a client directly."""
     with _client_api(settings, address) as api:
-        return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+        try:
+            api.get(_HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+        except ApiFailure as error:
+            return ClientReply(has_answered=False, failure=failure_of(error))
+    return ClientReply(has_answered=True)
 
 
 def answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:

@@ -43,6 +43,7 @@ from telemetry.jobs.workload import Workload
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, Client, ListedClient, NodeCounts, Troubles
+from telemetry.nomad.probe_failures import ProbeFailure
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.relay.series import RelaySeries
 from telemetry.shared.commands import Place
@@ -78,6 +79,7 @@ class _PolledServer:
     viewed_at: float = 0.0
     expiry: Expiry | None = None
     answer: Answer = Answer.UNCLEAR
+    failure: ProbeFailure | None = None
     answered_at: float = 0.0
 
 
@@ -187,12 +189,13 @@ class RegionState:
                 if view.own is not None:
                     self._server_evaluator.viewed(server, view.own)
 
-    def probed(self, server: str, answer: Answer, now: float) -> None:
+    def probed(self, server: str, answer: Answer, now: float, failure: ProbeFailure | None = None) -> None:
         """Record the response of *server* to the leader probe."""
         with self._lock:
             known = self._servers.get(server)
             if known is not None:
                 known.answer, known.answered_at = answer, now
+                known.failure = failure
 
     def clients_probed(self, answer: Answer, now: float) -> None:
         """Record the clients' response to the leader probe."""
@@ -454,6 +457,7 @@ class RegionState:
         leaders = {name: own for name, own in viewed.items() if own.leads}
         return ServerEvidence(
             servers=self._answers(now),
+            failures={name: server.failure for name, server in self._servers.items() if server.failure},
             clients=clients if now - asked_at <= self._settings.clients_kept_seconds else Answer.UNCLEAR,
             expected=self._settings.expected_servers,
             voters=max((own.voters for own in leaders.values()), default=0),

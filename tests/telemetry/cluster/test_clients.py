@@ -232,7 +232,7 @@ def test_the_warning_points_to_the_log_of_an_agent_that_still_runs(region, answe
 
     [record] = region.wait(60).alert_store.open(CLIENT_DOWN).values()
 
-    assert answers == ("refuse it" in record.cause)
+    assert answers == ("refuse the client" in record.brief.step)
 
 
 TEN = " ".join(f"c{number}" for number in range(10))

@@ -164,7 +164,7 @@ def test_a_server_that_answers_and_is_not_healthy_is_reported():
     region = Region(5).see("LLLLL").see("LLLLn", 215, healthy=4)
 
     assert {} == region.open(alerts.SERVER_UNHEALTHY)
-    assert "s5 has no leader" in region.see("LLLLn", healthy=4).open(alerts.SERVER_UNHEALTHY)[""]
+    assert "s5 runs, but has no leader" in region.see("LLLLn", healthy=4).open(alerts.SERVER_UNHEALTHY)[""]
 
 
 def test_two_leaders_page_until_both_are_seen_to_agree():
