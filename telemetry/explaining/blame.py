@@ -10,7 +10,7 @@ from telemetry.explaining.placement import EVICTIONS
 from telemetry.jobs.policies.durations import ATTEMPTED_FIX_SECONDS, BLAME_SECONDS, PLACED_SECONDS, STREAK_GAP_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
 
 class Onset(NamedTuple):
@@ -33,8 +33,23 @@ def onset_of(group: GroupEvidence, fault: Fault, past: Sequence[Fault]) -> Onset
     blamed = _blamed(group, first)
     if not first.task or is_steady(first.ran):
         return Onset(first.at, is_exact=True, blamed=blamed)
+    if first.allocation is not None and _has_lost_events(first.allocation, first.task):
+        return Onset(_earliest_known(first.allocation, first), is_exact=False, blamed=blamed)
     is_cut_off = first.allocation is not None and group.evidence.follows_a_gap(first.allocation)
     return Onset(first.at, is_exact=blamed is not None and not is_cut_off, blamed=blamed)
+
+
+def _has_lost_events(allocation: Allocation, task: str) -> bool:
+    """Nomad keeps ten events of a task, and the first that it records is "Received"."""
+    state = (allocation.TaskStates or {}).get(task)
+    return state is not None and bool(state.Events and state.Events[0].Type != "Received")
+
+
+def _earliest_known(allocation: Allocation, first: Fault) -> float:
+    """A task that has never started has not worked since its allocation was created."""
+    if seconds_of((allocation.TaskStates or {})[first.task].StartedAt):
+        return first.at
+    return min(first.at, allocation.CreateTime / NANOSECONDS)
 
 
 def _continues(evidence: JobEvidence, earlier: Fault, later: Fault) -> bool:
