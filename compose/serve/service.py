@@ -10,6 +10,7 @@ from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.certificate import Certificate
 from compose.serve.evidence.collector import SnapshotCollector
 from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
+from compose.serve.evidence.log_reader import ServerLogCollector
 from compose.serve.evidence.unreachable import Reachability
 from compose.serve.last_verified import LastVerified
 from compose.serve.month import MonthReader
@@ -104,6 +105,7 @@ class WatchedRegion:
         self._snapshot_collector = SnapshotCollector(
             self.exporter, self.history, self.incident_history.snapshots, clock
         )
+        self._log_collector = ServerLogCollector(self.exporter, self.incident_history.server_logs, clock)
         self._is_unsaved = False
         self.state = state
         self._clock = clock
@@ -120,6 +122,7 @@ class WatchedRegion:
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self._snapshot_collector.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
+        self._log_collector.follow(plan.exporter if history.enabled else None)
         observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
         self.exporter.watch(replace(observed, state_file=self.state.checks_file))
         before = self._following
@@ -155,6 +158,7 @@ class WatchedRegion:
         self.delivery.stop(ends_alerts=is_removed)
         self.history.stop()
         self._snapshot_collector.stop()
+        self._log_collector.stop()
         self.last_verified.stop()
         if self._following is not None:
             self._following.stop()
@@ -175,7 +179,12 @@ class WatchedRegion:
         )
         try:
             self.incident_history.take(
-                records, submitted, now, snapshots, keeps_logs=self._snapshot_collector.keeps_logs
+                records,
+                submitted,
+                now,
+                snapshots,
+                keeps_logs=self._snapshot_collector.keeps_logs,
+                server_logs=self._log_collector.hand_over(),
             )
         except NotWritten as error:
             if not was_unsaved:

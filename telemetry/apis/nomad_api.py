@@ -293,6 +293,16 @@ class NomadApi:
             while part := response.raw.read1(answer_time.PART_BYTES, decode_content=True):
                 yield part
 
+    def follow_for(self, path: str, params: Params, seconds: float) -> Generator[bytes, None, None]:
+        """Yield chunks of the stream at *path* for *seconds* in total, even if it is silent. Raises ApiFailure."""
+        try:
+            with self._transfer("GET", path, dict(params), None, seconds, is_total=True) as response:
+                while part := response.raw.read1(answer_time.PART_BYTES, decode_content=True):
+                    yield part
+        except ApiUnreachable as error:
+            if not any(isinstance(cause, TimeoutError) for cause in answer_time.causes_of(error)):
+                raise
+
     def upload(self, path: str, file: BinaryIO) -> None:
         """Send *file* as the body, without retries. Raises ApiFailure."""
         with self._transfer("PUT", path, {}, file):
@@ -380,17 +390,21 @@ class NomadApi:
         query: dict[str, str | int],
         file: BinaryIO | None,
         timeout_seconds: float = TRANSFER_SECONDS,
+        *,
+        is_total: bool = False,
     ) -> Iterator[requests.Response]:
         """Yield the streaming response of a successful file transfer. Raises ApiFailure."""
         if self.settings.region:
             query["region"] = self.settings.region
         url = self.settings.address.rstrip("/") + path
+        timeout = answer_time.within(timeout_seconds) if is_total else timeout_seconds
         try:
-            with self._request(method, url, query, file, timeout_seconds) as response:
+            with self._request(method, url, query, file, timeout) as response:
                 if response.status_code != 200:
                     body = self._body(response, f"{method} {url}")
                     raise ApiError(response.status_code, body.decode("utf-8", "replace"))
-                answer_time.take_slowly(response)
+                if not is_total:
+                    answer_time.take_slowly(response)
                 yield response
         except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
             reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)

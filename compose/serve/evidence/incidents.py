@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from compose.serve.damaged_state import read_state
+from compose.serve.evidence.server_logs import ServerLogs, log_opening_of
 from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord
@@ -21,6 +22,8 @@ KEPT_MAX = 10_000
 """The maximum number of resolved alerts, and of job submissions, to keep."""
 BEFORE_SECONDS = 900.0
 """How long before an alert a submission counts as "just before"."""
+SERVER_LOGS_MAX = 500
+"""The file is written whole. The server logs of one alert have up to 1 kB."""
 
 Submission = tuple[float, JobKey]
 
@@ -30,6 +33,7 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     submissions: list[Submission] = []
     snapshots: list[JobSnapshot] = []
     unreachable: AlertRecord | None = None
+    server_logs: list[ServerLogs] = []
 
 
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
@@ -78,8 +82,9 @@ class IncidentHistory:
         snapshots: Iterable[JobSnapshot] = (),
         *,
         keeps_logs: bool = False,
+        server_logs: Iterable[ServerLogs] = (),
     ) -> None:
-        """Store the *records* that have resolved, and new *snapshots*. Raises NotWritten."""
+        """Store the *records* that have resolved, and new *snapshots* and *server_logs*. Raises NotWritten."""
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
@@ -87,11 +92,13 @@ class IncidentHistory:
             return starts[min(bisect_left(starts, at), len(starts) - 1)] - at <= BEFORE_SECONDS
 
         submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
+        openings = set(map(log_opening_of, known))
         self._stored = _StoredIncidents(
             [each for each in known if each.ended_at][-KEPT_MAX:],
             sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
             next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
+            [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings][-SERVER_LOGS_MAX:],
         )
         if self._stored != self._written:
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -118,6 +125,11 @@ class IncidentHistory:
     def snapshots(self) -> list[JobSnapshot]:
         """The stored snapshots, the oldest first."""
         return self._stored.snapshots
+
+    @property
+    def server_logs(self) -> list[ServerLogs]:
+        """What the servers logged after the alerts about agents had opened, the oldest first."""
+        return self._stored.server_logs
 
     @property
     def unreachable(self) -> AlertRecord | None:

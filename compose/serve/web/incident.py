@@ -110,6 +110,11 @@ class IncidentView:
         return replace(found, stderr=(), notes=(*found.notes, note)) if note else found
 
     @lazy
+    def server_logs(self) -> tuple[str, ...]:
+        """The repeated errors about the incident's servers and clients."""
+        return self._view.server_logs(self._records)
+
+    @lazy
     def why(self) -> Answer | None:
         """The present state of `job`."""
         return self._view.why(self.job)[0] if self.job else None

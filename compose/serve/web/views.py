@@ -1,7 +1,7 @@
 """What one visitor sees of one region."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from urllib.parse import urlencode
 
 from alert_rules.queries.series import judges_of, subject_of
@@ -11,6 +11,7 @@ from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.callers import is_dark
 from compose.serve.evidence.incidents import Incident
+from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.history import KeptHistory
 from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
@@ -27,6 +28,7 @@ from telemetry.explaining.evidence import JobEvidence
 
 FIRED_SECONDS = 300.0
 """How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
+HIDDEN_LOGS = "The servers' log lines are hidden, because your token does not have `agent:read`."
 
 
 class RegionView:
@@ -114,6 +116,13 @@ class RegionView:
         )
         return [Incident(records) for records in shown if records]
 
+    @property
+    def hides_open_alerts(self) -> bool:
+        """Whether an alert is open that the visitor may not see."""
+        is_on = self.region_state.alert_store.thresholds.is_enabled
+        records = (record for incident in self._all for record in incident.records if not record.ended_at)
+        return any(is_on(record.definition) and not self.rights.reads(record) for record in records)
+
     @lazy
     def rows(self) -> list[OutageRow]:
         """The outages, the newest first."""
@@ -169,7 +178,7 @@ class RegionView:
     def message(self, incident: Incident) -> Message:
         """Return the message about all records of *incident*, as if they all still fired."""
         messages = self.watched.delivery.messages
-        members = [IncidentMember(record, self._is_page(record), is_down=True) for record in incident.records]
+        members = [IncidentMember(record, self.is_page(record), is_down=True) for record in incident.records]
         lead = lead_of(members)
         message = messages.message(lead.record, self.place, "")
         return incident_message(members, lead, message, is_first=False) if lead.record.shared_incident else message
@@ -179,6 +188,16 @@ class RegionView:
         if not self.rights.cause(record):
             return ""
         return " ".join(filter(None, (record.brief.cause or record.plain_cause, record.brief.evidence)))
+
+    def server_logs(self, records: Sequence[AlertRecord]) -> tuple[str, ...]:
+        """Return what the servers logged after *records* had opened; nothing if that has not been read."""
+        openings = set(map(log_opening_of, records))
+        stored = self.watched.incident_history.server_logs if self.plan.history.enabled else []
+        found = [logs for logs in stored if logs.opening in openings]
+        if any(logs.errors for logs in found) and not self.rights.reads_server_logs:
+            return (HIDDEN_LOGS,)
+        telling = [logs for logs in found if logs.errors or logs.problems] or found
+        return tuple(dict.fromkeys(line for logs in telling for line in logs.lines))
 
     def servers(self) -> list[tuple[str, str]]:
         """Return the name and the state of each server."""
@@ -197,13 +216,14 @@ class RegionView:
 
     def state(self, incident: Incident) -> str:
         """Return the first word of the incident's latest title, in lower case."""
-        pages = [self._is_page(record) for record in incident.records if not record.ended_at]
+        pages = [self.is_page(record) for record in incident.records if not record.ended_at]
         if pages:
             return "critical" if any(pages) else "warning"
         endings = (record.ending for record in incident.records if record.ending is not Ending.RECOVERED)
         return next(filter(None, endings), Ending.RECOVERED).word.lower()
 
-    def _is_page(self, record: AlertRecord) -> bool:
+    def is_page(self, record: AlertRecord) -> bool:
+        """Return whether *record* is critical."""
         return self.region_state.alert_store.thresholds.is_page(record.definition, record.owner[1])
 
     def has_alerts_off(self, job: Subject) -> bool:

@@ -25,6 +25,7 @@ SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
 _READ_JOB = "/v1/job/-/allocations"
 _READ_NODES = "/v1/nodes"
+_READ_AGENT = "/v1/agent/self"
 UNVERIFIED = "No Nomad server can verify your rights now, so jobs and clients are hidden until Nomad is back."
 _REMEMBERED = (
     "No Nomad server can verify your rights now. You see only what Nomad has let your token read in the last"
@@ -142,7 +143,9 @@ class Rights:
     def verify_all(self, namespaces: Collection[str]) -> None:
         """Ask about the rights that the pages need, so that all pages work during an outage."""
         if not self.is_management():
-            self._verify([Right(_READ_NODES), *(Right(_READ_JOB, namespace) for namespace in namespaces)])
+            self._verify(
+                [Right(_READ_NODES), Right(_READ_AGENT), *(Right(_READ_JOB, namespace) for namespace in namespaces)]
+            )
 
     def why_no_logs(self, namespace: str) -> str:
         """Return why the visitor gets no log lines of *namespace*; "" if the visitor may read them."""
@@ -154,6 +157,11 @@ class Rights:
     def reads_agents(self) -> bool:
         """Whether the visitor may see servers and clients, which requires `node:read`."""
         return self._allows(Right(_READ_NODES))
+
+    @property
+    def reads_server_logs(self) -> bool:
+        """Whether the visitor may see lines of the servers' logs, for which Nomad requires `agent:read`."""
+        return self.reads_agents and self._allows(Right(_READ_AGENT))
 
     def reads_jobs(self, namespace: str) -> bool:
         """Return whether the token has `read-job` in *namespace*.
