@@ -58,6 +58,8 @@ class Firing:
     """The job, agent or region that the alert is about."""
     incident: tuple[str, str] | None = None
     """The number and the title of its shared incident."""
+    cause: str = ""
+    """Set only if the alert was read from `outrider serve`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,7 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
         raise Refused(
             HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
         )
-    key = _region(service, query, token)
+    key = region_of_caller(service, query, token)
     watched, own = service.regions[key], service.plan.regions[key].exporter
     # Always use the caller's token, even if it is empty, and never the token of `serve`.
     theirs = replace(own, api=replace(own.api, token=token)).reader()
@@ -101,6 +101,9 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     if history.logs and (note := why_no_logs(theirs, namespace)):
         history.logs.clear()
         history.notes.append(note)
+    records = watched.exporter.region_state.alert_store.records()
+    open_alerts = {record.alert for record in records if record.job == (namespace, job) and not record.ended_at}
+    history = msgspec.structs.replace(history, open_alerts=tuple(sorted(open_alerts)))
     workload = watched.exporter.region_state.workload
     if workload is None:
         return history
@@ -120,7 +123,7 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     return msgspec.structs.replace(history, culprit=sentence(culprit), needed_job=culprit.job or culprit.through)
 
 
-def _region(service: WatchedRegions, query: Mapping[str, str], token: str) -> Key:
+def region_of_caller(service: WatchedRegions, query: Mapping[str, str], token: str) -> Key:
     """Return the one region that *query* means. Guessing would send the token to another cluster."""
     cluster = cluster_of_caller(service, query)
     found = asked_regions(service, {**query, "cluster": cluster})

@@ -12,6 +12,7 @@ from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
 from compose.serve.report import ReportEndpoint
 from compose.serve.service import WatchedRegions
+from compose.serve.web.open_alerts import open_alerts_answer
 from compose.serve.web.site import HTML, STYLE, Site, Visit
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
@@ -82,7 +83,7 @@ class ServePort(HttpServer):
             case "/targets":
                 response = self._targets(request)
             case "/history":
-                response = Response(*self.history.answer(self.service, query, token))
+                response = self._history(request, token)
             case "/report":
                 # The report lists every job, so it needs the login of `/` or an ACL token.
                 answer = self.report.answer(self.service, query, token, needs_token=not self._admits("/", request))
@@ -113,6 +114,13 @@ class ServePort(HttpServer):
         has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
         is_private = is_loopback(str(self.server_address[0])) and not has_proxy
         return not (is_private or own_login(plan.password_file))
+
+    def _history(self, request: Request, token: str) -> Response:
+        if request.query.get("alerts") != "open":
+            return Response(*self.history.answer(self.service, request.query, token))
+        # The alerts name any job, so they need the login of `/` or an ACL token.
+        needs_token = not self._admits("/", request)
+        return open_alerts_answer(self.service, request.query, token, self.clock.wall(), needs_token=needs_token)
 
     def _test_alert(self, request: Request) -> Response:
         """A stranger must not be able to wake anybody."""

@@ -57,6 +57,8 @@ class JobEvidence:
     """The cause outside the job that `serve` names, as sentences."""
     needed_job: tuple[str, str] | None = None
     """The namespace and name of the failing job through which *culprit* reaches this one."""
+    open_alerts: tuple[str, ...] = ()
+    """The names of the alerts about the job that `outrider serve` has open."""
     notes: tuple[str, ...] = ()
 
     @property

@@ -36,6 +36,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     """The namespace and name of the failing job through which *culprit* reaches this one."""
     groups: list[StoredGroup] = []
     """What `outrider serve` knows about the job's groups and Nomad has forgotten, such as when a check began to fail."""
+    open_alerts: tuple[str, ...] = ()
+    """The names of the open alerts about the job."""
 
 
 def family_of(job: str) -> str:

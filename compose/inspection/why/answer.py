@@ -32,7 +32,11 @@ class Answer:
     since: float = 0.0
     """When the trouble began, in Unix seconds; 0 if that is unknown."""
     older: tuple[str, ...] = ()
-    """Trouble that was there before the newest incident."""
+    """Trouble that was there before the first problem."""
+    is_down: bool = False
+    """Whether a service or system job does not serve."""
+    server_logs: tuple[str, ...] = ()
+    """The repeated errors about the servers and clients in trouble."""
 
 
 def screen(answer: Answer, place: Place) -> Iterator[str]:
@@ -44,6 +48,7 @@ def screen(answer: Answer, place: Place) -> Iterator[str]:
     sections = (
         ("Earlier" if answer.is_over else "Cause", cause, False),
         ("Also", answer.also, True),
+        ("Logs", answer.server_logs, False),
         ("Changed", answer.changed, True),
         ("Events", answer.events, True),
         ("Stderr", answer.stderr, True),

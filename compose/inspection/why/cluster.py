@@ -13,6 +13,7 @@ from compose.inspection.servers.survey import survey
 from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
+from compose.inspection.why.open_alerts import OpenAlerts
 from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cluster.quorum import GONE, Quorum
@@ -32,7 +33,7 @@ LINES_MAX = 8
 NAMES_MAX = 5
 RECENT_SECONDS = 3_600.0
 OLDER_SECONDS = 300.0
-"""An alert that began this long before the newest incident is not considered its cause."""
+"""An alert that began this long before the newest incident of its severity is not considered its cause."""
 LIST_SECONDS = 45.0
 """An overloaded server has needed more than 10 s to list 5,000 jobs."""
 
@@ -44,7 +45,7 @@ _NOT_WATCHED = (
     " cannot see failing health checks or slow servers."
 )
 _WHERE_ALERTS_ARE = (
-    "To include alerts, add --alertmanager URL or --prometheus URL. With `serve --notify`, open its web page instead."
+    "To include alerts, add --history with the URL of `outrider serve`, --alertmanager URL or --prometheus URL."
 )
 
 
@@ -57,6 +58,13 @@ class Problem:
     next: tuple[str, ...]
     since: float = 0.0
     answer: Answer | None = None
+    is_critical: bool = False
+    """Whether a critical alert reports it."""
+
+    @property
+    def is_down(self) -> bool:
+        """Whether it is a service that does not serve."""
+        return self.answer is not None and self.answer.is_down
 
 
 def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags: Sequence[str] = ()) -> Answer:
@@ -77,14 +85,17 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
         asked = threads.submit(
             sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
         )
+        asked_serve = threads.submit(reader.open_alerts, region)
         surveyed = threads.submit(
             survey, reader.nomad.api, {reader.nomad.api.address: ""} if leader is not None else {}
         )
         members, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
-        alerts = asked.result()
+        served = asked_serve.result()
+        notes += served.notes if served else ()
+        alerts = _merged(asked.result(), served)
         if leader is None and alerts is None:
             raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
-        ordered = _newest_first([each for each in alerts or () if each.name.startswith(_OURS)])
+        ordered = _worst_first([each for each in alerts or () if each.name.startswith(_OURS)])
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         answers = threads.map(lambda key: _job(reader, key, place, flags, notes), chosen)
@@ -104,9 +115,46 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
     if len(keys) > 1 and alerts is None and not reader.has_history:
         notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
     is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
-    answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))
+    lacks_alerts = served is not None and not served.is_complete and asked.result() is None
+    is_whole = is_whole and not lacks_alerts and len(keys) == len(chosen)
+    answer = _answer(problems, region, reader.now(), is_whole=is_whole, has_alerts=alerts is not None)
     changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
-    return replace(answer, changed=changed, notes=tuple(dict.fromkeys((*answer.notes, *notes))))
+    notes = list(dict.fromkeys((*answer.notes, *notes)))
+    return replace(answer, changed=changed, server_logs=_server_logs(served), notes=tuple(notes))
+
+
+def _merged(firing: list[Firing] | None, served: OpenAlerts | None) -> list[Firing] | None:
+    """Return the alerts of both sources, or None if neither was read. Only *firing* knows which are inhibited."""
+    if served is None or not (served.is_complete or served.alerts):
+        return firing
+    causes = {(alert.name, alert.about): alert.cause for alert in served.alerts}
+    merged = [replace(alert, cause=causes.get((alert.name, alert.about), "")) for alert in firing or ()]
+    known = {(alert.name, alert.job) for alert in merged}
+    titles = dict(alert.incident for alert in merged if alert.incident)
+    for alert in served.alerts:
+        if (alert.name, alert.job) in known:
+            continue
+        incident = alert.incident
+        if incident and incident[0] in titles:
+            incident = incident[0], titles[incident[0]]
+        merged.append(
+            Firing(
+                name=alert.name,
+                summary=f"{alert.effect}.",
+                since=alert.since,
+                is_critical=alert.is_critical,
+                job=alert.job,
+                about=alert.about,
+                incident=incident,
+                cause=alert.cause,
+            )
+        )
+    return merged
+
+
+def _server_logs(served: OpenAlerts | None) -> tuple[str, ...]:
+    lines = dict.fromkeys(line for alert in (served.alerts if served else ()) for line in alert.server_logs)
+    return tuple(lines)[:LINES_MAX]
 
 
 def _lists(
@@ -125,29 +173,33 @@ def _lists(
     return gossip, nodes, stubs
 
 
-def _newest_first(alerts: Sequence[Firing]) -> list[Firing]:
-    """Sort *alerts* with the newest incident first. A lost leader ranks even higher, because it blocks all recovery."""
+def _worst_first(alerts: Sequence[Firing]) -> list[Firing]:
+    """Sort pages before warnings, and then the newest incident first. A lost leader blocks all recovery, so it leads."""
     starts = {each.incident or each: each.since for each in sorted(alerts, key=lambda each: -each.since)}
-    newest = max((starts[each.incident or each] for each in alerts if not each.is_inhibited), default=0.0)
     pages = {each.incident or each for each in alerts if each.is_critical}
+    active = {alert.incident or alert for alert in alerts if not alert.is_inhibited}
+    newest_page = max((starts[key] for key in active & pages), default=0.0)
+    newest_warning = max((starts[key] for key in active - pages), default=0.0)
 
     def rank(alert: Firing) -> tuple[float, ...]:
         start, is_page = starts[alert.incident or alert], (alert.incident or alert) in pages
+        newest = newest_page if is_page else newest_warning
         is_older = alert.name not in OUTAGE and newest - start > OLDER_SECONDS
         # The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below.
         order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
         age = -start if alert.job or alert.incident or is_older else -math.inf
-        return alert.is_inhibited, is_older, not is_page, age, order
+        return alert.is_inhibited, not is_page, is_older, age, order
 
     return sorted(alerts, key=rank)
 
 
 def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
-    """Yield the jobs whose summary shows trouble. Jobs with nothing running come first, most recently changed first."""
+    """Yield the jobs whose summary shows trouble. Services with nothing running come first, the last changed first."""
     found = []
     for stub in stubs:
         groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
-        if stub.Type.endswith("batch"):
+        is_batch = stub.Type.endswith("batch")
+        if is_batch:
             is_down = any(each.Failed and not each.Running and not each.Complete for each in groups)
         else:
             is_down = any(
@@ -156,7 +208,7 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
             )
         if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
             changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
-            found.append((not is_down, changed, stub.Namespace, stub.ParentID or stub.ID))
+            found.append(((not is_down, is_batch), changed, stub.Namespace, stub.ParentID or stub.ID))
     yield from (each[2:] for each in sorted(found))
 
 
@@ -222,12 +274,12 @@ def _of_clients(nodes: Sequence[Node], place: Place) -> Iterator[Problem]:
 def _ranked(
     alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: Place, flags: Sequence[str]
 ) -> list[Problem]:
-    """Return all problems, the most likely cause of the others first."""
+    """Return all problems, the worst first. Of equally bad ones, the most likely cause of the others is first."""
     problems = _Problems(
         {key: answer for key, answer in jobs.items() if answer and _is_unhealthy(answer)}, place, flags
     )
     firing = problems.of_alerts(alerts)
-    others = likeliest_first(problems.without_alert(alerts))
+    others = sorted(likeliest_first(problems.without_alert(alerts)), key=lambda problem: not problem.is_down)
     if leaderless := next((problem for problem in seen if problem.kind == "no leader"), None):
         # The servers' own answers are newer than the alert's text.
         since = min((firing.pop(name).since for name in OUTAGE if name in firing), default=0.0)
@@ -236,7 +288,14 @@ def _ranked(
         # Rank this job above the lost clients. They did not cause its failure, and Nomad does not list when a client
         # was lost.
         return [others[0], *seen, *others[1:]]
-    return [*firing.values(), *seen, *others]
+    if not firing:
+        return [*seen, *others]
+    return sorted([*firing.values(), *seen, *others], key=_severity)
+
+
+def _severity(problem: Problem) -> tuple[bool, bool]:
+    """Rank pages first, and then the services that are down although they have not paged."""
+    return not problem.is_critical, not problem.is_critical and not problem.is_down
 
 
 def _is_unhealthy(answer: Answer) -> bool:
@@ -259,7 +318,8 @@ class _Problems:
                 if alert.incident not in found:
                     found[alert.incident] = self._of_incident(alert.incident[1], alert, alerts)
             elif alert.job in self.unhealthy:
-                found.setdefault(alert.job, self._of_job(alert.job, alert.since))
+                problem = replace(self._of_job(alert.job, alert.since), is_critical=alert.is_critical)
+                found.setdefault(alert.job, problem)
             elif alert.name not in found:
                 found[alert.name] = self._of_alert(alert, alerts)
         return found
@@ -273,12 +333,13 @@ class _Problems:
         members = [alert for alert in alerts if alert.incident == first.incident]
         jobs = list(dict.fromkeys(alert.job for alert in members if alert.job))
         answer = next((self.unhealthy[job] for job in jobs if job in self.unhealthy), None)
-        text = f"{title}."
+        text = f"{title}. {first.cause}".strip()
         if jobs:
             text += f" Jobs: {_some(['/'.join(job) for job in jobs])}."
         steps = answer.next if answer and answer.next and first.job else self._runbook(first)
         since = min(alert.since for alert in members)
-        return Problem(kind="incident", text=text, next=steps, since=since, answer=answer)
+        is_critical = any(alert.is_critical for alert in members)
+        return Problem(kind="incident", text=text, next=steps, since=since, answer=answer, is_critical=is_critical)
 
     def _of_job(self, key: _Key, since: float) -> Problem:
         answer = self.unhealthy[key]
@@ -287,10 +348,12 @@ class _Problems:
         return Problem(kind=answer.kind, text=text, next=steps, since=since, answer=answer)
 
     def _of_alert(self, first: Firing, alerts: Sequence[Firing]) -> Problem:
-        text = first.summary
+        text = f"{first.summary} {first.cause}".strip()
         if more := sum(alert.name == first.name and alert.job not in self.unhealthy for alert in alerts) - 1:
             text += f" Number of other {first.name} alerts firing: {more}."
-        return Problem(kind=first.name, text=text, next=self._runbook(first), since=first.since)
+        return Problem(
+            kind=first.name, text=text, next=self._runbook(first), since=first.since, is_critical=first.is_critical
+        )
 
     def _runbook(self, alert: Firing) -> tuple[str, ...]:
         return (command(self.place, "outrider runbook", *_file_option(self.flags), alert.name),)
@@ -305,10 +368,11 @@ def likeliest_first(jobs: Sequence[Problem]) -> list[Problem]:
     return [*together, *sorted(older, key=lambda job: -job.since)]
 
 
-def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool) -> Answer:
+def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool, has_alerts: bool) -> Answer:
     name = f'Region "{region}"' if region else "The region"
     if not problems and is_whole:
-        return Answer(state=f"{name} shows no problem.", is_well=True)
+        verdict = "shows no problem" if has_alerts else "looks healthy in Nomad's API, but its alerts were not read"
+        return Answer(state=f"{name} {verdict}.", is_well=True)
     if not problems:
         cause = "Outrider found no problem, but could not read all data. The notes list what is missing."
         return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)

@@ -14,6 +14,7 @@ from urllib.parse import quote
 from compose.inspection.consul import ConsulHealth, no_consul
 from compose.inspection.why.answer import moment
 from compose.inspection.why.history import HistorySource, noted
+from compose.inspection.why.open_alerts import OpenAlerts
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.room import room_text
@@ -80,6 +81,10 @@ class Gatherer:
     def has_history(self) -> bool:
         """Whether `outrider serve` is asked, too."""
         return self._history is not None
+
+    def open_alerts(self, region: str) -> OpenAlerts | None:
+        """Return the open alerts of `outrider serve`, or None if it is not asked."""
+        return self._history.open_alerts(self.nomad.api, region) if self._history else None
 
     def evidence(self, namespace: str, name: str) -> JobEvidence:
         """Return everything about a job. Raises CannotExplain."""
@@ -177,6 +182,7 @@ class Gatherer:
             remembered=tuple(history.groups),
             culprit=history.culprit,
             needed_job=history.needed_job,
+            open_alerts=history.open_alerts,
             logs={(log.allocation, log.task): log.text for log in history.logs},
         )
 

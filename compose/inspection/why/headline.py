@@ -13,6 +13,7 @@ from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job
 from telemetry.shared.durations import duration_in_words
 
+_DOWN = "down"
 _REVERTED = "A deployment failed, and `auto_revert` restored a version in which the job was stopped. Run the job again."
 
 
@@ -41,7 +42,9 @@ def headline(evidence: JobEvidence, reports: Sequence[GroupReport]) -> Answer:
     details = f"Working allocations: {working} of {wanted}.{_deployment(evidence)}"
     worst = reports[0]
     if worst.is_failing or worst.working < worst.wanted:
-        return Answer(state=f"{name} {_in_trouble(evidence, reports)}. {details}", is_well=False, since=worst.since)
+        state = f"{name} {_in_trouble(evidence, reports)}. {details}"
+        is_down = worst.is_failing and not job.Type.endswith("batch") and _word(reports) == _DOWN
+        return Answer(state=state, is_well=False, since=worst.since, is_down=is_down)
     if overdue := _overdue(name, job, evidence):
         return overdue
     return Answer(state=f"{name} {_well(job, evidence, reports)}. {details}", is_well=True)
@@ -110,7 +113,7 @@ def _in_trouble(evidence: JobEvidence, reports: Sequence[GroupReport]) -> str:
 def _word(reports: Sequence[GroupReport]) -> str:
     not_serving = [report for report in reports if report.reason not in {Reason.RUNS, Reason.CHECKS_UNREADABLE}]
     if any(report.state.is_outage for report in not_serving):
-        return "down"
+        return _DOWN
     if any(report.state is GroupState.UNKNOWN for report in not_serving):
         return "disconnected"
     if any(report.state is GroupState.REPLACING for report in not_serving):
@@ -118,7 +121,7 @@ def _word(reports: Sequence[GroupReport]) -> str:
     working = sum(report.working for report in reports)
     if not working:
         # Checks that are not known to have passed cause no outage.
-        return "down" if not_serving else "failing its health checks"
+        return _DOWN if not_serving else "failing its health checks"
     return "degraded" if working < sum(report.wanted for report in reports) else "unstable"
 
 

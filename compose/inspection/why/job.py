@@ -44,7 +44,10 @@ def explain(
     report = reports[0] if reports else _of_absent_job(evidence)
     answer = headline(evidence, reports)
     if not answer.kind:
-        answer = _with_cause(answer, evidence, report)
+        answer = _with_predecessor(_with_cause(answer, evidence, report), evidence)
+    if answer.is_well and evidence.open_alerts:
+        names = ", ".join(evidence.open_alerts)
+        answer = replace(answer, state=f"{answer.state} An alert about it is still open: {names}.")
     subject = _subject(evidence, report) if answer.kind != Kind.STOPPED.value else None
     stderr, notes = _stderr(evidence, report, subject, read_stderr) if subject else ((), ())
     others = [each for each in reports[1:] if each.is_current and each.fault]
@@ -130,6 +133,34 @@ def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> A
             " the job's failed allocations."
         )
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
+
+
+def _with_predecessor(answer: Answer, evidence: JobEvidence) -> Answer:
+    """Say that a new allocation waits for the one that it replaces, unless a failure explains more."""
+    wait = "" if answer.is_well else _predecessor_wait(evidence)
+    if not wait:
+        return answer
+    if answer.kind in {Kind.WAITING.value, Kind.UNKNOWN.value}:
+        return replace(answer, kind=Kind.WAITING.value, cause=f"{wait} No task has failed.")
+    return replace(answer, also=(*answer.also, wait))
+
+
+def _predecessor_wait(evidence: JobEvidence) -> str:
+    """A client sets up no task before the previous allocation has stopped, even if that one never ran."""
+    by_id = {
+        allocation.ID: allocation for allocation in evidence.allocations if allocation.ID not in evidence.collected
+    }
+    for allocation in starting_allocations(evidence):
+        previous = by_id.get(allocation.PreviousAllocation or "")
+        events = (event for state in (allocation.TaskStates or {}).values() for event in state.Events or ())
+        if previous is None or any(event.Type != "Received" for event in events):
+            continue
+        if previous.DesiredStatus != "run" and previous.ClientStatus in {"pending", "running"}:
+            return (
+                f"The new allocation waits for the old one to stop on client {previous.NodeName}."
+                f" Allocation {previous.ID[:8]} is still {previous.ClientStatus}."
+            )
+    return ""
 
 
 def _is_short(evidence: JobEvidence, report: GroupReport) -> bool:

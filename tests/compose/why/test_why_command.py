@@ -242,7 +242,7 @@ def test_the_cluster_is_explained_by_the_alert_that_causes_the_others(nomad, oth
     assert set() == other.asked_with("mine")
 
 
-@pytest.mark.parametrize(("severity", "minutes"), [("critical", "02"), ("warning", "20")])
+@pytest.mark.parametrize(("severity", "minutes"), [("critical", "02"), ("critical", "20")])
 def test_the_newest_incident_is_explained_and_older_trouble_is_listed(nomad, other, why, severity, minutes):
     show(nomad, "bad")
     shared = {"together": "yes", "incident": "1f", "about": "Variable db was changed: 2 jobs", "namespace": "default"}

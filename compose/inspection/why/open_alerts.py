@@ -1,0 +1,32 @@
+"""The open alerts of `outrider serve`, as it sends them to `outrider why`. Pure."""
+
+import msgspec
+
+
+class OpenAlert(msgspec.Struct, frozen=True, kw_only=True):
+    """One open record. *effect* and *cause* are the title and the first line of its message."""
+
+    name: str
+    since: float
+    effect: str
+    cause: str = ""
+    is_critical: bool = False
+    job: tuple[str, str] | None = None
+    about: str = ""
+    """The job, agent or region that the alert is about."""
+    incident: tuple[str, str] | None = None
+    """The number and the title of its shared incident."""
+    server_logs: tuple[str, ...] = ()
+
+
+class OpenAlerts(msgspec.Struct, frozen=True, kw_only=True):
+    """The alerts that the caller may see. Unless they are *is_complete*, *notes* say what is missing."""
+
+    alerts: list[OpenAlert]
+    is_complete: bool = True
+    notes: tuple[str, ...] = ()
+
+
+def unread(*notes: str) -> OpenAlerts:
+    """Return the result of a failed read."""
+    return OpenAlerts(alerts=[], is_complete=False, notes=notes)

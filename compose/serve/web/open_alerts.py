@@ -1,0 +1,73 @@
+"""The answer to /history?alerts=open: the open alerts that the caller may see, for `outrider why`."""
+
+from collections.abc import Mapping
+from http import HTTPStatus
+
+import msgspec
+
+from compose.inspection.why.open_alerts import OpenAlert, OpenAlerts
+from compose.serve.callers import Refused
+from compose.serve.evidence.incidents import Incident
+from compose.serve.history import region_of_caller
+from compose.serve.outbox.message import began_at, effect_of
+from compose.serve.service import WatchedRegions
+from compose.serve.web.views import RegionView
+from telemetry.alerting.records import AlertRecord
+from telemetry.apis.tokens import can_be_sent
+from telemetry.shared.http_server import PLAIN, Response
+
+ALERTS_MAX = 1_000
+_HIDDEN = "`outrider serve` has open alerts that your token may not read."
+
+
+def open_alerts_answer(
+    service: WatchedRegions, query: Mapping[str, str], token: str, now: float, *, needs_token: bool
+) -> Response:
+    """Answer a request. *needs_token* is set if the login of the web pages is required and missing."""
+    try:
+        view = _view_of_caller(service, query, token, now, needs_token=needs_token)
+    except Refused as error:
+        return Response(error.status, f"{error}\n".encode(), PLAIN)
+    body = msgspec.json.encode(_open_alerts(view))
+    return Response(HTTPStatus.OK, body, "application/json", {"Cache-Control": "no-store"})
+
+
+def _view_of_caller(
+    service: WatchedRegions, query: Mapping[str, str], token: str, now: float, *, needs_token: bool
+) -> RegionView:
+    """Raises Refused if the caller may not even learn whether alerts are open."""
+    if not can_be_sent(token):
+        raise Refused(HTTPStatus.BAD_REQUEST, "the X-Nomad-Token header has no valid token")
+    view = RegionView(service, region_of_caller(service, query, token), token, now)
+    if (needs_token and not view.rights.has_token()) or not view.is_readable:
+        problem = view.rights.problem.rstrip(".") or "the alerts need an ACL token that Nomad accepts"
+        raise Refused(HTTPStatus.FORBIDDEN, problem)
+    return view
+
+
+def _open_alerts(view: RegionView) -> OpenAlerts:
+    alerts = [alert for incident in view.incidents if not incident.ended_at for alert in _of_incident(view, incident)]
+    alerts.sort(key=lambda alert: not alert.is_critical)
+    notes = (_HIDDEN,) if view.hides_open_alerts else ()
+    return OpenAlerts(alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes)
+
+
+def _of_incident(view: RegionView, incident: Incident) -> list[OpenAlert]:
+    shared = incident.first.shared_incident
+    number_and_title = (incident.first.incident, view.title(incident)) if shared else None
+    return [_alert(view, record, number_and_title) for record in incident.records if not record.ended_at]
+
+
+def _alert(view: RegionView, record: AlertRecord, incident: tuple[str, str] | None) -> OpenAlert:
+    cause = view.rights.cause(record)
+    return OpenAlert(
+        name=record.alert,
+        since=began_at(record),
+        effect=effect_of(record),
+        cause=cause and (record.brief.cause or cause),
+        is_critical=view.is_page(record),
+        job=(record.job[0], record.job[1]) if record.job else None,
+        about="/".join(record.job or record.subject[:1]) or view.region,
+        incident=incident,
+        server_logs=view.server_logs([record]),
+    )

@@ -1,0 +1,133 @@
+"""`outrider why` begins with the worst trouble, and includes the open alerts of `outrider serve`."""
+
+import json
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from compose.inspection.why.open_alerts import OpenAlert, OpenAlerts
+from tests.compose.why import test_causes as causes
+from tests.compose.why.bodies import NOW, allocation, crash, event, recorded, show, task, version
+from tests.compose.why.test_why_command import firing, nomad, other, why  # noqa: F401
+
+# ruff: noqa: F811
+
+KEYRING = OpenAlert(
+    name="NomadKeyringBroken",
+    since=1.0,
+    effect="Server s1 is missing a root key",
+    cause="No such key.",
+    is_critical=True,
+    about="s1",
+    server_logs=("Server s1 logged 9 times: Vault is sealed.",),
+)
+
+
+@pytest.fixture
+def calm(nomad):
+    nomad.lists["/v1/jobs"] = []
+    nomad.answers["/v1/agent/members"] = 200, b"{}"
+
+
+def served(other, *alerts, **more):
+    other.answers["/history"] = 200, msgspec.json.encode(OpenAlerts(alerts=list(alerts), **more))
+
+
+@pytest.mark.usefixtures("calm")
+def test_an_open_alert_of_serve_is_reported_with_its_cause_and_logs(other, why):
+    served(other, KEYRING)
+
+    done = why("--history", other.url)
+
+    assert 1 == done.exit_code
+    assert "Cause    NomadKeyringBroken: Server s1 is missing a root key. No such key.\n" in done.output
+    assert "Logs     Server s1 logged 9 times: Vault is sealed.\n" in done.output
+
+
+@pytest.mark.usefixtures("calm")
+def test_no_problem_is_said_only_after_all_alerts_were_read(other, why):
+    def state(*words):
+        done = why(*words)
+        return done.exit_code, done.output.splitlines()[0].removeprefix("The region ")
+
+    served(other)
+    assert (0, "shows no problem.") == state("--history", other.url)
+    served(other, is_complete=False)
+    assert (1, "is in an unknown state.") == state("--history", other.url)
+    other.answers["/history"] = 400, b"an earlier release"
+    assert (1, "is in an unknown state.") == state("--history", other.url)
+    assert (0, "looks healthy in Nomad's API, but its alerts were not read.") == state()
+
+
+@pytest.mark.usefixtures("calm")
+def test_an_alert_that_both_sources_have_is_listed_once(other, why):
+    served(other, KEYRING)
+    other.answers["/api/v2/alerts"] = 200, json.dumps([firing(KEYRING.name, "critical", server="s1")]).encode()
+
+    answer = json.loads(why("--json", "--history", other.url, "--alertmanager", other.url).output)
+
+    assert (True, [], []) == (answer["cause"].endswith("fires. No such key."), answer["also"], answer["older"])
+
+
+@pytest.mark.usefixtures("calm")
+def test_an_old_page_comes_before_a_new_warning(other, why):
+    served(other, OpenAlert(name="NomadClientDown", since=90_000.0, effect="Client c1 is down"), KEYRING)
+
+    answer = json.loads(why("--json", "--history", other.url).output)
+
+    assert (KEYRING.name, ["NomadClientDown: Client c1 is down."]) == (answer["kind"], answer["also"])
+
+
+def test_a_service_that_is_down_comes_before_a_warning_even_without_a_page(nomad, other, why):
+    show(nomad, "nobin")
+    nomad.lists["/v1/jobs"] = [{"ID": "nobin", "Type": "service", "JobSummary": recorded()["nobin"]["summary"]}]
+    other.answers["/api/v2/alerts"] = 200, json.dumps([firing("NomadDrainStuck", "warning")]).encode()
+
+    assert 'Job "nobin"' in why("--alertmanager", other.url).output.splitlines()[0]
+
+
+def test_a_failed_run_does_not_count_as_a_service_that_is_down():
+    failed = allocation(100, crash(99, 50))
+
+    answers = [causes.why([version(0, 100, kind=kind)], failed) for kind in ("service", "batch")]
+
+    assert [True, False] == [answer.is_down for answer in answers]
+
+
+def test_a_job_that_works_is_not_just_healthy_while_its_alert_is_open():
+    running = allocation(9_000, [event("Started", 8_999)], "running")
+
+    answer = causes.why([causes.OLD], running, open_alerts=("NomadJobCrashLooping",))
+
+    assert answer.state.endswith("An alert about it is still open: NomadJobCrashLooping.")
+
+
+def after_lost_events(events):
+    waiting = replace(allocation(70, status="pending"), TaskStates={"app": task(events)})
+    return causes.why([version(1, 70), causes.OLD], waiting)
+
+
+def test_a_task_that_never_started_has_been_down_since_its_allocation_was_created():
+    pulls = [event("Driver Failure", ago, "Failed to pull `web:9`: manifest unknown") for ago in (15, 10, 5)]
+
+    answer = after_lost_events(pulls)
+
+    assert (NOW - 70, True) == (answer.since, "(1m 10s ago) or earlier." in answer.state)
+
+
+def test_the_oldest_event_that_nomad_has_kept_is_no_exact_start():
+    answer = after_lost_events([*crash(16, 15), *crash(11, 10), *crash(6, 5)])
+
+    assert "or earlier." in answer.state
+
+
+@pytest.mark.parametrize("status", ["pending", "running", "complete"])
+def test_an_allocation_says_that_it_waits_for_its_predecessor(status):
+    old = allocation(900, [event("Started", 899)] if status != "pending" else [], status, DesiredStatus="stop")
+    new = allocation(60, status="pending", PreviousAllocation=old.ID, TaskStates=None)
+
+    answer = causes.why([version(1, 60), causes.OLD], old, new)
+
+    expected = f"waits for the old one to stop on client client-1. Allocation 00000900 is still {status}."
+    assert (status != "complete") == (expected in answer.cause)
