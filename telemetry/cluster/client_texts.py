@@ -1,12 +1,14 @@
 """What a message says about lost clients, from a probe of their agents. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
+from telemetry.alerting.causes import named_clients
 from telemetry.alerting.evidence import LossReport
 from telemetry.alerting.records import NO_BRIEF, Brief
 from telemetry.nomad.probe_failures import ProbeFailure
 
 _NAMED_MAX = 3
+_CUT_OFF = "runs, but is cut off from the servers"
 _RENEW = "Give the client a valid certificate from a CA that the servers trust, and reload its agent."
 _READ_LOG = "Read the agent's log. It shows whether the servers are unreachable or refuse the client."
 _CHECK_MACHINE = "Check that the machine is on, and check its network."
@@ -23,12 +25,12 @@ def condition(visit: LossReport) -> str:
     """Return what follows the client's name in a sentence, or "" without a probe."""
     failure = visit.failure
     if failure is None:
-        return "runs, but the servers get no heartbeat from it" if visit.answers else ""
+        return _CUT_OFF if visit.answers else ""
     if failure.is_bad_certificate:
         return f"runs, but {failure.value}"
     if failure.is_running:
-        return f"runs, but the servers get no heartbeat from it. It {failure.value}"
-    return f"sends no heartbeats, and {failure.value}"
+        return f"{_CUT_OFF}. It {failure.value}"
+    return str(failure.value)
 
 
 def brief_of_one(name: str, visit: LossReport | None, listed_state: str) -> Brief:
@@ -40,28 +42,32 @@ def brief_of_one(name: str, visit: LossReport | None, listed_state: str) -> Brie
         title = f"Client {name} is cut off by a TLS error"
     elif visit.answers:
         title = f"Client {name} runs, but is cut off"
-    return Brief(title=title, cause=f"Client {name} {condition(visit)}.", step=_step(visit), evidence=listed_state)
+    cause = f"Client {name} {condition(visit)}." if visit.answers else f"Client {name} is lost: it {condition(visit)}."
+    return Brief(title=title, cause=cause, step=_step(visit), evidence=listed_state)
 
 
-def brief_of_many(visits: Mapping[str, LossReport], lost: int, summary: str) -> Brief:
-    """Return the message about *lost* clients. Only a few are probed, and *visits* has their results by name."""
+def brief_of_many(visits: Mapping[str, LossReport], lost: Collection[str], summary: str) -> Brief:
+    """Return the message about the *lost* clients. Only a few are probed, and *visits* has their results by name."""
     probed = {name: visit for name, visit in sorted(visits.items()) if condition(visit)}
     if not probed:
         return NO_BRIEF
     title = ""
     if all(map(_has_bad_certificate, probed.values())):
-        title = f"{lost} clients are cut off by TLS errors"
+        title = f"{len(lost)} clients are cut off by TLS errors"
     elif all(visit.answers for visit in probed.values()):
-        title = f"{lost} clients run, but are cut off"
+        title = f"{len(lost)} clients run, but are cut off"
     examples: dict[str, str] = {}
     for name, visit in probed.items():
         examples.setdefault(condition(visit), name)
     sentences = [f"Client {name} {text}." for text, name in examples.items()]
     if len(examples) == 1 and len(probed) > 1:
         sentences.append(f"All {len(probed)} clients that Outrider probed fail in this way.")
+    sentences = sentences[:_NAMED_MAX]
+    if not any(visit.answers for visit in probed.values()) and len(lost) > 1:
+        sentences.insert(0, f"Clients {named_clients(lost)} are lost.")
     steps = set(map(_step, probed.values()))
     step = steps.pop() if len(steps) == 1 else ""
-    return Brief(title=title, cause=" ".join(sentences[:_NAMED_MAX]), step=step, evidence=summary)
+    return Brief(title=title, cause=" ".join(sentences), step=step, evidence=summary)
 
 
 def _has_bad_certificate(visit: LossReport) -> bool:

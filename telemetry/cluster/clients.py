@@ -378,7 +378,7 @@ class ClientEvaluator:
         may_open = not (is_new and len(visits) < thresholds.number(alert, "clients"))
         jobs, age = _jobs(visits), self._age(lost[0], now)
         by_name = {client.name: visit for client in lost for visit in self._visits([client.node_id])}
-        brief = client_texts.brief_of_many(by_name, len(lost), text)
+        brief = client_texts.brief_of_many(by_name, [client.name for client in lost], text)
         return [
             Finding(
                 (), text, cause=cause, age_seconds=age, may_open=may_open, jobs=jobs, evidence=evidence, brief=brief

@@ -46,7 +46,8 @@ class Server:
     @property
     def has_tls_error(self) -> bool:
         """Whether it runs, but the TLS handshake with it fails."""
-        return self.answer is Answer.DENIED and self.failure is not None and self.failure.is_about_tls
+        is_running = self.answer in {Answer.DENIED, Answer.NO_LEADER}
+        return is_running and self.failure is not None and self.failure.is_about_tls
 
     @property
     def condition(self) -> str:

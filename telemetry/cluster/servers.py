@@ -369,7 +369,8 @@ class ServerEvaluator:
         unhealthy = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES} if pilot else {}
         for name, server in quorum.servers.items():
             # If the other servers accept it, only Outrider's own TLS settings are wrong.
-            if server.has_tls_error and (server.is_removed or server.member in unhealthy):
+            is_missed = server.answer is Answer.NO_LEADER or server.is_removed or server.member in unhealthy
+            if server.has_tls_error and is_missed:
                 found[name] = server.condition
         found = found or unhealthy
         return dict(sorted(found.items()))

@@ -20,6 +20,7 @@ from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.nomad.probe_failures import failure_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import Clock
@@ -64,8 +65,10 @@ def read_log(settings: ExporterSettings, server: Target, seconds: float = READ_S
 def _problem(server: str, error: ApiFailure) -> str:
     if is_refusal(error):
         return f"Server {server} refused to show its log. The token of `outrider serve` needs `agent:read`."
-    reason = f"HTTP status {error.status}" if isinstance(error, ApiError) else "the connection failed"
-    return f"The log of server {server} could not be read: {reason}."
+    if isinstance(error, ApiError):
+        return f"The log of server {server} was not read: HTTP status {error.status}."
+    failure = failure_of(error)
+    return f"The log of server {server} was not read: it {failure.value if failure else 'sent an unreadable answer'}."
 
 
 class ServerLogCollector:

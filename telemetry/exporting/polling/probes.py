@@ -51,6 +51,7 @@ class ServerProbe:
         self._name = target.name
         self._reading = reading
         self._api = NomadApi(settings.api_of(target, settings.timeout_seconds), clock=reading.clock)
+        self._tls_failure: ProbeFailure | None = None
 
     def close(self) -> None:
         """Close the connection."""
@@ -59,16 +60,29 @@ class ServerProbe:
     def step(self) -> float:
         """Probe the server once."""
         began = self._reading.clock.monotonic()
-        failure = None
         try:
             answer = ask_for_leader(self._api)
+            failure = self._tls_failure if answer is Answer.NO_LEADER else None
         except (ApiFailure, BodyError) as error:
             answer = answer_of(error)
             failure = failure_of(error)
         now = self._reading.clock.monotonic()
         if not self._reading.is_over:
             self._reading.region_state.probed(self._name, answer, now, failure)
-        return max(0.0, began + PROBE_SECONDS - now)
+        self._tls_failure = self._new_handshake() if answer is Answer.NO_LEADER else None
+        return max(0.0, began + PROBE_SECONDS - self._reading.clock.monotonic())
+
+    def _new_handshake(self) -> ProbeFailure | None:
+        """Return the TLS error of a new connection. An open one outlives a certificate that has expired or changed."""
+        if not self._api.settings.address.startswith("https:"):
+            return None
+        try:
+            with NomadApi(replace(self._api.settings, timeout_seconds=PROBE_SECONDS / 2)) as api:
+                ask_for_leader(api)
+        except (ApiFailure, BodyError) as error:
+            failure = failure_of(error)
+            return failure if failure and failure.is_about_tls else None
+        return None
 
 
 class ClientsProbe:

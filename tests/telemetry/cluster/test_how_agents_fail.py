@@ -5,6 +5,7 @@ import socket
 import ssl
 from contextlib import closing
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,12 +14,13 @@ from telemetry.alerting import alerts
 from telemetry.alerting.evidence import LossReport
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.cluster.servers import ServerEvidence
-from telemetry.exporting.polling.probes import probe_client
+from telemetry.exporting.polling.probes import ServerProbe, probe_client
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot
 from telemetry.nomad.probe_failures import ProbeFailure, failure_of
 from telemetry.relay.series import labels_of
+from telemetry.shared.clock import ManualClock
 from tests.certificates import Authority, plain_context
 from tests.places import PLACE
 from tests.telemetry.cluster.region import Region
@@ -57,6 +59,28 @@ def test_a_client_with_an_untrusted_certificate_runs_and_a_closed_port_does_not(
 
     assert (True, ProbeFailure.UNTRUSTED_CERTIFICATE) == (running.is_running, running.failure)
     assert (False, ProbeFailure.REFUSED) == (stopped.is_running, stopped.failure)
+
+
+def test_a_new_certificate_is_noticed_although_the_old_connection_still_works(tmp_path):
+    """The answer stays "no leader", because that is what pages."""
+    ours, other = Authority(tmp_path), Authority(tmp_path, "other")
+    context = plain_context(ours.certificate("server"), server_side=True)
+    context.verify_mode = ssl.CERT_NONE
+    results = []
+    region_state = SimpleNamespace(probed=lambda _name, answer, _now, failure: results.append((answer, failure)))
+    reading = SimpleNamespace(clock=ManualClock(), is_over=False, region_state=region_state)
+    api = ApiSettings(ca_cert=str(ours.file), tls_server_name="server.global.nomad")
+    with closing(FakeNomad("s1", leader="", context=context)) as agent:
+        settings = ExporterSettings(servers=(agent.target,), scheme="https", api=api)
+        with closing(ServerProbe(agent.target, settings, reading)) as probe:
+            probe.step()
+            untrusted = other.certificate("server")
+            context.load_cert_chain(untrusted.certificate, untrusted.key)
+            for _ in range(4):
+                probe.step()
+
+    assert (Answer.NO_LEADER, None) == results[0]
+    assert (Answer.NO_LEADER, ProbeFailure.UNTRUSTED_CERTIFICATE) in results
 
 
 def test_a_hang_differs_from_a_closed_connection():
@@ -105,12 +129,12 @@ def lost(alert, **failures):
 @pytest.mark.parametrize(
     ("failure", "title", "cause", "step"),
     [
-        (None, "runs, but is cut off", "runs, but the servers get no heartbeat from it.", "Read the agent's log"),
+        (None, "runs, but is cut off", "runs, but is cut off from the servers.", "Read the agent's log"),
         (ProbeFailure.EXPIRED_CERTIFICATE, "is cut off by a TLS error", "runs, but has an expired TLS certificate.", "Give the client"),
-        (ProbeFailure.REJECTS_CERTIFICATE, "runs, but is cut off", "runs, but the servers get no heartbeat from it. It rejects Outrider's TLS certificate.", "Read the agent's log"),
-        (ProbeFailure.REFUSED, "is down", "sends no heartbeats, and refuses connections.", "The machine answers"),
-        (ProbeFailure.TIMEOUT, "is down", "sends no heartbeats, and times out.", "Check that the machine is on"),
-        (ProbeFailure.UNKNOWN_NAME, "is down", "sends no heartbeats, and is not found in DNS.", "Check that the machine still"),
+        (ProbeFailure.REJECTS_CERTIFICATE, "runs, but is cut off", "runs, but is cut off from the servers. It rejects Outrider's TLS certificate.", "Read the agent's log"),
+        (ProbeFailure.REFUSED, "is down", "is lost: it refuses connections.", "The machine answers"),
+        (ProbeFailure.TIMEOUT, "is down", "is lost: it times out.", "Check that the machine is on"),
+        (ProbeFailure.UNKNOWN_NAME, "is down", "is lost: it is not found in DNS.", "Check that the machine still"),
     ],
 )  # fmt: skip
 def test_the_warning_says_how_the_client_fails(failure, title, cause, step):
@@ -126,8 +150,8 @@ def test_the_warning_says_how_the_client_fails(failure, title, cause, step):
     ("second", "title", "more"),
     [
         (ProbeFailure.EXPIRED_CERTIFICATE, "2 clients are cut off by TLS errors", "All 2 clients that Outrider probed"),
-        (None, "2 clients run, but are cut off", "Client b runs, but the servers"),
-        (ProbeFailure.TIMEOUT, "Many clients are down", "Client b sends no heartbeats"),
+        (None, "2 clients run, but are cut off", "Client b runs, but is cut off"),
+        (ProbeFailure.TIMEOUT, "Many clients are down", "Client b times out"),
     ],
 )
 def test_the_page_says_how_many_clients_fail(second, title, more):
@@ -135,6 +159,12 @@ def test_the_page_says_how_many_clients_fail(second, title, more):
 
     assert title == effect_of(record)
     assert record.brief.cause.startswith(f"Client a runs, but has an expired TLS certificate. {more}")
+
+
+def test_the_page_names_dead_clients_and_how_each_fails():
+    record = lost(alerts.MANY_CLIENTS_DOWN, a=ProbeFailure.REFUSED, b=ProbeFailure.TIMEOUT)
+
+    assert "Clients a and b are lost. Client a refuses connections. Client b times out." == record.brief.cause
 
 
 def after(evidence, alert):
@@ -155,7 +185,7 @@ def test_a_page_about_the_quorum_begins_with_how_the_servers_fail():
 
 
 def test_servers_with_expired_certificates_are_not_called_down():
-    answers = {"s1": Answer.NO_LEADER, "s2": Answer.DENIED, "s3": Answer.DENIED}
+    answers = {"s1": Answer.NO_LEADER, "s2": Answer.NO_LEADER, "s3": Answer.DENIED}
     failures = dict.fromkeys(("s2", "s3"), ProbeFailure.EXPIRED_CERTIFICATE)
 
     record = after(ServerEvidence(servers=answers, failures=failures), alerts.NO_LEADER)
