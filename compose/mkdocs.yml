@@ -21,6 +21,7 @@ nav:
   - On call:
       - When you are paged: on-call/paged.md
       - Read a message: on-call/messages.md
+      - Acknowledge and silence: on-call/answer.md
       - Incidents: on-call/incidents.md
       - The web pages: on-call/web.md
       - The quorum: on-call/quorum.md

@@ -78,6 +78,8 @@ class Times:
     group_wait_seconds: float = 5.0
     group_interval_seconds: float = 60.0
     repeat_interval_seconds: float = 4 * 3_600.0
+    has_repeat_interval: bool = field(default=False, compare=False)
+    """Whether the settings name it. If not, `--notify` repeats a new page sooner."""
     delay_seconds: float = 0.0
     """How far in the past the back end evaluates the rules."""
     gap_seconds: float = 0.0

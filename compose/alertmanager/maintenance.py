@@ -24,7 +24,7 @@ from telemetry.shared.agent_names import AgentNames, can_mean
 NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
 _CLIENT_ALERTS = ("NomadManyClientsDown",)
-_STRANDED = (
+STRANDED = (
     "A job that has no other client to run on still pages with NomadJobDown. `outrider ok-to-stop` names such jobs, and"
     " `outrider silence --job` silences them."
 )
@@ -81,16 +81,14 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     if role is AgentRole.CLIENT:
         if with_risk:
             raise MaintenanceError(f"{name} is a client, so it does not affect the quorum: leave --with-risk out")
-        return Plan(tuple(silences), (*_reach(settings.rules), _STRANDED, _still_come(_CLIENT_ALERTS)))
-    risk = _risk_of(found, name, with_risk=with_risk)
-    stranded = _STRANDED if any(each.address == target.address for each in found.clients) else ""
+        return Plan(tuple(silences), (*_reach(settings.rules), STRANDED, still_come(_CLIENT_ALERTS)))
+    risk = risk_of(found, name, with_risk=with_risk)
+    stranded = STRANDED if any(each.address == target.address for each in found.clients) else ""
     if with_risk:
         silences.append(
             (f"the risk to the quorum of {found.name}", (Matcher("alertname", AT_RISK), *_of_region(settings, found)))
         )
-    return Plan(
-        tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, _still_come(NEVER_SILENCED))))
-    )
+    return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(NEVER_SILENCED)))))
 
 
 def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
@@ -104,8 +102,8 @@ def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
     notes = (
         *_reach(settings.rules),
         f"{name} is not in the settings. If it is a server, {AT_RISK} may still arrive while it is down.",
-        _STRANDED,
-        _still_come(NEVER_SILENCED),
+        STRANDED,
+        still_come(NEVER_SILENCED),
     )
     instance = Matcher(_label(settings.rules, "instance"), name)
     return Plan(((_in_cluster(name, settings, regions[0]), (instance, *place, _ours(settings.rules))),), notes)
@@ -223,7 +221,7 @@ def _clusters(regions: list[Region]) -> str:
     return ", ".join(dict.fromkeys(region.cluster for region in regions))
 
 
-def _risk_of(region: Region, name: str, *, with_risk: bool) -> str:
+def risk_of(region: Region, name: str, *, with_risk: bool) -> str:
     """Return the risk to *region* of losing one server; empty if there is none.
 
     Raises MaintenanceError if *with_risk* is set but has no alert to silence.
@@ -254,7 +252,8 @@ def _risk_of(region: Region, name: str, *, with_risk: bool) -> str:
     )
 
 
-def _still_come(alerts: tuple[str, ...]) -> str:
+def still_come(alerts: tuple[str, ...]) -> str:
+    """Return the note that a silence does not cover *alerts*."""
     return f"Never silenced: {', '.join(alerts)}."
 
 

@@ -4,10 +4,12 @@ import getpass
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.alertmanager.maintenance import (
@@ -22,7 +24,10 @@ from compose.alertmanager.maintenance import (
     selector_of,
 )
 from compose.api_access import alertmanagers_for
+from compose.commands.serve_silences import lines_of, notifying_serve
 from compose.commands.shared import errors_as_sentences, settings_file
+from compose.commands.why import url_option
+from compose.inspection.silence_requests import SilenceAction, SilenceRequest
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
@@ -63,12 +68,51 @@ class _SilenceGroup(click.Group):
 
 def _address(command: _F) -> _F:
     url = click.option("--alertmanager", help="URL of Alertmanager. [default: the addresses in the settings]")
-    return settings_file(url(command))
+    serve = click.option(
+        "--history",
+        metavar="URL",
+        envvar="OUTRIDER_HISTORY",
+        callback=url_option,
+        help="Address of `outrider serve --notify`. [env: OUTRIDER_HISTORY; default: the one on this machine]",
+    )
+    over_http = click.option(
+        "--history-over-http",
+        is_flag=True,
+        envvar="OUTRIDER_HISTORY_OVER_HTTP",
+        help="Allow sending your token to `outrider serve` over plain HTTP, even if Nomad uses TLS. [env:"
+        " OUTRIDER_HISTORY_OVER_HTTP]",
+    )
+    return settings_file(url(serve(over_http(command))))
+
+
+def _ask_serve(
+    file: Path, alertmanager: str | None, options: dict[str, Any], request: Callable[[], SilenceRequest]
+) -> bool:
+    """Send the *request* to `serve --notify`, and print its answer. Return False if Alertmanager has the silences."""
+    if alertmanager:
+        return False
+    is_file_named = click.get_current_context().get_parameter_source("file") is not ParameterSource.DEFAULT
+    serve = notifying_serve(
+        file,
+        options.get("history", ""),
+        is_file_named=is_file_named,
+        allows_http=options.get("history_over_http", False),
+    )
+    if serve is None:
+        return False
+    asked = request()
+    for line in lines_of(asked.action, serve.ask(asked), serve.source.url):
+        say(line)
+    return True
+
+
+def _request(action: SilenceAction, **fields: Any) -> SilenceRequest:
+    return SilenceRequest(action=action, at=SystemClock().wall(), **fields)
 
 
 @click.group("silence", cls=_SilenceGroup)
 def silence_group() -> None:
-    """Silence alerts during maintenance.
+    """Silence alerts during maintenance, in Alertmanager or in `outrider serve --notify`.
 
     \b
     outrider silence server-2 --for 30m        one server or client
@@ -93,7 +137,7 @@ def silence_group() -> None:
     help="Silence this job, and the outages that it causes in other jobs. The namespace ends at the first slash, and is `default` without one.",
 )
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
-@click.option("--comment", help="The reason, shown in Alertmanager.")
+@click.option("--comment", help="The reason, shown in the list of silences.")
 @click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
 @_address
 def add_command(
@@ -108,20 +152,29 @@ def add_command(
     with_risk: bool,
     yes: bool,
     job: str | None = None,
+    **options: Any,
 ) -> None:
     """Silence the alerts about NAME, a server or client.
 
     NAME is the agent's name in the settings, or the agent's `instance` label in Prometheus.
     """
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
-        settings = load_settings(file)
         seconds = _seconds(duration, is_confirmed=yes)
+        _check_subject(name, job, region, with_risk=with_risk)
+        fields: dict[str, Any] = {
+            "name": name or "",
+            "job": None if job is None else _job_in(job),
+            "with_risk": with_risk,
+        }
+        fields |= {"cluster": cluster or "", "region": region or "", "seconds": seconds, "comment": comment or ""}
+        request = partial(_request, SilenceAction.ADD, created_by=getpass.getuser(), **fields)
+        if _ask_serve(file, alertmanager, options, request):
+            return
+        settings = load_settings(file)
         clock = SystemClock()
         where = Where(region=region, cluster=cluster)
         if job is None:
             plan = _plan(settings, name, where, clock, with_risk=with_risk)
-        elif name is not None or with_risk:
-            raise MaintenanceError("--job cannot be combined with NAME or --with-risk; add one silence at a time")
         else:
             plan = plan_job(settings, *_job_in(job), where)
         alertmanagers = alertmanagers_for(alertmanager, settings)
@@ -133,9 +186,11 @@ def add_command(
 
 @silence_group.command("list")
 @_address
-def list_command(file: Path, alertmanager: str | None) -> None:
+def list_command(file: Path, alertmanager: str | None, **options: Any) -> None:
     """List active and planned silences."""
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
+        if _ask_serve(file, alertmanager, options, partial(_request, SilenceAction.LIST)):
+            return
         alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
         silences = alertmanagers.silences()
         if not silences:
@@ -148,9 +203,11 @@ def list_command(file: Path, alertmanager: str | None) -> None:
 @silence_group.command("end")
 @click.argument("silence_id", metavar="ID")
 @_address
-def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
+def end_command(silence_id: str, file: Path, alertmanager: str | None, **options: Any) -> None:
     """End the silence with this ID."""
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
+        if _ask_serve(file, alertmanager, options, partial(_request, SilenceAction.END, id=silence_id)):
+            return
         alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
         held = {silence.id for silence in alertmanagers.silences()}
         if silence_id not in held:
@@ -196,13 +253,18 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
                     " without --with-risk"
                 ) from None
             return plan
-    if where.region is None:
+    return plan_region(settings, where.region or "", where.cluster)
+
+
+def _check_subject(name: str | None, job: str | None, region: str | None, *, with_risk: bool) -> None:
+    if job is not None and (name is not None or with_risk):
+        raise MaintenanceError("--job cannot be combined with NAME or --with-risk; add one silence at a time")
+    if job is None and not name and not region:
         raise MaintenanceError("give the name of a server or client, or use --region to silence a region, or --job")
-    if with_risk:
+    if job is None and name is None and with_risk:
         raise MaintenanceError(
             "--with-risk applies only to a single server; --region already silences all warnings of the region"
         )
-    return plan_region(settings, where.region, where.cluster)
 
 
 def _job_hint(settings: Settings, name: str, clock: Clock) -> str:

@@ -31,7 +31,9 @@ _CSV_COLUMNS = (
 )
 
 
-class _Table(NamedTuple):
+class ReportTable(NamedTuple):
+    """A table of texts."""
+
     title: str
     header: tuple[str, ...]
     rows: list[tuple[str, ...]]
@@ -53,8 +55,9 @@ def _heading(report: Report) -> tuple[str, str]:
     return f"Report for {report.cluster}/{report.region}{filters}", period
 
 
-def _tables(report: Report) -> Iterator[_Table]:
-    yield _Table(
+def tables_of(report: Report) -> Iterator[ReportTable]:
+    """Yield the tables that every format but JSON and CSV shows."""
+    yield ReportTable(
         "Incidents",
         ("Opened", "Duration", "Incident", "Jobs", "Cause"),
         [
@@ -69,7 +72,7 @@ def _tables(report: Report) -> Iterator[_Table]:
         ],
     )
     times = ("Availability", "Down", "Unknown")
-    yield _Table(
+    yield ReportTable(
         "Availability by team",
         ("Team", "Jobs", *times),
         [
@@ -83,7 +86,7 @@ def _tables(report: Report) -> Iterator[_Table]:
             for each in report.teams
         ],
     )
-    yield _Table(
+    yield ReportTable(
         "Availability by job",
         ("Job", "Team", *times, "Outages", "State"),
         [
@@ -100,7 +103,7 @@ def _tables(report: Report) -> Iterator[_Table]:
             if each.type in SERVING_TYPES
         ],
     )
-    yield _Table(
+    yield ReportTable(
         "Failed runs",
         ("Job", "Team", "Runs", "Last", "Reason"),
         [
@@ -111,7 +114,7 @@ def _tables(report: Report) -> Iterator[_Table]:
             for each in report.failed_runs
         ],
     )
-    yield _Table(
+    yield ReportTable(
         "Alerts that fired most",
         ("Alert", "Times", "Firing"),
         [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
@@ -126,7 +129,7 @@ def as_text(reports: Reports) -> str:
 
 def _region_as_text(report: Report) -> str:
     lines = [*map(printable, _heading(report)), *(printable(f"Note: {each}") for each in report.notes)]
-    for title, header, rows in _tables(report):
+    for title, header, rows in tables_of(report):
         cells = [header, *(tuple(map(printable, row)) for row in rows)]
         widths = [max(size for size in map(len, column) if size <= _WIDTH_MAX) for column in zip(*cells, strict=True)]
         table = (f"  {'  '.join(map(str.ljust, row, widths))}".rstrip() for row in cells)
@@ -144,7 +147,7 @@ def _region_as_markdown(report: Report) -> str:
     title, period = _heading(report)
     lines = [f"# {_escaped(title)}", "", period]
     lines += (line for each in report.notes for line in ("", f"> {_escaped(each)}"))
-    for title, header, rows in _tables(report):
+    for title, header, rows in tables_of(report):
         table = (f"| {' | '.join(map(_escaped, row))} |" for row in (header, ("---",) * len(header), *rows))
         lines += ["", f"## {title}", "", *(table if rows else ["None."])]
     return "\n".join(lines) + "\n"

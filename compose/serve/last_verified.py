@@ -46,6 +46,7 @@ class Token(msgspec.Struct, frozen=True):
     AccessorID: str = ""
     Type: str = ""
     ExpirationTime: datetime | None = None
+    Name: str = ""
 
     @property
     def is_known(self) -> bool:

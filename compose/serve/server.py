@@ -6,14 +6,17 @@ from dataclasses import replace
 from http import HTTPStatus
 from urllib.parse import urlencode
 
+from compose.inspection.silence_requests import PATH as SILENCES_PATH
 from compose.serve import runbooks
 from compose.serve.alertmanager import alert_test
 from compose.serve.history import HistoryEndpoint
 from compose.serve.plan import chosen_by
-from compose.serve.report import ReportEndpoint
 from compose.serve.service import WatchedRegions
+from compose.serve.web import silence_api
 from compose.serve.web.open_alerts import open_alerts_answer
-from compose.serve.web.site import HTML, STYLE, Site, Visit
+from compose.serve.web.pages import HTML, Visit
+from compose.serve.web.report import ReportEndpoint
+from compose.serve.web.site import STATIC_FILES, Site
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
 from telemetry.apis.serve_api import IDENTITY_PARAMETER, IDENTITY_PATH
@@ -24,7 +27,8 @@ from telemetry.shared.http_server import HttpServer, Lane, Request, Response
 VISITORS_MAX = 16
 """How many signed-in visitors are answered at a time, and how many others."""
 
-_PAGES = ("/", "/incident", "/jobs", "/job")
+_PAGES = ("/", "/incident", "/jobs", "/job", "/agents", "/week")
+_ASK_NOMAD = (*_PAGES, "/history", "/report", alert_test.PATH, SILENCES_PATH)
 _FOR_MONITORING = ("/metrics", "/state")
 _PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 _LOGIN = b"log in as `outrider`, with the password from serve.password_file or from `outrider deploy`\n"
@@ -40,7 +44,7 @@ class ServePort(HttpServer):
     def __init__(self, address: tuple[str, int]) -> None:
         self.history = HistoryEndpoint()
         self.report = ReportEndpoint()
-        self.site = Site()
+        self.site = Site(self.report)
         self.clock = SystemClock()
         self._signed_in, self._strangers = Lane(VISITORS_MAX, 32), Lane(VISITORS_MAX, 32)
         self._quick, self._discovery = Lane(2, 32), Lane(2, 64)
@@ -55,13 +59,13 @@ class ServePort(HttpServer):
         if request.path in _FOR_MONITORING:
             with suppress(ValueError):  # `respond` logs it
                 return super().lane_of(request) if self._admits(request.path, request) else None
-        if request.path in {"/livez", "/style.css", IDENTITY_PATH}:
+        if request.path in {"/livez", *STATIC_FILES, IDENTITY_PATH}:
             return None
         if request.path == "/targets":
             return self._discovery
         if self.site.is_signed_in(request.headers.get("Cookie", ""), self.clock.wall()):
             return self._signed_in
-        return self._strangers if request.path in {*_PAGES, "/history", "/report", alert_test.PATH} else self._quick
+        return self._strangers if request.path in _ASK_NOMAD else self._quick
 
     def respond(self, request: Request) -> Response:
         """Route a request."""
@@ -74,8 +78,11 @@ class ServePort(HttpServer):
                 response = self._page(request)
             case alert_test.PATH:
                 response = self._test_alert(request)
+            case _ if path == SILENCES_PATH:
+                has_password = self._has_password(request)
+                response = silence_api.answer(self.service, request, self.clock.wall(), has_password=has_password)
             case _ if request.method == "POST":
-                response = Response(HTTPStatus.BAD_REQUEST, b"only the sign-in form can be posted\n")
+                response = Response(HTTPStatus.BAD_REQUEST, b"only the forms of the web pages can be posted\n")
             case _ if not self._admits(path, request):
                 response = Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
             case "/metrics" | "/state":
@@ -90,8 +97,8 @@ class ServePort(HttpServer):
                 response = Response(*answer, headers={"Cache-Control": "no-store"})
             case "/healthz" | "/livez":
                 response = self._health(is_about_visibility=path == "/healthz")
-            case "/style.css":
-                response = Response(HTTPStatus.OK, STYLE, "text/css")
+            case _ if path in STATIC_FILES:
+                response = Response(HTTPStatus.OK, *STATIC_FILES[path])
             case _ if f"{path}/".startswith(f"{RUNBOOKS_PATH}/"):
                 response = self._runbook(request)
             case _:
@@ -107,6 +114,9 @@ class ServePort(HttpServer):
 
     def _admits(self, path: str, request: Request) -> bool:
         return admits(path, request.headers.get("Authorization", ""), self.service.plan.password_file)
+
+    def _has_password(self, request: Request) -> bool:
+        return bool(own_login(self.service.plan.password_file)) and self._admits("/state", request)
 
     def _is_open_to_strangers(self) -> bool:
         """Return whether other hosts can reach the port, and no password is set."""
@@ -138,7 +148,7 @@ class ServePort(HttpServer):
         is_secure = request.is_tls or headers.get("X-Forwarded-Proto") == "https"
         form = query_of(request.body.decode(errors="replace")) if request.method == "POST" else None
         if form is not None and headers.get("Sec-Fetch-Site", "same-origin") != "same-origin":
-            return Response(HTTPStatus.FORBIDDEN, b"sign in on Outrider's own page\n")
+            return Response(HTTPStatus.FORBIDDEN, b"use the forms on Outrider's own pages\n")
         # Redirect before asking for a login, so that passwords stay encrypted.
         if serve and serve.tls and not is_secure:
             place = f"{serve.home}{path}?{urlencode(request.query)}"
@@ -146,6 +156,10 @@ class ServePort(HttpServer):
         cookies, needs_token = headers.get("Cookie", ""), not self._admits(path, request)
         token = headers.get("X-Nomad-Token", "")
         visit = Visit(path, request.query, cookies, self.clock.wall(), is_secure, form, needs_token, token)
+        if own_login(self.service.plan.password_file):
+            visit = replace(visit, takes_password=True, has_password=self._has_password(request))
+            if "login" in request.query and not visit.has_password:
+                return Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
         return self.site.answer(self.service, visit)
 
     def _of_region(self, request: Request) -> Response:

@@ -13,7 +13,9 @@ from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
 from compose.serve.evidence.log_reader import ServerLogCollector
 from compose.serve.evidence.unreachable import Reachability
 from compose.serve.last_verified import LastVerified
+from compose.serve.local_key import LocalKey
 from compose.serve.month import MonthReader
+from compose.serve.notify.answers import Answers
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
 from compose.serve.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
@@ -145,6 +147,11 @@ class WatchedRegion:
             self.delivery.follow(plan.settings, plan.standalone)
 
     @property
+    def answers(self) -> Answers | None:
+        """The acknowledgements and silences; None if Alertmanager has them."""
+        return self.delivery.notifier.answers if isinstance(self.delivery, RegionNotifications) else None
+
+    @property
     def can_notify(self) -> bool:
         """Whether `--notify` would report a fault."""
         if not isinstance(self.delivery, RegionNotifications):
@@ -174,8 +181,9 @@ class WatchedRegion:
             bool(region_state.alert_store.notified(QUORUM_LOST, NO_LEADER))
             or not region_state.alert_store.thresholds.has_second_opinion
         )
+        status = self.exporter.status()
         records = region_state.alert_store.records() + self._reachability.follow(
-            self.exporter.status().quorum, now, has_paged=has_paged
+            status.quorum, now, has_paged=has_paged
         )
         try:
             self.incident_history.take(
@@ -185,6 +193,7 @@ class WatchedRegion:
                 snapshots,
                 keeps_logs=self._snapshot_collector.keeps_logs,
                 server_logs=self._log_collector.hand_over(),
+                leader=status.leader or ("" if status.quorum.is_leaderless else None),
             )
         except NotWritten as error:
             if not was_unsaved:
@@ -220,6 +229,7 @@ class WatchedRegions:
         self._token_errors: dict[Path, str] = {}
         self._logged_gaps: set[str] = set()
         self.certificate = Certificate()
+        self.local_key = LocalKey(folder) if plan.standalone else None
         self.follow(plan)
         self.heartbeat: Heartbeat | None = None
         if plan.standalone and plan.standalone.dead_mans_switch:

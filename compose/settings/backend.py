@@ -154,6 +154,7 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
         group_wait_seconds=top.seconds("group_wait", shipped.group_wait_seconds),
         group_interval_seconds=top.seconds("group_interval", shipped.group_interval_seconds),
         repeat_interval_seconds=top.seconds("repeat_interval", shipped.repeat_interval_seconds),
+        has_repeat_interval=top.has("repeat_interval"),
         delay_seconds=delay_seconds,
         gap_seconds=GAP_SECONDS if backend.remote_write else 0.0,
     )

@@ -46,6 +46,8 @@ class ServeSettings:
     """Node pools whose clients may disappear without causing a warning."""
     tls: tuple[str, str] | None = None
     """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
+    signed_links: bool = True
+    """Whether the link in a message of `--notify` lets its reader see and answer that incident."""
 
     @property
     def home(self) -> str:
@@ -121,6 +123,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         test_job=_test_job(section),
         elastic_node_pools=section.texts("elastic_node_pools", ()),
         tls=_tls(section),
+        signed_links=section.boolean("signed_links", default=True),
     )
     if serve.tls and not serve.home.lower().startswith("https:"):
         raise section.error("url", f"is {serve.url!r}, but `serve.tls` is set; begin the URL with https://")

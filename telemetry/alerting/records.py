@@ -86,6 +86,10 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether Nomad may remove the job by itself, so that its absence proves no purge."""
     covers: tuple[str, ...] = ()
     """The other faults of the job that this record reports. They open no record of their own."""
+    run: str = ""
+    """The job's last failed run."""
+    cause: str = ""
+    """Why that run has failed. The record's own cause is that of the first failure."""
 
     def has_expired(self, now: float) -> bool:
         """Return whether the time to recover is over."""

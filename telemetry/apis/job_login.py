@@ -15,7 +15,7 @@ CHALLENGE = {"WWW-Authenticate": 'Basic realm="Outrider"'}
 _BYTES_MAX = 4_096
 _GUARDED = ("/metrics", "/state")
 """These paths show the causes of all namespaces."""
-_GUARDED_IN_JOB = (*_GUARDED, "/targets", "/", "/incident", "/jobs", "/job")
+_GUARDED_IN_JOB = (*_GUARDED, "/targets", "/", "/incident", "/jobs", "/job", "/agents", "/week")
 """Without ACLs, the pages would show every job to anyone. The other paths show no job, or ask for a Nomad token."""
 
 

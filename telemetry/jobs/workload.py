@@ -295,6 +295,15 @@ class Workload(JobTable):
             counts = [group.timeline.counts for group in groups]
             return sum(each.serving for each in counts), sum(each.asked for each in counts)
 
+    def long_running(self) -> list[JobKey]:
+        """Return the services and system jobs that should have an allocation."""
+        with self._lock:
+            return [
+                key
+                for key, known in self._jobs.items()
+                if any(group.timeline.counts.asked for group in known.groups.values())
+            ]
+
     def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
         """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
         with self._lock:

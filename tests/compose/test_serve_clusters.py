@@ -121,7 +121,7 @@ def test_the_home_page_lists_all_open_incidents_and_a_row_for_each_region(compan
     assert "staging/eu" in section(page, "open")
     assert ["resolved", "resolved", "critical"] == company.tones()
     link = re.findall(r'href="([^"]*)', section(page, "regions"))[-1]
-    assert "Open incidents in staging/eu" in company.get(link)
+    assert '<p class="dim">staging/eu</p>' in company.get(link)
 
 
 def test_an_unreachable_region_is_not_asked_and_does_not_look_healthy(company):

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 import pytest
 
 from compose.serve.last_verified import KEPT_SECONDS, LastVerified, Right, Token
-from compose.serve.report import ReportEndpoint
-from compose.serve.web.site import Visit
+from compose.serve.web.pages import Visit
+from compose.serve.web.report import ReportEndpoint
 from telemetry.scrape.endpoint import query_of
 from tests.compose.test_serve_pages import DENIED, LINK, NOW, down, entry, names, nomad, serve  # noqa: F401
 from tests.harness.waiting import wait_until

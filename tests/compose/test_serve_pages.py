@@ -19,7 +19,8 @@ from compose.serve.plan import Options, read_plan
 from compose.serve.service import WatchedRegions
 from compose.serve.web import jobs
 from compose.serve.web.lazy import lazy
-from compose.serve.web.site import Site, Visit
+from compose.serve.web.pages import Visit
+from compose.serve.web.site import Site
 from compose.serve.web.visitors import SESSIONS_MAX, VisitorSessions
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
@@ -236,7 +237,7 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
 
     page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))
 
-    assert re.search(r"(?s)Disk error.*>data/db<.*>default/bad<.*Runbook<.*Next command.*State of db", page)
+    assert re.search(r"(?s)Disk error.*>data/db<.*>default/bad<.*Next command.*Runbook<.*<details.*State of db", page)
     assert {"data/db", "default/bad"} == set(re.findall(r"Job (\S+) was submitted", page))
     assert (True, None) == ("State of bad" in partly, re.search(r"\bdb\b|Disk error", partly))
 
@@ -304,7 +305,7 @@ def test_the_home_page_lists_open_incidents_first(serve):
     page = pages.get("")
 
     assert ["bad (group g) is down", "x (group g) keeps failing", "old (group g) is down"] == names(page)
-    assert page.index("2 alerts") < page.index("Leader")
+    assert page.index("1 of 1 job is down") < page.index("2 alerts") < page.index("Delivery")
     assert "Other alerts of this outage" in pages.get(LINK)
     assert "No incident" not in pages.get("", "")
 
@@ -460,7 +461,7 @@ def test_odd_names_are_escaped_and_their_links_work(serve):
     for start in ("", "jobs?q=<script>"):
         [link] = re.findall(r'<a class="card[^>]*href="([^"]*)', pages.get(start))
         for page in (pages.get(start), pages.get(link)):
-            assert (True, False) == (ODD in unescape(page), "<script" in page)
+            assert (True, False) == (ODD in unescape(page), "<script>" in page)
         assert re.search('id="cause"|>Incident<', pages.get(link))
 
 

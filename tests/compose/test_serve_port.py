@@ -110,8 +110,8 @@ def test_with_the_login_of_deploy_a_token_alone_opens_the_pages(file, url, monke
     with requests.Session() as phone:
         before, after = phone.get(url), phone.post(url, data=SIGN_IN)
 
-        assert (403, True, False) == (before.status_code, "Secret ID" in before.text, "incidents" in before.text)
-        assert (200, True) == (after.status_code, "Open incidents" in after.text)
+        assert (403, True, False) == (before.status_code, "Secret ID" in before.text, "Ended in" in before.text)
+        assert (200, True) == (after.status_code, "Ended in the last 30 days" in after.text)
         assert 401 == phone.get(f"{url}/metrics").status_code
 
 

@@ -81,8 +81,8 @@ class Scene:
         return self.last["SecretID"]
 
     def seen(self, visitor):
-        """Return which of the title, another job, the log and the server are on the two pages."""
-        text = "".join(visitor.get(url, timeout=60).text for url in (self.url, self.link))
+        """Return which of the title, another job, the log and the server are on the pages."""
+        text = "".join(visitor.get(url, timeout=60).text for url in (self.url, self.link, f"{self.url}agents"))
         assert not re.search("hunter2|q&a(?!mp)", text)
         return [each in text for each in (escape(TITLE), "default/search", "cannot connect", "nomad-1")]
 
@@ -164,6 +164,8 @@ def test_a_phone_signs_in_and_nothing_is_wider_than_its_screen(scene, tmp_path):
 def test_without_any_server_a_visitor_sees_the_servers_and_no_job(scene):
     scene.agent.kill()
 
-    wait_until(lambda: "refuses connections" in requests.get(scene.url).text, 60, "the page shows the dead server")
+    wait_until(
+        lambda: "refuses connections" in requests.get(f"{scene.url}agents").text, 60, "the page shows the dead server"
+    )
 
     assert [False, False, False, True] == scene.seen(requests)

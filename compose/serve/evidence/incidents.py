@@ -22,6 +22,7 @@ KEPT_MAX = 10_000
 """The maximum number of resolved alerts, and of job submissions, to keep."""
 BEFORE_SECONDS = 900.0
 """How long before an alert a submission counts as "just before"."""
+LEADERS_MAX = 20
 SERVER_LOGS_MAX = 500
 """The file is written whole. The server logs of one alert have up to 1 kB."""
 
@@ -34,6 +35,7 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     snapshots: list[JobSnapshot] = []
     unreachable: AlertRecord | None = None
     server_logs: list[ServerLogs] = []
+    leaders: list[tuple[float, str]] = []
 
 
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
@@ -83,8 +85,15 @@ class IncidentHistory:
         *,
         keeps_logs: bool = False,
         server_logs: Iterable[ServerLogs] = (),
+        leader: str | None = None,
     ) -> None:
-        """Store the *records* that have resolved, and new *snapshots* and *server_logs*. Raises NotWritten."""
+        """Store the *records* that have resolved, new *snapshots* and *server_logs*, and a change of the *leader*.
+
+        *leader* is "" if the region has none, and None if that is unknown. Raises NotWritten.
+        """
+        leaders = self._stored.leaders
+        if leader is not None and leader != (leaders[-1][1] if leaders else ""):
+            leaders = [*leaders, (now, leader)][-LEADERS_MAX:]
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
@@ -99,6 +108,7 @@ class IncidentHistory:
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
             next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
             [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings][-SERVER_LOGS_MAX:],
+            leaders,
         )
         if self._stored != self._written:
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -130,6 +140,11 @@ class IncidentHistory:
     def server_logs(self) -> list[ServerLogs]:
         """What the servers logged after the alerts about agents had opened, the oldest first."""
         return self._stored.server_logs
+
+    @property
+    def leaders(self) -> list[tuple[float, str]]:
+        """When each leader was first seen, the oldest first. "" stands for a time without one."""
+        return self._stored.leaders
 
     @property
     def unreachable(self) -> AlertRecord | None:

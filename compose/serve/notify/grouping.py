@@ -1,9 +1,11 @@
 """Decides when a group of alerts is notified, with the groups and inhibitions of Outrider's routes. Pure."""
 
+import dataclasses
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -11,11 +13,16 @@ from msgspec.structs import replace
 from alert_rules.alerts import silenced_by
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
-from compose.serve.notify import texts
-from compose.serve.notify.notifications import Notification, NotificationState
+from compose.serve.notify import links, reminders, texts
+from compose.serve.notify.notifications import Notification, NotificationState, NotifiedIncident
+from compose.serve.notify.notified import NotifiedIncidents
+from compose.serve.notify.reminders import Reminder
+from compose.serve.notify.silences import SilenceKind
 from compose.serve.outbox.entries import OutboxEntry
+from compose.serve.outbox.message import began_at
 from compose.serve.outbox.outbox import Outbox
 from telemetry.alerting.alerts import BY_NAME, JOBS_UNWATCHED
+from telemetry.alerting.records import AlertRecord
 from telemetry.shared.commands import Place
 
 NOTIFIED = "notify"
@@ -23,7 +30,7 @@ NOTIFIED = "notify"
 GATHER_SECONDS = 2.0
 """Alerts of one group that begin within this time share a message."""
 STARTING_SECONDS = 300.0
-"""No page repeats this soon after a start. Its outage may have ended while `serve` was stopped."""
+"""Nothing repeats this soon after a start. Its outage may have ended while `serve` was stopped."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,23 +43,41 @@ class _Moment:
     paging: frozenset[str]
 
 
+class Recipients(Enum):
+    """The services that get a notification."""
+
+    ALL = auto()
+    PROGRAMS = auto()
+    """It only confirms what the last one has told a person."""
+    NOT_PAGERS = auto()
+
+
 class Written(NamedTuple):
-    """A new notification. Unless it *is_news*, it only confirms what the last one has told a person."""
+    """A new notification."""
 
     notification: Notification
-    is_news: bool = True
+    recipients: Recipients = Recipients.ALL
+    is_repeat: bool = False
+    """Whether it has no news. A service that lacks the earlier message does not need it."""
 
 
 class Groups:
     """Follows *outbox*. *open_groups* has the last notification of each group that has not resolved."""
 
-    def __init__(self, outbox: Outbox, open_groups: dict[str, Notification], now: float) -> None:
+    def __init__(
+        self, outbox: Outbox, open_groups: dict[str, Notification], notified: NotifiedIncidents, now: float
+    ) -> None:
         self.open = open_groups
+        self.notified = notified
+        self.signs_links = True
         self._outbox = outbox
-        self._started_at = now
+        self._started_at = self._now = now
 
     def due(self, now: float, place: Place, *, is_blind: bool) -> Iterator[Written]:
         """Yield the new notifications. *is_blind* means that no job can be read."""
+        self._now = now
+        self.notified.forget_expired(now)
+        self._mute()
         self._outbox.release(now, [NOTIFIED])
         firing = [entry for entry in self._outbox.entries.values() if entry.is_firing]
         moment = _Moment(
@@ -66,10 +91,23 @@ class Groups:
         for entry in self._outbox.entries.values():
             groups[_group_of(entry)].append(entry)
         for group in sorted(self.open.keys() - groups.keys()):
-            yield Written(texts.expiry_of(self.open.pop(group), now))
+            expiry = texts.expiry_of(self.open.pop(group), now)
+            self.notified.note(expiry, now)
+            yield Written(expiry)
         for group, members in groups.items():
             if written := self._next(group, members, moment):
                 yield written
+
+    def entries_of(self, key: str) -> list[OutboxEntry]:
+        """Return the notified entries of the open incident with this *key*."""
+        groups = {group for group, last in self.open.items() if last.incident == key}
+        entries = self._outbox.entries.values()
+        return [entry for entry in entries if NOTIFIED in entry.holders and _group_of(entry) in groups]
+
+    def quiet_until(self, entry: OutboxEntry) -> float:
+        """Return when the last silence that covers *entry* ends, or 0."""
+        silences = self.notified.covering(entry, self._now, is_notified=NOTIFIED in entry.holders)
+        return max((silence.ends_at for silence in silences), default=0.0)
 
     def going_on(self) -> set[str]:
         """Return the notified incidents with an outage that has not ended."""
@@ -82,6 +120,15 @@ class Groups:
         down = {outbox.subject_of(entry.labels) for entry in outbox.entries.values() if not entry.record.ended_at}
         return any(outbox.subject_of(alert.labels) in down for alert in end.alerts)
 
+    def _mute(self) -> None:
+        """Hide the silenced entries that nobody knows of. One that was notified stays, so that its end is sent."""
+        silences = self.notified.active(self._now)
+        silenced = [entry for entry in self._outbox.entries.values() if self.quiet_until(entry)] if silences else []
+        for entry in silenced:
+            entry.was_silenced = True
+        jobs = [silence.subject for silence in silences if silence.kind is SilenceKind.JOB]
+        self._outbox.mute((entry for entry in silenced if NOTIFIED not in entry.holders), jobs)
+
     def _next(self, group: str, members: Sequence[OutboxEntry], moment: _Moment) -> Written | None:
         last = self.open.get(group)
         change = self._change(members, moment)
@@ -89,21 +136,81 @@ class Groups:
             if not any(entry.is_firing for entry in members):
                 _forget(change.ended)
             return None
-        is_loud = any(map(_is_unannounced_page, change.new)) or self._pages_again(last, change, moment.now)
-        if not self._is_due(last, change, members, moment.now, is_loud=is_loud):
+        is_new_page = any(map(_is_unannounced_page, change.new)) or _becomes_page(last, change)
+        reminder = None if last is None or is_new_page else self._reminder(self.notified.of(last), change, moment.now)
+        if reminder is None and not self._is_due(last, change, members, moment.now, is_loud=is_new_page):
             return None
+        visible = [entry for entry in members if not self._outbox.is_muted(entry)]
+        change = dataclasses.replace(change, reminder=reminder.value if reminder else "")
         notification = texts.NotificationWriter(self._outbox, moment.place, moment.now).notification(
-            change, members, is_first=last is None
+            change, visible, is_first=last is None
         )
-        notification = replace(notification, keys=self._keys(group, last, notification), is_loud=is_loud)
-        _forget(change.ended)
-        for entry in change.firing:
-            entry.holders[NOTIFIED] = ""
+        is_loud = is_new_page or (reminder is not None and change.is_page)
+        notification = self._addressed(replace(notification, is_loud=is_loud), group, last)
+        recipients = self._recipients(last, notification, change, reminder)
+        is_news = is_new_page or (bool(change.new) and recipients is Recipients.ALL)
+        self._note(notification, change, reminder, is_news=is_news)
         if change.firing:
             self.open[group] = notification
         else:
             del self.open[group]
-        return Written(notification, is_news=not _only_confirms(last, notification, change))
+        is_repeat = reminder in {Reminder.NOT_ACKNOWLEDGED, Reminder.STILL_OPEN} and not (change.new or change.ended)
+        return Written(notification, recipients, is_repeat)
+
+    def _addressed(self, notification: Notification, group: str, last: Notification | None) -> Notification:
+        """Return *notification* with its keys, and with its link signed."""
+        keys = self._keys(group, last, notification)
+        link = notification.link
+        if link and self.signs_links:
+            link = links.signed(link, keys[0], self.notified.secret)
+        return replace(notification, keys=keys, link=link)
+
+    def _recipients(
+        self, last: Notification | None, update: Notification, change: texts.GroupChange, reminder: Reminder | None
+    ) -> Recipients:
+        if last is None or reminder is None:
+            return Recipients.PROGRAMS if _only_confirms(last, update, change) else Recipients.ALL
+        is_for_pagers = reminders.is_for_pagers(reminder, self.notified.of(last), self._outbox.messages.settings.times)
+        return Recipients.ALL if is_for_pagers or change.new or change.ended else Recipients.NOT_PAGERS
+
+    def _note(
+        self, notification: Notification, change: texts.GroupChange, reminder: Reminder | None, *, is_news: bool
+    ) -> None:
+        """Record what *notification* tells. Nobody has acknowledged what *is_news*."""
+        since = min((began_at(entry.record) for entry in change.firing), default=notification.at)
+        incident = self.notified.note(notification, since)
+        if is_news:
+            incident.acknowledged_at, incident.acknowledged_by = 0.0, ""
+        if notification.is_loud or not change.is_page:
+            incident.reminded_at = notification.at
+            incident.repeats = incident.repeats + 1 if reminder is Reminder.NOT_ACKNOWLEDGED else 0
+        _forget(change.ended)
+        for entry in change.firing:
+            entry.holders[NOTIFIED] = ""
+            entry.was_silenced = bool(self.quiet_until(entry))
+            reminders.note_run(incident, entry.record.evidence)
+
+    def _reminder(self, incident: NotifiedIncident, change: texts.GroupChange, now: float) -> Reminder | None:
+        """Return why a message about *incident* is due, even if none of its alerts has changed."""
+        audible = [entry for entry in change.firing if _goes_on(entry) and not self.quiet_until(entry)]
+        if not audible:
+            return None
+        latest = audible[0].record.evidence
+        if not incident.run:
+            reminders.note_run(incident, latest)  # An older release has reported it.
+        if reminders.is_run_due(incident, latest, now):
+            return Reminder.FAILED_RUN
+        if abs(now - self._started_at) < STARTING_SECONDS:
+            return None
+        if any(entry.was_silenced and not entry.record.ended_at for entry in audible):
+            return Reminder.SILENCE_ENDED
+        if (
+            change.is_page
+            and not any(entry.is_page for entry in audible)
+            and any(each.is_page for each in change.firing)
+        ):
+            return None  # Its pages are silenced or over.
+        return reminders.repeat_due(incident, self._outbox.messages.settings.times, now)
 
     def _change(self, members: Sequence[OutboxEntry], moment: _Moment) -> texts.GroupChange:
         firing = []
@@ -112,7 +219,8 @@ class Groups:
         for entry in members:
             inhibitors = silenced_by(entry.record.alert)
             if NOTIFIED not in entry.holders:
-                if entry.is_firing and not entry.record.ended_at and moment.firing.isdisjoint(inhibitors):
+                is_held = self._outbox.is_muted(entry) or not moment.firing.isdisjoint(inhibitors)
+                if entry.is_firing and not entry.record.ended_at and not is_held:
                     firing.append(entry)
                     new.append(entry)
             elif entry.is_firing or not moment.paging.isdisjoint(inhibitors):
@@ -131,15 +239,6 @@ class Groups:
         hold_seconds = BLIND.hold_seconds if choice.hold_seconds is None else choice.hold_seconds
         blind_seconds = moment.now - record.opened_at + JOBS_UNWATCHED.for_seconds
         return choice.enabled and blind_seconds >= hold_seconds
-
-    def _pages_again(self, last: Notification | None, change: texts.GroupChange, now: float) -> bool:
-        """Return whether a page must be loud although it has no new critical alert."""
-        if not change.is_page or all(entry.record.ended_at and not entry.record.culprit for entry in change.firing):
-            return False
-        if last is None or last.state is not NotificationState.CRITICAL:
-            return True
-        is_old = abs(now - last.at) >= self._outbox.messages.settings.times.repeat_interval_seconds
-        return is_old and abs(now - self._started_at) >= STARTING_SECONDS
 
     def _is_due(
         self,
@@ -174,7 +273,7 @@ class Groups:
         """A warning that becomes a page gets a second key, because a pager stays silent about a known incident."""
         messages = self._outbox.messages
         identity = repr((messages.cluster, messages.region, group, notification.at))
-        key = "outrider-" + hashlib.sha256(identity.encode()).hexdigest()[:24]
+        key = links.KEY_PREFIX + hashlib.sha256(identity.encode()).hexdigest()[:24]
         if last is None:
             return (key,)
         if last.state is NotificationState.WARNING and notification.state is NotificationState.CRITICAL:
@@ -182,16 +281,34 @@ class Groups:
         return last.keys
 
 
+def group_of_record(record: AlertRecord) -> str:
+    """Return the name of the group in which *record* is notified."""
+    return record.incident if record.together else _own_group(record, record.incident)
+
+
 def _group_of(entry: OutboxEntry) -> str:
-    record = entry.record
-    return entry.incident or repr((record.alert, *record.job, entry.labels.get("incident", "")))
+    return entry.incident or _own_group(entry.record, entry.labels.get("incident", ""))
+
+
+def _own_group(record: AlertRecord, number: str) -> str:
+    return repr((record.alert, *record.job, number))
+
+
+def _goes_on(entry: OutboxEntry) -> bool:
+    """An entry whose job works again keeps firing for as long as its culprit is down."""
+    return not entry.record.ended_at or bool(entry.record.culprit)
+
+
+def _becomes_page(last: Notification | None, change: texts.GroupChange) -> bool:
+    is_page = change.is_page and any(map(_goes_on, change.firing))
+    return is_page and (last is None or last.state is not NotificationState.CRITICAL)
 
 
 def _is_unannounced_page(entry: OutboxEntry) -> bool:
     """The first page of an incident has already woken somebody for its cause, and for the jobs that it names."""
     record = entry.record
     is_announced = record.shared_incident is not None and (not record.job or record.shared_incident.names(record.job))
-    return entry.is_page and (entry.is_relapse or not is_announced)
+    return entry.is_page and (entry.is_relapse or entry.was_silenced or not is_announced)
 
 
 def _only_confirms(last: Notification | None, update: Notification, change: texts.GroupChange) -> bool:
@@ -213,7 +330,9 @@ def _is_led_by_job(update: Notification, change: texts.GroupChange) -> bool:
 def _was_named(entry: OutboxEntry) -> bool:
     record = entry.record
     details = record.shared_incident.details if record.shared_incident else None
-    return details is not None and not entry.is_relapse and (not record.job or record.job in details.jobs)
+    if details is None or entry.is_relapse or entry.was_silenced:
+        return False
+    return not record.job or record.job in details.jobs
 
 
 def _forget(ended: Sequence[OutboxEntry]) -> None:

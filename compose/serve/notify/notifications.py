@@ -5,6 +5,7 @@ from enum import Enum
 import msgspec
 from msgspec.structs import replace
 
+from compose.serve.notify.silences import LocalSilence
 from compose.serve.outbox.entries import OutboxEntry, packed_entries, unpacked_entries
 
 
@@ -67,6 +68,24 @@ class Unsent(msgspec.Struct, kw_only=True):
     services: list[str]
 
 
+class NotifiedIncident(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """An incident from its first message until its link expires."""
+
+    told: Notification
+    """The last message while it was open, without its list of alerts."""
+    end: Notification | None = None
+    opened_at: float
+    reminded_at: float
+    """When the wait for its next repeat began."""
+    repeats: int = 0
+    acknowledged_at: float = 0.0
+    acknowledged_by: str = ""
+    run: str = ""
+    """The last failed run that was reported."""
+    runs: int = 0
+    run_causes: tuple[str, ...] = ()
+
+
 class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
     """One file has all parts, so that a crash cannot leave an alert marked as notified without its message."""
 
@@ -75,6 +94,9 @@ class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag
     """The last notification of each group that has not resolved."""
     unsent: list[Unsent] = []
     services: list[str] = []
+    incidents: dict[str, NotifiedIncident] = {}
+    silences: list[LocalSilence] = []
+    link_secret: bytes = b""
 
 
 def encoded(stored: StoredNotifications) -> bytes:

@@ -1,6 +1,7 @@
 """The notifications of one region, from its records to each service. Thread-safe, and without threads of its own."""
 
 import logging
+import secrets
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
@@ -11,9 +12,11 @@ from typing import NamedTuple
 import msgspec
 
 from compose.serve.notify import texts
+from compose.serve.notify.answers import Answers
 from compose.serve.notify.backlog import Backlog
-from compose.serve.notify.grouping import Groups
+from compose.serve.notify.grouping import Groups, Recipients, Written
 from compose.serve.notify.notifications import Notification, StoredNotifications, Unsent, encoded
+from compose.serve.notify.notified import NotifiedIncidents
 from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, RetrySchedule
 from compose.serve.notify.service import NotifyService, NotSent, SendFailure, deliver
 from compose.serve.outbox.feed import ENTRIES_PER_SECOND, STEP_SECONDS, OutboxFeed
@@ -53,7 +56,11 @@ class Notifier:
         self.names_cluster = False
         """Whether commands name the cluster, which only a settings file can confirm."""
         self._feed = feed
-        self._groups = Groups(feed.outbox, stored.open_groups, feed.clock.wall())
+        self._notified = NotifiedIncidents(
+            stored.incidents, stored.silences, stored.link_secret or secrets.token_bytes()
+        )
+        self._groups = Groups(feed.outbox, stored.open_groups, self._notified, feed.clock.wall())
+        self.answers = Answers(feed, self._groups, self.save)
         self._backlog = Backlog(stored.unsent, stored.services)
         self._schedules = defaultdict[str, RetrySchedule](RetrySchedule)
         self._request = request
@@ -65,9 +72,10 @@ class Notifier:
         self._saved_at = feed.clock.monotonic()
         self._written_at = feed.clock.monotonic()
 
-    def follow(self, services: Sequence[NotifyService]) -> None:
+    def follow(self, services: Sequence[NotifyService], *, signs_links: bool = True) -> None:
         """Notify *services* from now on."""
         with self._feed.lock:
+            self._groups.signs_links = signs_links
             self.services = services
             self._backlog.follow([service.id for service in services], self._groups.open.values())
 
@@ -87,14 +95,26 @@ class Notifier:
                 StaleReason.NO_LEADER,
                 StaleReason.STARTING,
             }
-            programs = [service.id for service in self.services if service.reads_alerts]
-            for notification, is_news in self._groups.due(now, place, is_blind=is_blind):
-                self._backlog.add(notification, only=None if is_news else programs)
+            for written in self._groups.due(now, place, is_blind=is_blind):
+                self._backlog.add(written.notification, only=self._services_for(written))
                 has_news = True
         self._written_at = feed.clock.monotonic()
         if has_news or self._written_at - self._saved_at >= SAVE_SECONDS:
             self.save()
         return max(STEP_SECONDS, len(feed.outbox.entries) / ENTRIES_PER_SECOND)
+
+    def _services_for(self, written: Written) -> list[str] | None:
+        """Return the IDs of the services that get a notification, or None for all."""
+        services = self.services
+        if written.is_repeat:
+            incident = written.notification.incident
+            services = [service for service in services if incident not in self._backlog.waiting(service.id)]
+        match written.recipients:
+            case Recipients.PROGRAMS:
+                return [service.id for service in services if service.reads_alerts]
+            case Recipients.NOT_PAGERS:
+                return [service.id for service in services if not service.is_pager]
+        return [service.id for service in services] if written.is_repeat else None
 
     def expire_all(self) -> None:
         """End every alert, because the region has been removed from the settings."""
@@ -154,8 +174,8 @@ class Notifier:
             title = attempt.unsent.notification.title
             log.warning("cannot notify, will try again service=%r error=%r title=%r", service.name, str(error), title)
 
-    def save(self) -> None:
-        """Write the file if it has changed. A full disk delays no notification."""
+    def save(self) -> bool:
+        """Write the file if it has changed, and return whether it is current. A full disk delays no notification."""
         with self._saving:
             with self._feed.lock:
                 stored = StoredNotifications(
@@ -163,6 +183,9 @@ class Notifier:
                     open_groups=self._groups.open,
                     unsent=self._backlog.unsent,
                     services=self._backlog.services,
+                    incidents=self._notified.incidents,
+                    silences=self._notified.silences,
+                    link_secret=self._notified.secret,
                 )
                 content = encoded(stored)
             self._saved_at = self._feed.clock.monotonic()
@@ -176,6 +199,7 @@ class Notifier:
             else:
                 self._saved = content
                 self._save_problem = ""
+            return not self._save_problem
 
     @property
     def has_unsent(self) -> bool:

@@ -13,6 +13,7 @@ from compose.serve.outbox.message import LATE_AND_OVER, Message, minute, name_of
 from compose.serve.outbox.outbox import Outbox
 from telemetry.alerting.records import Ending
 from telemetry.shared.commands import Place
+from telemetry.shared.durations import short_duration
 
 ALERTS_MAX = 100
 """The most alerts in the JSON of one notification."""
@@ -28,6 +29,8 @@ class GroupChange:
     new: Sequence[OutboxEntry]
     ended: Sequence[OutboxEntry]
     is_page: bool
+    reminder: str = ""
+    """Why the message is sent although no alert has changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +94,7 @@ class NotificationWriter:
             _list("Also", (name_of(entry.record) for entry in others)),
         ]
         yield from lists if any(lists) else [lead.evidence]
+        yield f"{change.reminder} It began {short_duration(self.now - lead.since)} ago." if change.reminder else ""
         yield f"Since: {minute(lead.since)}"
 
     def _over(self, change: GroupChange) -> list[str]:

@@ -32,6 +32,8 @@ class OutboxEntry(msgspec.Struct, kw_only=True, omit_defaults=True):
     """Whether a message of its incident has reported the same alert as over."""
     is_owed: bool = False
     """Whether no Alertmanager has had it for long enough to notify. If so, it fires even after its record has ended."""
+    was_silenced: bool = False
+    """Whether a silence of `--notify` has covered it after its last message."""
     holders: dict[str, str] = {}
     """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
 

@@ -1,6 +1,6 @@
 """Writes the one message that speaks for all alerts of a shared incident. Pure."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -34,7 +34,12 @@ def lead_of(members: Iterable[IncidentMember]) -> IncidentMember:
 
 
 def incident_message(
-    members: Sequence[IncidentMember], lead: IncidentMember, message: Message, *, is_first: bool
+    members: Sequence[IncidentMember],
+    lead: IncidentMember,
+    message: Message,
+    *,
+    is_first: bool,
+    muted_jobs: Collection[Subject] = (),
 ) -> Message:
     """Return the *message* of *lead*, widened to all *members*.
 
@@ -47,7 +52,7 @@ def incident_message(
     if not lead.is_down:
         message = replace(message, end=_end(named, lead.record))
     pending = _pending_jobs(lead.record, records) if is_first and lead.is_down else []
-    return _with_jobs(message, lead.record, named, pending)
+    return _with_jobs(message, lead.record, named, [job for job in pending if job not in muted_jobs])
 
 
 def _with_jobs(

@@ -1,12 +1,13 @@
 """Chooses the entry that speaks for a shared incident. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from compose.serve.outbox.entries import OutboxEntry
 from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
 from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.records import Subject
 
 
 class Lead(NamedTuple):
@@ -16,10 +17,11 @@ class Lead(NamedTuple):
     member: IncidentMember
     members: Sequence[IncidentMember]
     is_first: bool
+    muted_jobs: Collection[Subject]
 
     def widened(self, message: Message) -> Message:
         """Return the *message* of the entry as that of the whole incident."""
-        return incident_message(self.members, self.member, message, is_first=self.is_first)
+        return incident_message(self.members, self.member, message, is_first=self.is_first, muted_jobs=self.muted_jobs)
 
 
 def incident_lead(
@@ -32,4 +34,4 @@ def incident_lead(
 
     chosen = lead_of(map(member, shown))
     lead = next(entry for entry in shown if entry.record is chosen.record)
-    return Lead(lead, chosen, [member(entry) for entry in entries], is_first)
+    return Lead(lead, chosen, [member(entry) for entry in entries], is_first, outbox.muted_jobs())

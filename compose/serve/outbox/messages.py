@@ -60,7 +60,7 @@ class Messages:
         return Message(
             effect=effect_of(record),
             place=self._shown_place,
-            cause=_without_commands(brief.cause or record.plain_cause),
+            cause=_without_commands(record.evidence.cause or brief.cause or record.plain_cause),
             step=_without_commands(step) if brief.step else step,
             command=advice.command or why,
             evidence=" ".join(filter(None, (_without_commands(brief.evidence), advice.notes, impact))),

@@ -49,6 +49,7 @@ class Outbox:
         self._signed_by_peers: dict[RecordKey, Signature] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._muted: set[Fingerprint] = set()
+        self._silenced_jobs: Collection[Subject] = ()
         self._unreadable: set[Fingerprint] = set()
 
     def follow(
@@ -157,8 +158,18 @@ class Outbox:
         """Return whether this process or a peer has an open record with *key*, or its group is interrupted."""
         return key in self._open
 
+    def mute(self, entries: Iterable[OutboxEntry], jobs: Collection[Subject]) -> None:
+        """Note what the silences of `--notify` hide. A silenced job may have no entry yet."""
+        self._muted = {fingerprint_of(entry.labels) for entry in entries}
+        self._silenced_jobs = jobs
+
+    def muted_jobs(self) -> set[Subject]:
+        """Return the jobs that no message may name as about to fail."""
+        entries = (self.entries.get(fingerprint) for fingerprint in self._muted)
+        return {*self._silenced_jobs, *(entry.record.job for entry in entries if entry)}
+
     def is_muted(self, entry: OutboxEntry) -> bool:
-        """Return whether Alertmanager has silenced or inhibited *entry*."""
+        """Return whether *entry* is silenced or inhibited."""
         return bool(self._muted) and fingerprint_of(entry.labels) in self._muted
 
     def is_down(self, entry: OutboxEntry) -> bool:

@@ -14,11 +14,13 @@ from compose.inspection.why.cluster import outage_commands
 from compose.serve.evidence.incidents import Incident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.history import HIDDEN_CAUSE
+from compose.serve.outbox.message import began_at
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, Subject
+from telemetry.nomad.diagnosis import Kind
 from telemetry.shared.address import watcher
 from telemetry.shared.commands import SUBCOMMAND, Place, command
 
@@ -118,6 +120,34 @@ class IncidentView:
     def why(self) -> Answer | None:
         """The present state of `job`."""
         return self._view.why(self.job)[0] if self.job else None
+
+    @property
+    def seconds(self) -> float:
+        """How long the trouble has lasted."""
+        end = (self.incident and self.incident.ended_at) or self._view.now
+        return end - min(map(began_at, self._records), default=end)
+
+    @property
+    def leading_jobs(self) -> tuple[Subject, ...]:
+        """The job that caused the incident, and the one that the page explains."""
+        return (self.incident.first.culprit, self.job) if self.incident else ()
+
+    @property
+    def stderr(self) -> tuple[str, ...]:
+        """The last words of the failed task, as far as the visitor may read them."""
+        answers = (self._present_failure, self.evidence if self.evidence and self.evidence.job == self.job else None)
+        return next((answer.stderr for answer in answers if answer and answer.stderr), ())
+
+    @property
+    def check_output(self) -> str:
+        """What a failing check reports now. No message has that, because it can hold a secret."""
+        failure = self._present_failure
+        return failure.cause if failure and failure.kind == Kind.CHECK.value else ""
+
+    @property
+    def _present_failure(self) -> Answer | None:
+        is_open = self.incident is not None and not self.incident.ended_at and self.incident.main.job
+        return self.why if is_open and self.why and not self.why.is_over else None
 
     @property
     def commands(self) -> Sequence[str]:

@@ -1,67 +1,38 @@
-"""Handles requests for the web pages. All links are relative, so that they work behind a proxy."""
+"""Handles requests for the web pages: who the visitor is, and what their form asks for."""
 
+import hmac
 import re
 import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import replace
 from http import HTTPStatus
 from importlib.resources import files
 from urllib.parse import urlencode
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
-
-from alert_rules.alerts import BY_NAME
-from compose.inspection.why.answer import clock_time, moment
 from compose.serve.callers import Refused, cluster_of_caller, in_parallel
+from compose.serve.notify.links import SIGNATURE
 from compose.serve.plan import chosen_by
 from compose.serve.service import WatchedRegions
-from compose.serve.web.incident import IncidentView
-from compose.serve.web.jobs import JobList, JobView
-from compose.serve.web.overview import Overview
-from compose.serve.web.strip import days, percent, words
+from compose.serve.web import forms
+from compose.serve.web.pages import HEADERS, PageWriter, SignedLink, Visit
+from compose.serve.web.report import ReportEndpoint
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, VisitorSessions
-from telemetry.apis.job_login import CHALLENGE
 from telemetry.apis.tokens import can_be_sent
-from telemetry.history.availability import FAILURES, SERVING_TYPES
-from telemetry.shared.durations import short_duration
 from telemetry.shared.http_server import Response
 
-HTML = "text/html; charset=utf-8"
-POLICY = "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'"
-STYLE = files(__package__).joinpath("style.css").read_bytes()
-ROWS_MAX = 100
-"""The maximum number of rows in each list on a page."""
-FIRST_ROWS = 5
-"""How many jobs fit on a phone's first screen, below an incident's cause."""
-
-_HEADERS = {"Content-Security-Policy": POLICY, "Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
-_TEMPLATES = Environment(
-    loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
-)
-_TEMPLATES.globals.update(days=days, percent=percent, words=words, serving_types=SERVING_TYPES, failures=FAILURES)
-
-
-@dataclass(frozen=True, slots=True)
-class Visit:
-    """*form* is None unless the request is a POST. *is_secure* says that the browser uses TLS."""
-
-    path: str
-    query: Mapping[str, str]
-    cookies: str
-    now: float
-    is_secure: bool
-    form: Mapping[str, str] | None = None
-    needs_token: bool = False
-    """Whether the password of `outrider deploy` is missing. A Nomad token then takes its place."""
-    header_token: str = ""
+STATIC_FILES = {
+    f"/{name}": (files(__package__).joinpath(name).read_bytes(), content_type)
+    for name, content_type in (("style.css", "text/css"), ("page.js", "text/javascript"))
+}
 
 
 class Site:
-    """The pages `/`, `/incident`, `/jobs` and `/job`. A form on each one signs in or out."""
+    """All web pages. A GET changes nothing. A form signs in or out, unless it has an `action`."""
 
-    def __init__(self) -> None:
+    def __init__(self, reports: ReportEndpoint | None = None) -> None:
+        self._reports = reports or ReportEndpoint()
+        self._form_secret = secrets.token_bytes()
         self._sessions = VisitorSessions()
         self._renames = 0
         # Browsers share cookies among the ports of a host, and another `serve` there must not overwrite this one.
@@ -77,13 +48,31 @@ class Site:
             # Sessions keep tokens by the cluster's name, which another Nomad may have now.
             self._sessions = VisitorSessions()
             self._renames = service.renames
-        tokens = self._sessions.tokens(self._session(request.cookies), request.now)
+        session = self._session(request.cookies)
+        tokens = self._sessions.tokens(session, request.now)
+        writer = PageWriter(
+            service=service,
+            reports=self._reports,
+            request=request,
+            tokens=tokens,
+            form_token=self._form_token(session if tokens else "", has_password=request.has_password),
+            link=_signed_link(service, request),
+        )
         try:
             if request.form is None:
-                return _page(service, request, tokens | _from_header(service, request))
-            return self._new_session(request, _after_form(service, request.form, tokens, request.now))
+                return replace(writer, tokens=tokens | _from_header(service, request)).page()
+            if "action" not in request.form:
+                return self._new_session(request, _after_form(service, request.form, tokens, request.now))
+            _act(writer, request.form)
         except Refused as error:
-            return replace(_page(service, request, tokens, str(error)), status=error.status)
+            return replace(writer.page(str(error)), status=error.status)
+        return Response(HTTPStatus.SEE_OTHER, headers={**HEADERS, "Location": _back_to(request)})
+
+    def _form_token(self, session: str, *, has_password: bool) -> str:
+        """Return a value that only a page for these credentials has; "" without any."""
+        if not (session or has_password):
+            return ""
+        return hmac.digest(self._form_secret, f"{session} {has_password}".encode(), "sha256").hex()
 
     def _new_session(self, request: Visit, tokens: dict[str, str]) -> Response:
         name = self._sessions.replace(self._session(request.cookies), tokens, request.now)
@@ -91,8 +80,7 @@ class Site:
         cookie = f"{self._cookie}={name}; Max-Age={seconds}; HttpOnly; SameSite=Lax"
         if request.is_secure:
             cookie += "; Secure"
-        back = f".{request.path}?{urlencode(request.query)}".removesuffix("?")
-        return Response(HTTPStatus.SEE_OTHER, headers={**_HEADERS, "Set-Cookie": cookie, "Location": back})
+        return Response(HTTPStatus.SEE_OTHER, headers={**HEADERS, "Set-Cookie": cookie, "Location": _back_to(request)})
 
     def _session(self, cookies: str) -> str:
         """Return the session ID. It is parsed by hand: other programs set cookies that `http.cookies` rejects."""
@@ -141,59 +129,34 @@ def _verify(service: WatchedRegions, cluster: str, token: str, now: float) -> li
     raise Refused(HTTPStatus.FORBIDDEN, error)
 
 
-def _page(service: WatchedRegions, request: Visit, tokens: Mapping[str, str], error: str = "") -> Response:
-    now, query = request.now, request.query
-    chosen = [RegionView(service, key, tokens.get(key[0], ""), now) for key in chosen_by(query, service.regions)]
-    locked = [view for view in chosen if request.needs_token and not view.is_signed_in]
-    views = [view for view in chosen if view not in locked]
-    scope = "/".join(query[name] for name in ("cluster", "region") if query.get(name))
-    values = {
-        "views": views,
-        "locked": locked,
-        "query": query,
-        "request": request,
-        "error": error,
-        "is_standalone": service.plan.standalone is not None,
-        "notification_problems": [*service.notification_problems(), *service.notification_gaps()],
-        "signed_in": list(tokens),
-        "keys": list(service.regions),
-        "scope": chosen[0].name if len(chosen) == 1 else scope,
-        "is_about_several": len(chosen) > 1,
-        "all_clusters": list(dict.fromkeys(cluster for cluster, _ in service.regions)),
-        "moment": partial(moment, now=now),
-        "clock": partial(clock_time, now=now),
-        "duration": short_duration,
-        "rows": ROWS_MAX,
-        "first_rows": FIRST_ROWS,
-    }
+def _signed_link(service: WatchedRegions, request: Visit) -> SignedLink | None:
+    if request.path != "/incident" or SIGNATURE not in request.query:
+        return None
+    for key in chosen_by(request.query, service.regions):
+        answers = service.regions[key].answers
+        if answers and (incident := answers.of_link(request.query)):
+            return SignedLink(key, incident)
+    return None
 
-    def rendered(template: str, status: HTTPStatus = HTTPStatus.OK, **more: object) -> Response:
-        body = _TEMPLATES.get_template(template).render(values | more).encode(errors="replace")
-        return Response(status, body, HTML, _HEADERS | (CHALLENGE if status is HTTPStatus.UNAUTHORIZED else {}))
 
-    job = query.get("namespace", ""), query.get("job", "")
-    match request.path:
-        case _ if locked and not views:
-            # The status 401 makes the browser ask for the password.
-            takes_tokens = all(in_parallel(lambda view: view.verifies_tokens, locked))
-            return rendered("layout.html", HTTPStatus.FORBIDDEN if takes_tokens else HTTPStatus.UNAUTHORIZED)
-        case "/" if len(chosen) > 1:
-            return rendered("regions.html", page=Overview(views, locked))
-        case "/" if views:
-            return rendered("overview.html")
-        case "/jobs" if views:
-            return rendered("jobs.html", page=JobList(views, query))
-        case "/job" if len(views) == 1 and all(job):
-            [view] = views
-            return rendered("job.html", view=view, page=view.rights.reads_jobs(job[0]) and JobView(view, job))
-        case "/job" if views and all(job):
-            return rendered("which_job.html", job=job)
-        case "/job":
-            error = "This link must name a namespace, a job, and one region that Outrider knows."
-        case "/incident" if views and query.get("alert") in BY_NAME:
-            incidents = in_parallel(lambda view: view.find(query), views)
-            view = next((view for view, incident in zip(views, incidents, strict=True) if incident), views[0])
-            return rendered("incident.html", view=view, page=IncidentView(view, query))
-        case _:
-            error = "This link names an alert or a region that Outrider does not know."
-    return rendered("layout.html", HTTPStatus.NOT_FOUND, error=error)
+def _act(writer: PageWriter, form: Mapping[str, str]) -> None:
+    """Do what a button asks for. Another site knows neither the link's signature nor the form's token. Raises Refused."""
+    if writer.link and (answers := writer.service.regions[writer.link.region].answers):
+        forms.answer_incident(answers, writer.link.incident.key, form["action"], forms.BY_LINK)
+        return
+    if SIGNATURE in writer.request.query:
+        raise Refused(HTTPStatus.FORBIDDEN, "This link has expired or is not valid, so nothing was changed.")
+    given = form.get("form_token", "").encode(errors="replace")
+    if not writer.form_token or not hmac.compare_digest(given, writer.form_token.encode()):
+        raise Refused(
+            HTTPStatus.FORBIDDEN, "Nothing was changed, because the form is outdated. Sign in, and try again."
+        )
+    key = form.get("cluster", ""), form.get("region", "")
+    silencing = writer.silencing_of(writer.view(key)) if key in writer.service.regions else None
+    if silencing is None:
+        raise Refused(HTTPStatus.NOT_FOUND, "Outrider keeps no silences for this region.")
+    forms.submit(silencing, form)
+
+
+def _back_to(request: Visit) -> str:
+    return f".{request.path}?{urlencode(request.query)}".removesuffix("?")

@@ -1,6 +1,7 @@
 """What one visitor sees of one region."""
 
 import math
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from urllib.parse import urlencode
 
@@ -13,6 +14,7 @@ from compose.serve.callers import is_dark
 from compose.serve.evidence.incidents import Incident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.history import KeptHistory
+from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
 from compose.serve.plan import Key
@@ -25,6 +27,8 @@ from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.cluster.quorum_texts import LastSeen, need, state
 from telemetry.explaining.evidence import JobEvidence
+from telemetry.nomad.answers import Answer as ServerAnswer
+from telemetry.nomad.bodies import ListedClient
 
 FIRED_SECONDS = 300.0
 """How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
@@ -184,10 +188,13 @@ class RegionView:
         return incident_message(members, lead, message, is_first=False) if lead.record.shared_incident else message
 
     def cause(self, record: AlertRecord) -> str:
-        """Return the cause of *record* with its evidence, or "" if the visitor may not see it."""
-        if not self.rights.cause(record):
-            return ""
-        return " ".join(filter(None, (record.brief.cause or record.plain_cause, record.brief.evidence)))
+        """Return the cause of *record*, or "" if the visitor may not see it."""
+        return self.rights.cause(record) and (record.evidence.cause or record.brief.cause or record.plain_cause)
+
+    def step(self, record: AlertRecord) -> str:
+        """Return what to do about *record*. That can name its cause, so it needs the same rights."""
+        message = self.watched.delivery.messages.message(record, self.place, "")
+        return message.step.replace("`", "") if self.rights.cause(record) else ""
 
     def server_logs(self, records: Sequence[AlertRecord]) -> tuple[str, ...]:
         """Return what the servers logged after *records* had opened; nothing if that has not been read."""
@@ -198,6 +205,59 @@ class RegionView:
             return (HIDDEN_LOGS,)
         telling = [logs for logs in found if logs.errors or logs.problems] or found
         return tuple(dict.fromkeys(line for logs in telling for line in logs.lines))
+
+    @property
+    def answers(self) -> Answers | None:
+        """The acknowledgements and silences; None if Alertmanager has them."""
+        return self.watched.answers
+
+    def notified(self, incident: Incident) -> IncidentState | None:
+        """Return what `--notify` knows of an open *incident* that it has notified."""
+        record = next((record for record in incident.records if not record.ended_at), None)
+        return self.answers.of_record(record) if self.answers and record else None
+
+    def response(self, incident: Incident) -> str:
+        """Return in a word how a person has answered an open *incident*; "" without `--notify`."""
+        records = [record for record in incident.records if not record.ended_at]
+        if self.answers is None or not records:
+            return ""
+        if all(map(self.answers.quiet_until, records)):
+            return "silenced"
+        state = self.notified(incident)
+        if state is None:
+            return "not sent"
+        return "acknowledged" if state.notified.acknowledged_at else "not acknowledged"
+
+    def job_quiet_until(self, job: Subject) -> float:
+        """Return until when all open alerts of *job* are silenced; 0 if one is not, or if it has none."""
+        records = (each for each in self.region_state.alert_store.records() if each.job == job and not each.ended_at)
+        return min(map(self.answers.quiet_until, records), default=0.0) if self.answers else 0.0
+
+    @lazy
+    def clients(self) -> dict[Subject, ListedClient] | None:
+        """The clients by their name in alerts; None without a current list."""
+        return self.region_state.clients(self.watched.exporter.clock.monotonic())
+
+    @property
+    def client_names(self) -> set[str]:
+        """The names that the clients have in Nomad."""
+        return {client.name for client in (self.clients or {}).values()}
+
+    def client_states(self) -> list[tuple[str, str, bool]]:
+        """Return the name and the state of each client, and whether it is well. Those in trouble come first."""
+        troubles = defaultdict(list)
+        for name, trouble in self.status.clients or ():
+            troubles[name].append(trouble)
+        states = []
+        for (name, *_), client in (self.clients or {}).items():
+            usual = f"is {client.status}{'' if client.is_eligible else ', and ineligible'}"
+            is_well = client.takes_work and not troubles[name] and self.status.clients is not None
+            states.append((name, ", and ".join(troubles[name]) or usual, is_well))
+        return sorted(states, key=lambda each: (each[2], each[0]))
+
+    def follows_leader(self, server: str) -> bool:
+        """Return whether *server* answers, and knows of a leader."""
+        return server in self.status.quorum.having(ServerAnswer.LEADER)
 
     def servers(self) -> list[tuple[str, str]]:
         """Return the name and the state of each server."""

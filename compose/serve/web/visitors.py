@@ -3,6 +3,7 @@
 While Nomad cannot be asked, its last answers count.
 """
 
+import logging
 import secrets
 import threading
 from collections import Counter
@@ -14,12 +15,16 @@ from compose.serve.history import why_no_logs
 from compose.serve.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
 from compose.serve.plan import Key
 from compose.serve.service import WatchedRegions
+from compose.serve.web.lazy import lazy
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.cluster.figures import FIGURES
 from telemetry.nomad.refusals import is_refusal
+from telemetry.nomad.write_rights import WriteRights, write_rights
 from telemetry.shared.durations import duration_in_words
+
+log = logging.getLogger("outrider.serve")
 
 SESSION_SECONDS = 12 * 3_600
 SESSIONS_MAX = 1_000
@@ -90,6 +95,8 @@ class Rights:
         self._last = watched.last_verified
         self._answers: dict[Right, bool] = {}
         self._has_token: bool | None = None
+        self.token_name = ""
+        """Known after `has_token`."""
         self._needs_token = bool(own.api.client_cert or own.api.http_auth) and not service.plan.history.anonymous
 
     @property
@@ -128,6 +135,7 @@ class Rights:
                 self.is_unverified = True
             else:
                 self._has_token = token.is_known
+                self.token_name = token.Name
                 self._last.note_token(self._token, token, self._now)
         if self._has_token is None:
             return self._last.knows(self._token, self._now)
@@ -210,6 +218,35 @@ class Rights:
     def is_management(self) -> bool:
         """Return whether the visitor may see everything."""
         return self._allows(MANAGE)
+
+    def changes_jobs(self, namespace: str) -> bool:
+        """Return whether the token may submit jobs in *namespace*."""
+        return self._manages or self._write_rights.changes_jobs(namespace)
+
+    @property
+    def changes_clients(self) -> bool:
+        """Whether the token has `node:write`."""
+        return self._manages or self._write_rights.changes_clients
+
+    @property
+    def changes_servers(self) -> bool:
+        """Whether the token has `operator:write`."""
+        return self._manages or self._write_rights.changes_servers
+
+    @property
+    def _manages(self) -> bool:
+        """Without ACLs, Nomad allows everybody everything. That must not let every visitor silence."""
+        return bool(self._token) and self.has_token() and not self.lacks_acls and self.is_management()
+
+    @lazy
+    def _write_rights(self) -> WriteRights:
+        if not (self._token and self.has_token()) or self.is_unverified:
+            return WriteRights()
+        try:
+            return self.nomad.ask(write_rights)
+        except ApiFailure as error:
+            log.warning("cannot read the policies of a visitor's token error=%r", str(error))
+            return WriteRights()
 
     def _allows(self, right: Right) -> bool:
         if right not in self._answers:

@@ -25,7 +25,10 @@ def _until_success(case: JobCase, record: AlertRecord | None) -> Finding | None:
     """Confirm the record of a periodic job until a run succeeds, however much Nomad has forgotten."""
     if record is None or not _runs(case).is_scheduled or _has_succeeded(case, record):
         return None
-    return case.found(evidence=AlertEvidence(at=record.evidence.at or record.opened_at), shares=False)
+    last = record.evidence
+    return case.found(
+        evidence=AlertEvidence(at=last.at or record.opened_at, run=last.run, cause=last.cause), shares=False
+    )
 
 
 def _failure(case: JobCase, intro: str, run: FailedRun, at: float, *, before: str = "", after: str = "") -> Finding:
@@ -40,7 +43,9 @@ def _failure(case: JobCase, intro: str, run: FailedRun, at: float, *, before: st
         client=error.client,
         group=run.group if len(runs.specs) > 1 else "",
     )
-    evidence = AlertEvidence(at=at, expires_at=0.0 if runs.is_scheduled else at + RETENTION_SECONDS)
+    evidence = AlertEvidence(
+        at=at, expires_at=0.0 if runs.is_scheduled else at + RETENTION_SECONDS, run=run.job, cause=statement.short
+    )
     return case.found(
         before, statement, after, since=error.first_at or at, argument=run.job, evidence=evidence, shares=False
     )

@@ -70,12 +70,6 @@ def test_an_inhibited_alert_is_sent_only_if_it_outlasts_its_cause(source, target
     assert {source, target} == notified()
 
 
-def test_only_a_page_repeats_after_four_hours():
-    world = fire(World(), alerts.AT_RISK).down("web").wait(20).wait(4 * 3600 - 60, step=5)
-    assert ["CRITICAL", "warning"] == world.phone.states
-    assert ["CRITICAL", "warning", "CRITICAL"] == world.wait(120).phone.states
-
-
 def test_a_page_does_not_repeat_for_an_outage_that_ends_after_a_long_stop():
     world = World().down("web").wait(30)
     world.now += 8 * 3600

@@ -25,7 +25,7 @@ class Killed(BaseException):
 
 class Recorder:
     pause_seconds = 0.0
-    reads_alerts = False
+    reads_alerts = is_pager = False
 
     def __init__(self, name, clock):
         self.name = self.id = name

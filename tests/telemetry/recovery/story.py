@@ -9,9 +9,11 @@ import logging
 import math
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import count
 
+from compose.serve.notify.answers import NotAnswered
+from compose.serve.notify.silences import SilenceKind
 from tests.telemetry.recovery.drains import Drainer
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.person import Mood
@@ -21,13 +23,15 @@ from tests.telemetry.recovery.world import Delivery, living
 
 STORY_SECONDS = 1_800.0
 SERVED_SECONDS = 60.0
+NAMESPACE = "shop"
 JOBS = ("api", "cart", "db", "mail")
 
 
 class Story:
     """Each job has its own clients, so that its truth does not depend on the other jobs."""
 
-    def __init__(self, world):
+    def __init__(self, world, *, has_operator=False):
+        self._has_operator = has_operator
         self.world, self.region, self.random = world, world.region, world.random
         self.judge = Judge(world)
         self._ends_at = self.region.now + STORY_SECONDS
@@ -48,6 +52,8 @@ class Story:
         if world.delivery is Delivery.DIRECT:
             problems += [self._stop_alertmanager, self._cut_alertmanager]
         self._start(self._repeated(problems, pauses=(30, 120, 240)))
+        if self._has_operator:
+            self._start(self._repeated([self._silence, self._silence, self._answer], pauses=(20, 60, 150)))
         while self._actors:
             world.run(60)
         self.judge.finish()
@@ -228,6 +234,24 @@ class Story:
         self.world.note("the service works")
         service.mood, service.about = Mood.ACCEPTS, ""
 
+    def _silence(self):
+        if delivery := self.world.first.delivery:
+            job, seconds = self.random.choice(JOBS), self.random.choice((60, 150, 400))
+            self.world.note(f"{job} is silenced for {seconds} s")
+            answers = delivery.notifier.answers
+            answers.add(answers.new_silence(SilenceKind.JOB, (NAMESPACE, job), seconds, "the operator"))
+            self.judge.silence(job, seconds)
+        yield 0.0
+
+    def _answer(self):
+        """Acknowledge every open page. That excuses nothing."""
+        delivery = self.world.first.delivery
+        for key in sorted(self.world.person.open) if delivery else ():
+            with suppress(NotAnswered):
+                delivery.notifier.answers.acknowledge(key, "the operator")
+                self.world.note("a page is acknowledged")
+        yield 0.0
+
     def _stop_alertmanager(self):
         self.world.note("Alertmanager stops")
         self.world.alertmanager.stop()
@@ -244,9 +268,12 @@ class Story:
 
 
 def tell(seed):
-    """Run the story of *seed*, and return its judge. Even seeds use Alertmanager, and odd ones `--notify`."""
+    """Run the story of *seed*, and return its judge. Even seeds use Alertmanager, and odd ones `--notify`.
+
+    In every second story with `--notify`, an operator silences jobs and acknowledges pages.
+    """
     with living(seed, Delivery.NOTIFY if seed % 2 else Delivery.DIRECT) as world:
-        story = Story(world)
+        story = Story(world, has_operator=seed % 4 == 3)
         story.run()
         return story.judge
 

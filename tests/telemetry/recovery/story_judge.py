@@ -48,6 +48,8 @@ class Outage:
     open_seconds: float | None = None
     """For how long a message could have passed since `serve` noticed the outage."""
     is_reported: bool = False
+    was_silenced: bool = False
+    """If so, it must page only while it goes on after the silence."""
     page_keys: set[str] = field(default_factory=set)
     """The incidents that were opened during it."""
 
@@ -63,6 +65,7 @@ class Subject:
     serving_since: float = math.inf
     seen_serving_seconds: float = 0.0
     grace_until: float = 0.0
+    silenced_until: float = 0.0
     is_released: bool = False
     patience: float = 0.0
     """The extra time that the service's last problem may cost."""
@@ -96,6 +99,11 @@ class Judge:
     def grant_grace(self, job):
         """Note that the job is replaced on purpose, and that no replacement has failed."""
         self._subjects[job.name].grace_until = self._region.now + GRACE_SECONDS
+
+    def silence(self, name, seconds):
+        """Note that a person silences the job."""
+        subject = self._subjects[name]
+        subject.silenced_until = max(subject.silenced_until, self._region.now + seconds)
 
     def release(self, job):
         """Note that a person ends the job."""
@@ -186,15 +194,19 @@ class Judge:
     def _judge_silence(self, subject, *, is_running):
         """Assert that no outage waits longer for its message than the way to the person allows."""
         problem = self._problem(subject)
+        is_silenced = self._region.now < subject.silenced_until
+        if is_silenced:
+            for outage in subject.outages:
+                outage.was_silenced |= self._region.now - outage.ended <= 2 * STEADY_SECONDS
         waiting = [each for each in subject.outages if each.open_seconds is not None and self._lacks(subject, each)]
         if problem is not None:
             subject.patience = max(subject.patience, problem)
         elif not waiting and not subject.outage and not self._has_page(subject):
             subject.patience = 0.0
         for outage in waiting:
-            if self._is_lost_in_alertmanager(subject, outage):
+            if self._is_lost_in_alertmanager(subject, outage) or (outage.was_silenced and outage is not subject.outage):
                 outage.is_reported = True
-            elif problem is not None or not is_running:
+            elif problem is not None or is_silenced or not is_running:
                 outage.open_seconds = 0.0
             else:
                 outage.open_seconds += TICK_SECONDS

@@ -7,6 +7,7 @@ import pytest
 from compose.serve.alertmanager.sender import Sender
 from compose.serve.notify import attempt, notifier, schedule
 from compose.serve.notify.backlog import Backlog
+from compose.serve.notify.silences import LocalSilence
 from compose.serve.outbox.outbox import Outbox
 from telemetry.jobs import job_table
 from telemetry.jobs.intervals import OPEN
@@ -73,7 +74,12 @@ def failed_replacement_keeps_the_grace(monkeypatch):
     monkeypatch.setattr(Gaps, "_replacement_failed_at", lambda *_: OPEN)
 
 
+def silences_never_end(monkeypatch):
+    monkeypatch.setattr(LocalSilence, "is_active", lambda *_: True)
+
+
 PLANTED = [
+    (silences_never_end, 3, "missed page"),
     (one_line_for_all_incidents, 1, "missed page"),
     (no_short_form, 17, "missed page"),
     (no_backoff, 7, "too many copies"),

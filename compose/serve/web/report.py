@@ -38,6 +38,9 @@ REPORTS_MAX = 2
 SLICES_MAX = 5_000
 SLICES_IN_ALL_MAX = 600_000
 """30 slices for each of 20,000 jobs, about 60 MB."""
+_WEEK_SECONDS = 7 * 86_400.0
+_WAIT_SECONDS = 2.0
+DISABLED = "the job history is disabled; see serve.history.enabled in outrider.yaml"
 _UNREADABLE = "the history file cannot be read; the log of `outrider serve` has the reason"
 _WITHHELD = "your token is not known to belong to this cluster; give --cluster and --token, or the settings with -f"
 
@@ -82,12 +85,24 @@ class ReportEndpoint:
         finally:
             self._slots.release()
 
+    def week(self, key: Key, watched: WatchedRegion, rights: Rights) -> Report:
+        """Return the last seven days of one region, for the web page. Raises Refused."""
+        if not self._slots.acquire(timeout=_WAIT_SECONDS):
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
+        try:
+            choice = _Choice(rights=rights, team="", namespace="", seconds=_WEEK_SECONDS, slices=0, slices_in_all_max=0)
+            return _assembled(key, watched, choice)
+        except StoreError:
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE) from None
+        finally:
+            self._slots.release()
+
 
 def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report | Reports:
     """Return a `Report` if *query* asks about one region. Raises Refused if no region can be read."""
     plan = service.plan
     if not plan.history.enabled:
-        raise Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
+        raise Refused(HTTPStatus.NOT_FOUND, DISABLED)
     if not can_be_sent(token):
         raise Refused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
     try:

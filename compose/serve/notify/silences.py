@@ -1,0 +1,72 @@
+"""The silences of `serve --notify`, and the alerts that each one covers. Pure. Times are Unix seconds."""
+
+from enum import Enum
+
+import msgspec
+
+from alert_rules.model.spec import OUTAGE
+from compose.serve.outbox.entries import OutboxEntry
+from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.records import AlertRecord, Subject
+
+_AGENT_LABELS = frozenset({"agent", "client", "server"})
+_CLOCK_SECONDS = 60.0
+
+
+class SilenceKind(Enum):
+    """What a silence is about. The value is stored."""
+
+    JOB = "job"
+    """A job, and the outages that it causes."""
+    AGENT = "agent"
+    REGION = "region"
+    """Only the warnings."""
+    INCIDENT = "incident"
+
+
+class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """*subject* is a job's namespace and ID, an agent's name, or the number of a shared incident."""
+
+    id: str
+    kind: SilenceKind
+    subject: Subject = ()
+    starts_at: float
+    ends_at: float
+    created_by: str = ""
+    comment: str = ""
+    with_risk: bool = False
+    """Whether a server's silence covers the warning about the quorum too."""
+    faults: tuple[Subject, ...] = ()
+    """The `fault_of` each alert of the incident, so that a relapse stays quiet too."""
+    covers_pages: bool = True
+    """False for the silence of an incident that is only a warning."""
+
+    def is_active(self, now: float) -> bool:
+        """Return whether it applies *now*. A clock that is set back must not make it longer."""
+        return self.starts_at - _CLOCK_SECONDS <= now < self.ends_at
+
+    def covers(self, entry: OutboxEntry, *, is_notified: bool) -> bool:
+        """Return whether it keeps *entry* quiet. Nothing hides the first page about a lost quorum or leader."""
+        record = entry.record
+        if record.alert in OUTAGE and not is_notified:
+            return False
+        match self.kind:
+            case SilenceKind.JOB:
+                return self.subject in {record.job, record.details.caused_by if record.details else ()}
+            case SilenceKind.AGENT:
+                return self.subject == _agent_of(record) or (self.with_risk and record.definition is AT_RISK)
+            case SilenceKind.REGION:
+                return not entry.is_page and not record.alert.startswith("Outrider")
+            case SilenceKind.INCIDENT:
+                is_member = self.subject == (entry.incident,) or fault_of(record) in self.faults
+                return is_member and (self.covers_pages or not entry.is_page)
+
+
+def fault_of(record: AlertRecord) -> Subject:
+    """Return the alert's name, followed by its job or its other subject."""
+    return (record.alert, *(record.job or record.subject))
+
+
+def _agent_of(record: AlertRecord) -> Subject:
+    labels = record.definition.subject
+    return record.subject[:1] if labels and labels[0] in _AGENT_LABELS else ()

@@ -1,0 +1,60 @@
+"""The buttons of the web pages: acknowledge an incident, add a silence, or end one."""
+
+from collections.abc import Mapping
+from http import HTTPStatus
+
+from compose.serve.callers import Refused
+from compose.serve.notify.answers import Answers, NotAnswered
+from compose.serve.web.silencing import Silencing
+
+BY_LINK = "a reader of the message"
+HOURS = (1, 4, 24)
+"""The lengths of a silence that a page offers."""
+
+
+def answer_incident(answers: Answers, key: str, action: str, person: str) -> None:
+    """Do one of the two things that a signed link allows. Raises Refused."""
+    try:
+        match action:
+            case "acknowledge":
+                answers.acknowledge(key, person)
+            case "quiet":
+                answers.quiet(key, person)
+            case _:
+                raise Refused(HTTPStatus.FORBIDDEN, "This link can only acknowledge its incident, or keep it quiet.")
+    except NotAnswered as error:
+        raise Refused(HTTPStatus.CONFLICT, _sentence(error)) from None
+
+
+def submit(silencing: Silencing, form: Mapping[str, str]) -> None:
+    """Do what a visitor has asked for with their own rights. Raises Refused."""
+    try:
+        _submit(silencing, form)
+    except NotAnswered as error:
+        raise Refused(HTTPStatus.CONFLICT, _sentence(error)) from None
+    except Refused as error:
+        raise Refused(error.status, _sentence(error)) from None
+
+
+def _submit(silencing: Silencing, form: Mapping[str, str]) -> None:
+    hours = form.get("hours", "")
+    seconds = 3_600.0 * int(hours) if hours in map(str, HOURS) else 0.0
+    match form["action"]:
+        case "silence-job":
+            silencing.add(silencing.silence_job((form.get("namespace", ""), form.get("job", "")), seconds)[0])
+        case "silence-agent":
+            silencing.add(silencing.silence_agent(form.get("name", ""), seconds, with_risk=None)[0], "maintenance")
+        case "end-silence":
+            for silence in silencing.active:
+                if silence.id == form.get("id"):
+                    silencing.end(silence)
+        case action:
+            incident = silencing.answers.of_key(form.get("key", ""))
+            if incident is None or not silencing.may_answer(incident):
+                raise Refused(HTTPStatus.FORBIDDEN, "the incident has ended, or your token may not change its subject")
+            answer_incident(silencing.answers, incident.key, action, silencing.person)
+
+
+def _sentence(error: Exception) -> str:
+    text = str(error).replace("`", "").removesuffix(".")
+    return f"{text[:1].upper()}{text[1:]}."
