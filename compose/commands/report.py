@@ -1,6 +1,8 @@
 """`outrider report`: incidents, availability, failed runs and alerts of a period, from `outrider serve`."""
 
 import os
+import shutil
+import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -10,7 +12,7 @@ import click
 
 from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, url_option
 from compose.inspection.report import Reports, UnreadRegion, decode_reports, period_seconds
-from compose.inspection.report_formats import FORMATS
+from compose.inspection.report_formats import FORMATS, as_text
 from compose.inspection.why.history import HistorySource
 from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
 from compose.locating.request import NotLocated, Request
@@ -101,11 +103,18 @@ def report_command(*, form: str, file: Path | None, **options: Any) -> None:
         reports = _reports(request, options)
     except (_NoReport, NotLocated, SettingsError) as error:
         fail(f"Error: {error}", COULD_NOT_LOOK)
-    click.echo(FORMATS[form](reports), nl=False)
+    if form == "text" and _is_terminal():
+        click.echo(as_text(reports, shutil.get_terminal_size().columns), nl=False)
+    else:
+        click.echo(FORMATS[form](reports), nl=False)
     if form == "csv":
         _note(*map(str, reports.unread))
         for report in reports.regions:
             _note(*(f"{report.cluster}/{report.region}: {note}" for note in report.notes))
+
+
+def _is_terminal() -> bool:
+    return sys.stdout.isatty()
 
 
 def _note(*notes: str) -> None:

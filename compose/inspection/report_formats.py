@@ -13,13 +13,12 @@ from typing import NamedTuple
 import msgspec
 
 from compose.inspection.report import Report, Reports
+from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
 from telemetry.history.availability import SERVING_TYPES
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
-_WIDTH_MAX = 60
-"""A longer cell does not widen its column in the terminal."""
 _MARKUP = re.compile(r"[\\`*_\[\]<>|&~$#@]|:(?=[^\s\d])|(?<=www)\.", re.IGNORECASE)
 _PLAIN_NAME = re.compile(
     r"(?!(?:true|false)\Z|(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d)[^\W\d]", re.IGNORECASE
@@ -121,19 +120,18 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
     )
 
 
-def as_text(reports: Reports) -> str:
-    """Return tables for a terminal. The regions that were not read come first."""
-    unread = [f"{printable(str(region))}\n" for region in reports.unread]
-    return "\n".join([*unread, *map(_region_as_text, reports.regions)])
+def as_text(reports: Reports, width: int | None = None) -> str:
+    """Return tables for a terminal with *width* columns, or for a pipe. The regions that were not read come first."""
+    unread = ["\n".join(wrapped(printable(str(region)), width)) + "\n" for region in reports.unread]
+    return "\n".join([*unread, *(_region_as_text(report, width) for report in reports.regions)])
 
 
-def _region_as_text(report: Report) -> str:
-    lines = [*map(printable, _heading(report)), *(printable(f"Note: {each}") for each in report.notes)]
+def _region_as_text(report: Report, width: int | None) -> str:
+    texts = (*_heading(report), *(f"Note: {each}" for each in report.notes))
+    lines = [line for text in texts for line in wrapped(printable(text), width)]
     for title, header, rows in tables_of(report):
-        cells = [header, *(tuple(map(printable, row)) for row in rows)]
-        widths = [max(size for size in map(len, column) if size <= _WIDTH_MAX) for column in zip(*cells, strict=True)]
-        table = (f"  {'  '.join(map(str.ljust, row, widths))}".rstrip() for row in cells)
-        lines += ["", title, *(table if rows else ["  None."])]
+        cells = [tuple(map(printable, row)) for row in rows]
+        lines += ["", title, *(table_lines(header, cells, width) if rows else ["  None."])]
     return "\n".join(lines) + "\n"
 
 
