@@ -34,7 +34,7 @@ from compose.locating.locate import locate
 from compose.locating.request import NotLocated, Request
 from compose.serve.process import Process, start_log
 from compose.settings.deploy import DeploySettings, Driver
-from compose.settings.file import Settings, parse_settings
+from compose.settings.file import Settings, parse_settings, refuse_short_file
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
@@ -149,6 +149,8 @@ def deploy_group(
         given = ((each, options[each.item]) for each in RECEIVER_OPTIONS if options[each.item] is not None)
         secrets = {each.item: checked_secret(each, text) for each, text in given}
         old = read_text(file) if file.exists() else ""
+        if old:
+            refuse_short_file(old, str(file))
         before = parse_settings(old or _configured(chosen_api(dict(options), needs_address=True)), str(file))
         settings = _with_options(before, file, options)
         is_named = ctx.get_parameter_source("file") is ParameterSource.COMMANDLINE

@@ -12,7 +12,8 @@ import click
 from compose.commands.shared import Duration, errors_as_sentences, file_option
 from compose.serve.plan import exporters_of
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
-from compose.settings.topology import load_regions
+from compose.settings.file import refuse_short_file
+from compose.settings.topology import load_regions, read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
@@ -146,6 +147,7 @@ def _chosen(file: Path | None, cluster: str, region: str, servers: tuple[Target,
             raise click.ClickException(f"{str(error).partition(': ')[2]}; give each server a different name") from None
     if file is None:
         raise click.UsageError("no servers to watch: give -f outrider.yaml, or -server NAME=HOST:PORT for each server")
+    refuse_short_file(read_text(file), str(file))
     regions, access = load_regions(file)
     found = [each for each in regions if cluster in {"", each.cluster} and region in {"", each.name}]
     if len(found) != 1:

@@ -6,17 +6,16 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import click
 
-from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, url_option
+from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, nearby_source, url_option
 from compose.inspection.report import Reports, UnreadRegion, decode_reports, period_seconds
 from compose.inspection.report_formats import FORMATS, as_text
 from compose.inspection.why.history import HistorySource
 from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
 from compose.locating.request import NotLocated, Request
-from compose.settings.serve import is_loopback
+from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import USER
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable
@@ -27,7 +26,7 @@ from telemetry.shared.saved_text import NoText, read_saved
 from telemetry.shared.terminal import fail, printable, say
 
 if TYPE_CHECKING:
-    from compose.settings.file import Settings
+    from compose.settings.file import Settings, ShortSettings
 
 TIMEOUT_SECONDS = 60.0
 
@@ -69,7 +68,8 @@ def _name(_context: click.Context, option: click.Parameter, text: str | None) ->
     metavar="URL",
     envvar="OUTRIDER_HISTORY",
     callback=url_option,
-    help="Address of `outrider serve`. Your Nomad token is sent to this address. [env: OUTRIDER_HISTORY]",
+    help="Address of `outrider serve`. Your Nomad token is sent to this address. [env: OUTRIDER_HISTORY; default:"
+    " the one in the settings, or on this machine]",
 )
 @click.option(
     "--history-over-http",
@@ -124,7 +124,7 @@ def _note(*notes: str) -> None:
 
 def _reports(request: Request, options: dict[str, Any]) -> Reports:
     """Ask about each cluster with its own token. Raises _NoReport if no region can be read."""
-    settings = _settings(request, options["history"])
+    settings, short = _settings(request, options["history"])
     if settings is None:
         clusters = [covered_by_shell(request)]
     else:
@@ -137,7 +137,7 @@ def _reports(request: Request, options: dict[str, Any]) -> Reports:
             _note(f"The report covers only region {covered.region}, because NOMAD_REGION is set.")
         reason = "`outrider serve` does not watch this region"
         try:
-            answer = _of_cluster(covered, request, settings, options)
+            answer = _of_cluster(covered, request, settings, short.serve if short else None, options)
         except _NoReport as error:
             failures.append(f"cluster {covered.cluster}: {error}" if len(clusters) > 1 else str(error))
             reason = str(error).replace("\n", " ")
@@ -152,38 +152,59 @@ def _reports(request: Request, options: dict[str, Any]) -> Reports:
     return found
 
 
-def _settings(request: Request, url: str) -> "Settings | None":
-    """Return the settings that apply. With a *url*, a file that is not named applies only if it lists --cluster."""
+def _settings(request: Request, url: str) -> "tuple[Settings | None, ShortSettings | None]":
+    """Return the settings that apply, which are either full or short.
+
+    With a *url*, a file that is not named applies only if it lists --cluster.
+    """
     is_optional = request.file is None and bool(url)
     if request.file is None and not os.path.lexists(request.path):
-        return None
+        return None, None
     if is_optional and not request.cluster:
-        return None
-    # These imports take longer than a small report.
-    from compose.api_access import optional_settings  # noqa: PLC0415
-    from compose.settings.file import load_settings  # noqa: PLC0415
+        return None, None
+    # This import takes longer than a small report.
+    from compose.settings.file import ShortSettings, load_any_settings  # noqa: PLC0415
 
-    if not is_optional:
-        return load_settings(request.path)
-    settings = optional_settings(request.path, _note)
-    return settings if settings and request.cluster in settings.description.clusters else None
+    try:
+        settings = load_any_settings(request.path)
+    except SettingsError as error:
+        if not is_optional:
+            raise
+        _note(f"the settings are not used: {error}")
+        return None, None
+    if isinstance(settings, ShortSettings):
+        return None, settings
+    if is_optional and request.cluster not in settings.description.clusters:
+        return None, None
+    return settings, None
 
 
-def _of_cluster(covered: Covered, request: Request, settings: "Settings | None", options: dict[str, Any]) -> Reports:
+def _of_cluster(
+    covered: Covered,
+    request: Request,
+    settings: "Settings | None",
+    of_short_file: ServeSettings | None,
+    options: dict[str, Any],
+) -> Reports:
     url = history_url(options["history"], uses_shell=covered.uses_shell)
-    source = history_source(url, settings, is_named=request.file is not None)
+    is_file_named = request.file is not None
+    source = history_source(url, settings, is_named=is_file_named)
     if source is None and settings and settings.serve:
         raise _NoReport(f"the job history is disabled; set serve.history.enabled in {request.path}")
     if source is None:
+        # A report names its cluster, so it is of use even if the shell points at no Nomad.
+        source = nearby_source(covered.agents, of_short_file, is_file_named=is_file_named, needs_match=bool(settings))
+    if source is None:
         in_settings = f"add `serve` to {request.path}" if settings else "-f with a file that has `serve`"
         raise _NoReport(
-            f"the address of `outrider serve` is unknown; add --history URL (by default http://127.0.0.1:4650), or {in_settings}"
+            f"no `outrider serve` for this cluster was found on this machine; add --history URL, or {in_settings}"
         )
     # An outrider.yaml that happens to be in the directory must not decide where the token goes.
-    if covered.has_personal_token and not source.is_named:
-        raise _NoReport(f"add `-f {request.path}`. With `-f`, Outrider sends your token to {source.url}")
+    has_guarded_token = covered.has_personal_token or (source.is_local and bool(covered.api.token))
+    if has_guarded_token and not source.is_named:
+        raise _NoReport(source.how_to_name(str(request.path)))
     login = ""
-    if settings and request.file and not url and not covered.has_personal_token:
+    if settings and request.file and not (url or source.is_local or covered.has_personal_token):
         login = _login(settings)
     query = {
         "since": options["since"],
@@ -238,7 +259,7 @@ def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict
         raise _NoReport(f"{printable(str(error))}\nCheck that `outrider serve` listens at {source.url}.") from None
     if reports is None:
         raise _NoReport(f"{source.url} sent an empty answer; check that `outrider serve` listens there")
-    if nomad.token and source.url.startswith("http:") and not is_loopback(urlsplit(source.url).hostname or ""):
+    if source.is_clear_text(nomad):
         for report in reports.regions:
             report.notes.append(f"Your token was sent unencrypted to {source.url}.")
     return reports

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,7 +16,10 @@ from compose.inspection.why.answer import Answer, screen
 from compose.inspection.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource
 from compose.inspection.why.job import explain
+from compose.locating.identity import Agents, Match
+from compose.locating.local_serve import find_local_serve
 from compose.locating.request import Destination, Request
+from compose.settings.serve import ServeSettings
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
@@ -56,7 +60,7 @@ def url_option(_context: click.Context, option: click.Parameter, text: str | Non
     envvar="OUTRIDER_HISTORY",
     callback=url_option,
     help="Address of `outrider serve`, which stores the job failures of the last seven days. Your Nomad token is sent"
-    " to this address. [env: OUTRIDER_HISTORY]",
+    " to this address. [env: OUTRIDER_HISTORY; default: the one in the settings, or on this machine]",
 )
 @click.option(
     "--history-over-http",
@@ -117,6 +121,11 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     cluster = destination.cluster
     options["history"] = history_url(options["history"], uses_shell=destination.uses_shell)
     history = history_source(options["history"], destination.settings, is_named=destination.trusts_file)
+    if history is None and not (destination.settings and destination.settings.serve):
+        short = destination.short_settings
+        history = nearby_source([Agents([nomad.api])], short.serve if short else None, is_file_named=file is not None)
+    if history and history.is_local and not history.is_named and nomad.api.token:
+        notes.append(f"To read the history and the open alerts, {history.how_to_name(str(request.path))}.")
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
     reader = Gatherer(nomad, history, SystemClock().wall, ConsulRead(consul_of(destination)).health)
@@ -172,6 +181,23 @@ def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> 
         is_named=is_named,
         ca_file=settings.deploy.ca_file if settings and serve.tls else "",
     )
+
+
+def nearby_source(
+    regions: Sequence[Agents], serve: ServeSettings | None, *, is_file_named: bool, needs_match: bool = True
+) -> HistorySource | None:
+    """Return the `outrider serve` on this machine, or else the one that a short settings file has in *serve*.
+
+    With *needs_match*, the former must be known to watch *regions*.
+    """
+    found = find_local_serve(regions, serve.port if serve else None)
+    local = None
+    if found and (found.match is Match.SAME or not needs_match):
+        local = HistorySource(url=found.url, is_named=found.may_get_token, is_local=True)
+    has_address = serve is not None and serve.home != ServeSettings().home
+    if serve is None or not has_address or (local and (local.is_named or not is_file_named)):
+        return local
+    return HistorySource(url=serve.home, is_named=is_file_named)
 
 
 def _source_flags(file: Path | None, options: dict[str, Any]) -> list[str]:

@@ -69,6 +69,8 @@ class ConsulRead:
 
 def consul_of(destination: Destination) -> ConsulSettings | None:
     """Return the Consul that the settings name for the region. It never gets Nomad's token."""
+    if destination.short_settings:
+        return destination.short_settings.consul
     settings = destination.settings
     if settings is None or not settings.source:
         return None

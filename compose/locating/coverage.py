@@ -4,6 +4,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
+from compose.locating.identity import Agents
 from compose.locating.request import NotLocated, Request
 from compose.locating.shell import Shell
 from telemetry.apis.nomad_api import ApiSettings
@@ -28,21 +29,26 @@ class Covered:
     """Whether the shell's variables belong to this cluster."""
     fingerprint: Fingerprint = field(default_factory=Fingerprint)
     """Identifies the servers that the token belongs to."""
+    agents: tuple[Agents, ...] = ()
+    """The agents of each region. They are asked only on demand."""
 
 
 def covered_by_shell(request: Request) -> Covered:
     """Return what *request* covers without any settings. Raises NotLocated."""
     shell = Shell(request.credentials)
+    agent = shell.agent()
     found = Covered(
         cluster=request.cluster,
         region=request.region or shell.api.region,
         api=shell.api,
         has_personal_token=bool(shell.api.token),
+        agents=(agent,),
     )
     is_token_for_named_cluster = request.cluster and request.credentials.get("token")
-    if not shell.api.token or is_token_for_named_cluster:
+    if is_token_for_named_cluster:
+        return replace(found, agents=())
+    if not shell.api.token:
         return found
-    agent = shell.agent()
     return replace(found, fingerprint=fingerprint_of([agent, *agent.forwarded().values()]))
 
 
@@ -77,6 +83,7 @@ def covered_by_file(request: Request, settings: "Settings", *, has_named_url: bo
             has_personal_token=cluster in personal,
             listed_regions=(region,) if region else tuple(regions),
             uses_shell=search.uses_shell(cluster) and not is_overruled,
+            agents=tuple(listed.servers for listed in regions.values()),
         )
         if not covered.has_personal_token or not (request.file or has_named_url):
             covered = _with_file_token(covered, request, search)

@@ -15,7 +15,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.commands import Place
 
 if TYPE_CHECKING:
-    from compose.settings.file import Settings
+    from compose.settings.file import Settings, ShortSettings
 
 
 def locate(request: Request, settings: "Settings | None" = None) -> Destination:
@@ -26,11 +26,14 @@ def locate(request: Request, settings: "Settings | None" = None) -> Destination:
         return _without_file(request, shell)
     # These imports take longer than all reads of a command together.
     from compose.locating.in_file import FileSearch  # noqa: PLC0415
-    from compose.settings.file import load_settings  # noqa: PLC0415
+    from compose.settings.file import ShortSettings, load_any_settings  # noqa: PLC0415
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
 
     try:
-        search = FileSearch(request, shell, settings or load_settings(request.path))
+        loaded = settings or load_any_settings(request.path)
+        if isinstance(loaded, ShortSettings):
+            return _with_short_file(request, shell, loaded)
+        search = FileSearch(request, shell, loaded)
     except SettingsError as error:
         if (request.file or request.cluster) and not request.addresses:
             raise NotLocated(str(error)) from None
@@ -75,6 +78,17 @@ def credentials_at(address: str, options: Mapping[str, Any]) -> tuple[ApiSetting
     addresses = (checked_url(address),) if address else ()
     found = _without_file(Request(addresses=addresses, credentials=options), Shell(options))
     return replace(found.api, address=address or found.api.address, region="", namespace=""), list(found.notes)
+
+
+def _with_short_file(request: Request, shell: Shell, short: "ShortSettings") -> Destination:
+    """Like `serve --notify`, take the file to be about the shell's cluster."""
+    if request.cluster and not request.addresses:
+        raise NotLocated(
+            f"{request.path} lists no servers, so Outrider cannot tell whether NOMAD_ADDR is in cluster"
+            f" {request.cluster}; leave out --cluster, or give an agent of that cluster with --address"
+        )
+    found = _without_file(request, shell)
+    return replace(found, short_settings=short) if request.file or found.uses_shell else found
 
 
 def _without_file(request: Request, shell: Shell, *notes: str) -> Destination:

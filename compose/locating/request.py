@@ -9,7 +9,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.commands import Place
 
 if TYPE_CHECKING:
-    from compose.settings.file import Settings
+    from compose.settings.file import Settings, ShortSettings
 
 DEFAULT_FILE = Path("outrider.yaml")
 
@@ -50,6 +50,8 @@ class Destination:
     region: str = ""
     settings: "Settings | None" = None
     """None unless the settings describe this cluster."""
+    short_settings: "ShortSettings | None" = None
+    """The short file of `serve --notify`, if it applies."""
     uses_shell: bool = True
     """Whether the shell's variables belong to this cluster."""
     trusts_file: bool = False

@@ -8,7 +8,8 @@ from http import HTTPStatus
 from typing import TypeVar
 
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
-from compose.locating.identity import Agents, Match
+from compose.locating.identity import Agents, Match, any_of
+from compose.locating.local_serve import SOCKET_PARAMETER, Introduction, holds_socket
 from compose.serve.plan import Key, chosen_by
 from compose.serve.service import WatchedRegion, WatchedRegions
 
@@ -78,6 +79,19 @@ def cluster_of_caller(service: WatchedRegions, query: Mapping[str, str]) -> str:
     if query.get("cluster") or len(proven) == 1 or watches_one:
         return possible.pop()
     return ""
+
+
+def introduction(service: WatchedRegions, query: Mapping[str, str]) -> Introduction:
+    """Return what a command on this machine must know before it sends a token."""
+    match = any_of(_matches(service, Fingerprint.from_query(query)).values())
+    if match is Match.UNKNOWN:
+        # In an outage nothing has a fingerprint. On one machine, the same address is the same agent.
+        servers = {server.address.lower() for plan in service.plan.regions.values() for server in plan.region.servers}
+        if not servers.isdisjoint(query.get("agents", "").split(",")):
+            match = Match.SAME
+    return Introduction(
+        holds_socket=holds_socket(query[SOCKET_PARAMETER]), match=match, notifies=service.plan.standalone is not None
+    )
 
 
 def _matches(service: WatchedRegions, theirs: Fingerprint) -> dict[Key, Match]:

@@ -10,7 +10,8 @@ from urllib.parse import quote
 import msgspec
 
 from compose.inspection.why.history import HistorySource, noted
-from compose.serve.callers import Refused, asked_regions, cluster_of_caller, unclear_region
+from compose.locating.local_serve import SOCKET_PARAMETER
+from compose.serve.callers import Refused, asked_regions, cluster_of_caller, introduction, unclear_region
 from compose.serve.last_verified import NO_ACLS, own_token
 from compose.serve.plan import Key
 from compose.serve.service import WatchedRegions
@@ -43,7 +44,8 @@ class HistoryEndpoint:
         if not self._slots.acquire(blocking=False):
             return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for the history; try again\n", PLAIN
         try:
-            return HTTPStatus.OK, msgspec.json.encode(_history(service, query, token)), "application/json"
+            found = introduction(service, query) if SOCKET_PARAMETER in query else _history(service, query, token)
+            return HTTPStatus.OK, msgspec.json.encode(found), "application/json"
         except Refused as error:
             return error.status, f"{error}\n".encode(), PLAIN
         except StoreError:

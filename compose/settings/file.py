@@ -19,10 +19,12 @@ from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
 from compose.settings.rules import label_names, label_values, manifest_of, rule_choices, selectors, windows_of
 from compose.settings.scrape import read_lookups, read_scrape
-from compose.settings.serve import RUNBOOKS_PATH, ServeSettings, read_serve, served
+from compose.settings.serve import DEFAULT_ADDRESS, RUNBOOKS_PATH, ServeSettings, read_serve, served
+from compose.settings.short_file import completed, is_short, parse_mapping
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
-from compose.settings.yaml_reader import Section, read_sections
+from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
 
@@ -64,9 +66,56 @@ class Settings:
         return region.token_file or shared or self.description.access_of(region).token_file
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShortSettings:
+    """What the commands take from the short file of `serve --notify`. NOMAD_ADDR names its cluster."""
+
+    rules: RuleSettings
+    serve: ServeSettings | None
+    consul: ConsulSettings | None
+
+
+_PLACEHOLDERS: dict[str, object] = {
+    "cluster": "nomad",
+    "servers": [{"name": "server", "address": "server.invalid:4646"}],
+    "serve": {"address": DEFAULT_ADDRESS},
+}
+"""Complete a short file, so that it is checked like any other. No command connects to these addresses."""
+
+
 def load_settings(path: Path) -> Settings:
     """Read outrider.yaml; raise SettingsError, one sentence with file, line, field, value and remedy."""
-    return parse_settings(read_text(path), str(path))
+    text = read_text(path)
+    refuse_short_file(text, str(path))
+    return parse_settings(text, str(path))
+
+
+def load_any_settings(path: Path) -> Settings | ShortSettings:
+    """Read outrider.yaml for a command that also works without the full installation. Raises SettingsError."""
+    text = read_text(path)
+    return _short_settings(text, str(path)) or parse_settings(text, str(path))
+
+
+def refuse_short_file(text: str, file: str) -> None:
+    """Raise SettingsError if *text* is a valid file for `serve --notify` that lists no servers."""
+    try:
+        short = _short_settings(text, file)
+    except SettingsError:
+        return  # The caller's own reading names the mistake.
+    if short is not None:
+        raise SettingsError(
+            f"{file}:1: servers is missing, so the file fits only `outrider serve --notify`; this command needs the"
+            " full installation, which begins with `outrider configure`"
+        )
+
+
+def _short_settings(text: str, file: str) -> ShortSettings | None:
+    node = parse_mapping(text, file)
+    top = Section(file, "", node)
+    if not is_short(top):
+        return None
+    whole = settings_of(*completed(node, _PLACEHOLDERS, file))
+    return ShortSettings(rules=whole.rules, serve=read_serve(top), consul=read_lookups(top, None).consul)
 
 
 def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:

@@ -55,6 +55,11 @@ class ServeSettings:
         return self.url or self.direct_urls[0]
 
     @property
+    def port(self) -> int:
+        """The port of the first process."""
+        return int(self.addresses[0].rpartition(":")[2])
+
+    @property
     def direct_urls(self) -> tuple[str, ...]:
         """The URL of each process, without a proxy."""
         return tuple(f"{'https' if self.tls else 'http'}://{address}" for address in self.addresses)

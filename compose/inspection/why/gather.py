@@ -71,11 +71,7 @@ class Gatherer:
         self.now = now
         # An outrider.yaml that happens to be in the directory must not decide where the token goes.
         self._history = history if history and (history.is_named or not nomad.api.token) else None
-        self._to_read_history = (
-            f"add `-f outrider.yaml`. With `-f`, Outrider sends your token to {history.url}"
-            if history
-            else "add --history URL"
-        )
+        self._to_read_history = history.how_to_name("outrider.yaml") if history else "add --history URL"
 
     @property
     def has_history(self) -> bool:

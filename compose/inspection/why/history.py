@@ -33,6 +33,8 @@ class HistorySource:
     ca_file: str = ""
     other_urls: tuple[str, ...] = ()
     """The other `serve` processes."""
+    is_local: bool = False
+    """Whether it was found on this machine. It then *is_named* if it may get the token."""
 
     def in_turn(self) -> list["HistorySource"]:
         """Return one source for each process. Ask the next one if a process is down."""
@@ -40,7 +42,7 @@ class HistorySource:
 
     def objection(self, nomad: ApiSettings, what: str = _JOB_HISTORY) -> str:
         """Return why the caller's token must not be sent there; "" if it may."""
-        if self._is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
+        if self.is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
             return (
                 f"{what} at {self.url} was not read, because your token would be sent unencrypted. Use an"
                 " HTTPS proxy or an SSH tunnel, or add --history-over-http."
@@ -101,11 +103,22 @@ class HistorySource:
         return found
 
     def _exposure(self, nomad: ApiSettings) -> list[str]:
-        return [f"Your token was sent unencrypted to {self.url}."] if self._is_clear_text(nomad) else []
+        return [f"Your token was sent unencrypted to {self.url}."] if self.is_clear_text(nomad) else []
 
-    def _is_clear_text(self, nomad: ApiSettings) -> bool:
+    def is_clear_text(self, nomad: ApiSettings) -> bool:
+        """Return whether the token would leave this machine unencrypted."""
         parts = urlsplit(self.url)
-        return bool(nomad.token) and parts.scheme != "https" and not is_loopback(parts.hostname or "")
+        stays_here = self.is_local or is_loopback(parts.hostname or "")
+        return bool(nomad.token) and parts.scheme != "https" and not stays_here
+
+    def how_to_name(self, file: str) -> str:
+        """Return how the user lets the token go there. *file* is the settings file."""
+        if self.is_local:
+            return (
+                f"add `--history {self.url}`. Outrider cannot confirm that this is your or root's `serve` for this"
+                " cluster, so it has not sent your token"
+            )
+        return f"add `-f {file}`. With `-f`, Outrider sends your token to {self.url}"
 
 
 def noted(*notes: str) -> History:

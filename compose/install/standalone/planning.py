@@ -5,7 +5,6 @@ import os
 import socket
 from dataclasses import replace
 from pathlib import Path
-from typing import cast
 from urllib.parse import unquote, urlsplit
 
 import yaml
@@ -18,18 +17,16 @@ from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.roster import Roster, save_roster
 from compose.serve.notify.region import Standalone
 from compose.serve.plan import Options, ServePlan, plan_of, token_from
-from compose.settings.file import Settings, settings_of
+from compose.settings.file import settings_of
 from compose.settings.serve import DEFAULT_ADDRESS, read_serve
-from compose.settings.topology import handed_over, read_text
-from compose.settings.yaml_reader import Section, SettingsError, read_nodes
+from compose.settings.short_file import OF_THE_FULL_INSTALLATION, TOPOLOGY, completed, read_mapping
+from compose.settings.topology import handed_over
+from compose.settings.yaml_reader import Section, SettingsError
 from telemetry.apis import nomad_api
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger("outrider.serve")
-
-_TOPOLOGY = ("servers", "regions", "clusters")
-_OF_THE_FULL_INSTALLATION = ("receivers", "alertmanager", "prometheus", "mute_times", "deploy")
 
 
 def listen_address(file: Path | None) -> str:
@@ -62,13 +59,13 @@ class StandalonePlans:
             self._roster = self._finder.roster  # A broken file must not cause one reload after another.
         node, top = _read(self._file)
         added: dict[str, object] = {"serve": {"address": self._address}}
-        has_listed_servers = any(map(top.has, _TOPOLOGY))
+        has_listed_servers = any(map(top.has, TOPOLOGY))
         if not has_listed_servers:
             options = replace(options, api=_at_nomad_addr(options.api))
             roster = self._find(options, top)
             options = replace(options, api=replace(options.api, tls_server_name=roster.tls_server_name))
             added |= _settings_of(roster)
-        settings = _completed(node, added, str(self._file or "the settings found through NOMAD_ADDR"))
+        settings = settings_of(*completed(node, added, str(self._file or "the settings found through NOMAD_ADDR")))
         self._cluster = settings.cluster
         settings = replace(settings, rules=replace(settings.rules, delivery=Delivery.DIRECT))
         return plan_of(settings, options, replace(standalone, has_listed_servers=has_listed_servers))
@@ -99,28 +96,10 @@ class StandalonePlans:
             self._finder.api = replace(self._finder.api, token=token)
 
 
-def _mapping(values: dict[str, object]) -> yaml.MappingNode:
-    return cast("yaml.MappingNode", read_nodes(yaml.safe_dump(values), ""))
-
-
-def _completed(node: yaml.MappingNode, added: dict[str, object], file: str) -> Settings:
-    """Return the settings in *node*, with those of *added* that it lacks. Errors keep the lines of the file."""
-    given = Section(file, "", node)
-    missing = {name: value for name, value in added.items() if not given.has(name)}
-    pairs = [(key, value) for key, value in node.value if str(key.value) not in missing]
-    pairs += _mapping(missing).value
-    whole = yaml.MappingNode(node.tag, pairs, node.start_mark)
-    return settings_of(Section(file, "", whole), yaml.serialize(whole))
-
-
 def _read(file: Path | None) -> tuple[yaml.MappingNode, Section]:
-    node = read_nodes(read_text(file), str(file)) if file else None
-    if node is None or not node.value:
-        node = _mapping({})
-    if not isinstance(node, yaml.MappingNode):
-        raise SettingsError(f"{file}:1: the file has no settings; write lines such as `cluster: NAME`")
+    node = read_mapping(file)
     top = Section(str(file), "", node)
-    for name in filter(top.has, _OF_THE_FULL_INSTALLATION):
+    for name in filter(top.has, OF_THE_FULL_INSTALLATION):
         raise top.error(
             name,
             "belongs to an installation with Alertmanager, which would get no alerts with --notify; remove this"
