@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlencode, urlsplit
 
+from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
@@ -93,6 +94,13 @@ def filled_page(
             subject, address=target_url(subject, settings.rules.dialect, credentials_for(subject.prometheus, settings))
         )
     return runbook_page(alert, settings.rules, at_place(subject, place))
+
+
+def standalone_page(rules: RuleSettings, alert: str, labels: Mapping[str, str], place: Place | None) -> str:
+    """Return the runbook of *alert* for `serve --notify`. *place* names a server that is known to run."""
+    of_place = {CLUSTER: place.cluster, REGION: place.region} if place else {}
+    known = {name: labels.get(name) or of_place.get(name, "") for name in own_labels(alert)}
+    return runbook_page(alert, rules, at_place(Subject(labels=known, is_standalone=True), place))
 
 
 def at_place(subject: Subject, place: Place | None) -> Subject:

@@ -29,6 +29,7 @@ from alert_rules.queries.tree import (
 )
 from alert_rules.rule_set import rule_set, rules_of
 from alert_rules.runbooks.older_commands import with_older_ways
+from alert_rules.runbooks.standalone import for_standalone
 from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration
@@ -92,6 +93,8 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
         if alert not in BY_NAME:
             raise RunbookError(f"{alert}.md: there is no such alert; rename the file, or add the alert")
         text = _with_shared_checks(source(f"{alert}.md"), alert) + _generated_end(BY_NAME[alert])
+        if subject.is_standalone:
+            text = for_standalone(text, alert, own_labels(alert))
         text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect), alert, dialect))
         yield alert, _CHECK.sub(_with_samples, with_subject(_substitute(text, prose, alert), alert, subject))
 

@@ -69,6 +69,8 @@ class Subject:
     tls_server_name: str = ""
     nomad_region: str = ""
     """Nomad's own name of the region, if it is known. The label can differ."""
+    is_standalone: bool = False
+    """Whether the installation is `serve --notify`, without Prometheus and Alertmanager."""
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:

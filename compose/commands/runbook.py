@@ -1,30 +1,35 @@
 """`outrider runbook`: prints the runbook of an alert, with the labels of the alert while it fires."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
 import click
 
-from alert_rules.choices.settings import SHIPPED
+from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
 from compose.api_access import credentials_for
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, settings_file
+from compose.inspection.why.history import HistorySource
+from compose.inspection.why.open_alerts import OpenAlert
+from compose.locating.identity import Agents, Match
+from compose.locating.local_serve import find_local_serve
 from compose.locating.request import NotLocated
-from compose.locating.shell import checked_url
-from compose.runbooks import at_place, filled_page, firing, target_url
-from compose.settings.file import Settings, load_settings
+from compose.locating.shell import Shell, checked_url, without_secrets
+from compose.runbooks import at_place, filled_page, firing, standalone_page, target_url
+from compose.settings.file import Settings, ShortSettings, load_any_settings
 from compose.settings.yaml_reader import SettingsError
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.apis.prometheus_api import PrometheusFailure
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.commands import Place, shell_word
-from telemetry.shared.terminal import fail, say
+from telemetry.shared.terminal import fail, printable, say
 
 OTHERS_MAX = 10
 
@@ -72,22 +77,87 @@ def runbook_command(
         with errors_as_sentences(NotLocated):
             checked_url(place.address)
     chosen |= {name: where[name] for name in ("cluster", "region") if where.get(name)}
-    settings = _of_place(_settings(file, notes), file, place, notes)
+    loaded = _settings(file, notes)
+    short = loaded if isinstance(loaded, ShortSettings) else None
+    if not url and not isinstance(loaded, Settings):
+        local = _ask_local_serve(alert, short, place)
+        if local:
+            notes += map(printable, local.notes)
+        if short or local:
+            found = _matching(local.labels, chosen) if local else []
+            page = _standalone_page(short, alert, (found[0] if found else {}) | chosen, local.place if local else place)
+            _print(alert, page, found, notes)
+            return
+    settings = _of_place(loaded if isinstance(loaded, Settings) else None, file, place, notes)
     urls = [url] if url else [watcher(each).url for each in settings.description.prometheus_servers] if settings else []
     url, found = _ask(urls, alert, settings, notes)
     if settings:
         # One Prometheus may also have the alerts of clusters from another settings file.
         found = [each for each in found if each.get("cluster", settings.cluster) in settings.rules.clusters]
-    found = [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
+    found = _matching(found, chosen)
     if url and not found:
         notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
+    page = _page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1]), place)
+    _print(alert, page, found, notes)
+
+
+def _matching(found: list[dict[str, str]], chosen: Mapping[str, str]) -> list[dict[str, str]]:
+    return [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
+
+
+def _print(alert: str, page: str, found: list[dict[str, str]], notes: list[str]) -> None:
     # Print the summary first, on stdout. The options that select the other alerts follow the runbook, where a pager or
     # `head` hides them.
     if len(found) > 1:
         say(_summary(alert, found), "")
-    click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1]), place))
+    click.echo(page)
     for note in (*notes, *_others(found)):
         click.echo(note, err=True)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _LocalAlerts:
+    """The labels of the open alerts with one name, from `serve --notify` on this machine."""
+
+    place: Place
+    labels: list[dict[str, str]]
+    notes: tuple[str, ...]
+
+
+def _ask_local_serve(alert: str, short: ShortSettings | None, place: Place) -> _LocalAlerts | None:
+    """Return None unless a `serve --notify` on this machine watches the cluster of *place*, or else of the shell."""
+    try:
+        shell = Shell({})
+    except NotLocated:
+        return None
+    api = replace(shell.api, address=place.address or shell.address)
+    api = replace(api, tls_server_name=place.tls_server_name or api.tls_server_name)
+    if api.address.rstrip("/") != shell.address:
+        api = without_secrets(api)
+    agents = Agents([api])
+    serve = find_local_serve([agents], short.serve.port if short and short.serve else None)
+    if serve is None or not serve.notifies or serve.match is not Match.SAME:
+        return None
+    region = place.region or api.region or agents.own_region()
+    source = HistorySource(url=serve.url, cluster=place.cluster, is_local=True)
+    answer = source.open_alerts(api if serve.may_get_token else without_secrets(api), region)
+    labels = {tuple(_labels_of(each).items()) for each in answer.alerts if each.name == alert}
+    return _LocalAlerts(
+        place=replace(place, address=api.address, region=region, tls_server_name=api.tls_server_name),
+        labels=[dict(each) for each in sorted(labels)],
+        notes=answer.notes,
+    )
+
+
+def _labels_of(alert: OpenAlert) -> dict[str, str]:
+    if alert.job:
+        return {"namespace": alert.job[0], "exported_job": alert.job[1]}
+    is_about_agent = alert.name in BY_NAME and "agent" in BY_NAME[alert.name].subject
+    return {INSTANCE: alert.about} if is_about_agent else {}
+
+
+def _standalone_page(short: ShortSettings | None, alert: str, labels: Mapping[str, str], place: Place) -> str:
+    return standalone_page(short.rules if short else SHIPPED_DIRECT, alert, labels, place if place.address else None)
 
 
 def _check_name(alert: str) -> None:
@@ -99,7 +169,7 @@ def _check_name(alert: str) -> None:
         fail(f"Error: there is no alert {alert!r}; {hint}")
 
 
-def _settings(file: Path, notes: list[str]) -> Settings | None:
+def _settings(file: Path, notes: list[str]) -> Settings | ShortSettings | None:
     """Return the settings, or None. A missing or broken file must not keep anyone from a runbook."""
     if file == DEFAULT_FILE and not file.exists():
         notes.append(
@@ -108,7 +178,7 @@ def _settings(file: Path, notes: list[str]) -> Settings | None:
         )
         return None
     try:
-        return load_settings(file)
+        return load_any_settings(file)
     except SettingsError as error:
         notes.append(
             f"Warning: this runbook shows the default thresholds, because the settings cannot be loaded: {error}"

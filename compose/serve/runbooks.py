@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from alert_rules.runbooks.pages import runbook_names
-from compose.runbooks import as_html, filled_page
+from compose.runbooks import as_html, filled_page, standalone_page
 from compose.settings.file import Settings
 from telemetry.shared.commands import Place
 
@@ -12,12 +12,21 @@ POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 
 
 def page(
-    settings: Settings, alert: str, labels: Mapping[str, str], place: Place | None = None
+    settings: Settings,
+    alert: str,
+    labels: Mapping[str, str],
+    place: Place | None = None,
+    *,
+    is_standalone: bool = False,
 ) -> tuple[str, str] | None:
     """Return the runbook of *alert* and its content type, or None if there is none. *labels* come from the link."""
     if alert not in runbook_names():
         return None
-    return as_html(alert, filled_page(settings, alert, labels, place=place), labels), "text/html; charset=utf-8"
+    if is_standalone:
+        text = standalone_page(settings.rules, alert, labels, place)
+    else:
+        text = filled_page(settings, alert, labels, place=place)
+    return as_html(alert, text, labels), "text/html; charset=utf-8"
 
 
 def index() -> str:

@@ -210,7 +210,9 @@ class ServePort(HttpServer):
         settings, regions = self.service.plan.settings, self.service.regions
         chosen = chosen_by(request.query, regions)
         place = regions[chosen[0]].exporter.region_state.place() if len(chosen) == 1 else None
-        found = runbooks.page(settings, alert, request.query, place) if alert else (runbooks.index(), HTML)
+        is_standalone = self.service.plan.standalone is not None
+        page = runbooks.page(settings, alert, request.query, place, is_standalone=is_standalone)
+        found = page if alert else (runbooks.index(), HTML)
         if found is None:
             return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
         return Response(HTTPStatus.OK, found[0].encode(), found[1], {"Content-Security-Policy": runbooks.POLICY})

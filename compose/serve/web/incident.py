@@ -207,10 +207,12 @@ class IncidentView:
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
         owners = first.owner[2] if first and not first.shared_incident else ""
+        subject = dict(zip(first.definition.subject, first.subject, strict=True)) if first else {}
+        group = {"task_group": subject["task_group"]} if "task_group" in subject else {}
         return {
             "Runbook": owners
             if owners.startswith(("http://", "https://"))
-            else f"runbooks/{alert}.md?{urlencode(labels)}",
+            else f"runbooks/{alert}.md?{urlencode(labels | group)}",
             "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
             "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
         }
