@@ -9,9 +9,10 @@ from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, Wording
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import FLEET, TELEMETRY, Also
 from telemetry.apis.certificate import SHORT_SECONDS
 from telemetry.catalogue.external import UP
@@ -283,6 +284,14 @@ CERTIFICATE_EXPIRING = AlertSpec(
     panels=("Certificate expiry",),
     silenced_by=("NomadCertificateAlmostExpired",),
     fault="certificate-expiring",
+    special=Special(
+        standalone=Wording(
+            title="Certificate of $instance expires soon",
+            summary="Nomad server $instance of cluster $cluster has a certificate that expires soon.",
+            description=f"Renew the certificate, and reload the agent. {CAUSE} After the expiry, TLS connections to this server"
+            " fail.",
+        )
+    ),
     route_of_release="0.4",
 )
 
@@ -321,6 +330,14 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
     fault="certificate-expires-today",
+    special=Special(
+        standalone=Wording(
+            title="Certificate of $instance runs out",
+            summary="Nomad server $instance of cluster $cluster has a certificate that is about to expire.",
+            description=f"Renew the certificate now, and reload the agent. {CAUSE} Servers with expired certificates cannot"
+            " connect to each other, so the region can lose its quorum.",
+        )
+    ),
     route_of_release="0.4",
 )
 

@@ -5,7 +5,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, unknown
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, decided
+from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, Wording, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
@@ -109,6 +109,14 @@ DISK_FILLING = AlertSpec(
     dashboard=CLIENTS,
     panels=("Host disk usage",),
     fault="client-disk-filling",
+    special=Special(
+        standalone=Wording(
+            title="A disk of $instance is nearly full",
+            summary="A disk of Nomad client $instance is nearly full (cluster $cluster, region $region).",
+            description=f"Free up space: look for large logs, old allocations and unused images. {CAUSE} Allocations fail when the"
+            " disk is full.",
+        )
+    ),
     route_of_release="0.4",
 )
 

@@ -120,6 +120,8 @@ class Special:
     """Whether the alert exists only with direct delivery."""
     direct_description: str = ""
     """Replaces the description with direct delivery."""
+    standalone: Wording | None = None
+    """The texts of `serve --notify`, which decides this alert in place of its rule."""
     summary_of_rule: str = ""
     """Replaces the summary in the rule, if its fall-back lacks a label."""
     with_one_server: Wording | None = None
@@ -280,14 +282,15 @@ class AlertSpec:
     def texts(self, settings: RuleSettings, hold_seconds: float) -> tuple[str, str]:
         """Return the templates of the summary and the description, with the chosen numbers in them."""
         summary = self.special.summary_of_rule or self.wording(settings).summary
-        description = self.own_description(settings, hold_seconds)
+        description = substitute(self.wording(settings).description, self._shown(settings, hold_seconds), self.alert)
         if self.closing:
             description += f" {self.closing}"
         return substitute(summary, self._shown(settings, hold_seconds) | LABELS_IN_TEMPLATES, self.alert), description
 
     def own_description(self, settings: RuleSettings, hold_seconds: float) -> str:
-        """Return the description without its `closing`."""
-        return substitute(self.wording(settings).description, self._shown(settings, hold_seconds), self.alert)
+        """Return the description of the alert that `serve` sends, without its `closing`."""
+        wording = self.special.standalone or self.wording(settings)
+        return substitute(wording.description, self._shown(settings, hold_seconds), self.alert)
 
     def title_template(self, settings: RuleSettings) -> str:
         """Return the title for a rule."""
@@ -295,7 +298,7 @@ class AlertSpec:
 
     def headings(self, settings: RuleSettings, labels: Mapping[str, str]) -> tuple[str, str]:
         """Return the title and the summary of the alert that `serve` sends with these *labels*."""
-        wording = self.wording(settings)
+        wording = self.special.standalone or self.wording(settings)
         return substitute(wording.title, labels, self.alert), substitute(wording.summary, labels, self.alert)
 
     def _shown(self, settings: RuleSettings, hold_seconds: float) -> dict[str, str]:

@@ -63,6 +63,10 @@ REWORDED: Mapping[str, str] = {
     "the matching totals are missing from the dashboards.": "the matching totals are missing from `/metrics`.",
     "read the label `reason`. That label says": "read the `Cause` line. It says",
     "read the label `reason`.": "read the reason.",
+    "is more than $used full. At the current rate, the disk will be full within four hours, or it is already $full"
+    " full.": "is at least $full full.",
+    "On Nomad versions before 1.11.3, this alert works only if you run `serve`. On those versions, the alert covers"
+    " only servers.": "This alert covers only servers.",
     "read the label `cause`.": "read the cause.",
 }
 """Phrases of the runbooks, and their replacements, in the order in which they apply. A space also matches a line break."""

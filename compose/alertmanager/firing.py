@@ -24,7 +24,7 @@ from alert_rules.queries.dialect import (
 )
 from alert_rules.queries.series import subject_of
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.catalogue.verdicts import ALERT_FIRING
 
@@ -125,7 +125,7 @@ def sent_by_serve(prometheus: Prometheus, dialect: Dialect, now: float) -> list[
     alerts = {}
     for series in prometheus.query(ALERT_FIRING.name, now):
         labels = dict(series.labels)
-        if labels.get("alertname") not in BY_NAME:
+        if labels.get("alertname") not in WITH_PROMETHEUS:
             continue
         # The series has the `instance` and the `datacenter` of `serve`.
         labels["datacenter"] = labels.get("zone", "")
@@ -138,7 +138,7 @@ def sent_by_serve(prometheus: Prometheus, dialect: Dialect, now: float) -> list[
 
 def _subject(labels: Mapping[str, str], dialect: Dialect) -> tuple[tuple[str, str], ...]:
     """Return the labels that an alert of `serve` shares with its fall-back."""
-    alert = BY_NAME.get(labels.get("alertname", ""))
+    alert = WITH_PROMETHEUS.get(labels.get("alertname", ""))
     names = ["alertname", *dialect.grouping(subject_of(alert))] if alert else sorted(labels)
     return tuple((name, labels[name]) for name in names if name in labels)
 

@@ -7,7 +7,7 @@ from typing import Any
 from alert_rules.queries.series import record_labels
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.address import Watcher
 
@@ -54,7 +54,7 @@ def sending_in(config: Any) -> Sending:
     external = {str(name): str(value) for name, value in (config["global"].get("external_labels") or {}).items()}
     alerting = config.get("alerting") or {}
     entries = alerting.get("alertmanagers") or ()
-    droppable = external.keys() - {label for alert in BY_NAME.values() for label in record_labels(alert)}
+    droppable = external.keys() - {label for alert in WITH_PROMETHEUS.values() for label in record_labels(alert)}
     obstacle = ""
     for section in (alerting, *entries):
         for rule in section.get("alert_relabel_configs") or ():

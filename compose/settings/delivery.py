@@ -4,7 +4,7 @@ from alert_rules.choices.settings import Delivery, RuleSettings
 from compose.settings.backend import Login, read_login
 from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import Section
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.scrape.description import ClusterDescription
 
 _LOGIN = "alertmanager_login"
@@ -33,7 +33,7 @@ def obstacle_in(rules: RuleSettings, description: ClusterDescription, serve: Ser
         for target in region.exporters:
             if target.address not in serve.addresses:
                 return f"the separate exporter {target.name} cannot send its alerts; remove it from `exporters`"
-    chosen = (choice.labels for alert, choice in rules.choices.items() if alert in BY_NAME)
+    chosen = (choice.labels for alert, choice in rules.choices.items() if alert in WITH_PROMETHEUS)
     for labels in (rules.alert_labels, *chosen, description.external_labels):
         for name, value in labels.items():
             if ("{{" in value or "${" in value) and name != description.replica_label:

@@ -9,6 +9,7 @@ from functools import partial
 
 from telemetry.alerting.advice import CAUSE, JOB_STATUS, LOGS, RESCHEDULED, REVERT, RUNS, WHY
 from telemetry.alerting.definition import AlertDefinition, Command, Titles
+from telemetry.apis.certificate import WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue import conditions, exporter, outrider, workload
 
 RETENTION_SECONDS = 86_400.0
@@ -408,7 +409,44 @@ BROKER_PAUSED = AlertDefinition(
     series=conditions.BROKER_PAUSED,
 )
 
+# Without Prometheus.
+
+DISK_FILLING = AlertDefinition(
+    "NomadClientDiskFilling",
+    ("agent",),
+    titles=Titles("A disk of {name} is nearly full", "The disks of {name} have room again"),
+    for_seconds=120.0,
+    numbers={"full": 95.0},
+    role="client",
+    is_standalone=True,
+    advice=(CAUSE, Command("nomad node status -stats {id}", "{} shows the client's disks.")),
+)
+CERTIFICATE_EXPIRING = AlertDefinition(
+    "NomadCertificateExpiring",
+    ("agent",),
+    titles=Titles("Certificate of {name} expires soon", "Certificate of {name} is renewed"),
+    for_seconds=240.0,
+    numbers={"left": WARNING_SECONDS, "share": WARNING_SHARE},
+    role="server",
+    is_standalone=True,
+)
+CERTIFICATE_ALMOST_EXPIRED = AlertDefinition(
+    "NomadCertificateAlmostExpired",
+    ("agent",),
+    titles=Titles("Certificate of {name} runs out", "Certificate of {name} is renewed"),
+    for_seconds=20.0,
+    numbers={"left": 86_400.0, "share": WARNING_SHARE / 2},
+    role="server",
+    is_critical=True,
+    is_standalone=True,
+)
+
 BY_NAME: Mapping[str, AlertDefinition] = {
     alert.name: alert for alert in list(globals().values()) if isinstance(alert, AlertDefinition)
 }
 """Every alert that is defined above."""
+STANDALONE = tuple(alert for alert in BY_NAME.values() if alert.is_standalone)
+WITH_PROMETHEUS: Mapping[str, AlertDefinition] = {
+    name: alert for name, alert in BY_NAME.items() if not alert.is_standalone
+}
+"""The alerts that `serve` decides in the full installation too."""

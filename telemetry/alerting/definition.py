@@ -56,6 +56,8 @@ class AlertDefinition:
     """Whether it is about one `serve` process. Its records are not shared with other processes."""
     names_any_job: bool = False
     """Whether its cause can name a job or volume of any namespace. The web pages show that only to management tokens."""
+    is_standalone: bool = False
+    """Whether only `serve --notify` decides it. With Prometheus, it is a rule on metrics."""
     fewest_servers: int = 1
     """A region with fewer servers cannot have this alert."""
     series: Metric | None = None

@@ -16,6 +16,7 @@ from telemetry.exporting.polling.check_readers import CatalogReader, ConsulCheck
 from telemetry.exporting.polling.client_events import ClientEventsReader
 from telemetry.exporting.polling.conditions import ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
+from telemetry.exporting.polling.disks import DisksReader
 from telemetry.exporting.polling.evaluators import ClusterEvaluation, JobsEvaluation
 from telemetry.exporting.polling.instances import InstancesReader
 from telemetry.exporting.polling.job_reader import JobsReader
@@ -121,6 +122,8 @@ class Poller:
             named.append(("test job", SyntheticJobRunner(settings.synthetic_job, settings, reading)))
         if settings.prometheus is not None:
             named.append(("prometheus", PrometheusReader(settings.prometheus, reading)))
+        if settings.is_standalone:
+            named.append(("disks", DisksReader(settings, reading)))
         return named
 
     def stop(self) -> None:

@@ -149,10 +149,10 @@ def test_alertmanager_inhibits_no_page_and_no_alert_about_a_job():
     assert set() == pairs & {(target, cause) for cause, target in pairs}
 
 
-@pytest.mark.parametrize("name", [name for name in alerts.BY_NAME if not BY_NAME[name].special.needs_direct])
+@pytest.mark.parametrize("name", [name for name in alerts.WITH_PROMETHEUS if not BY_NAME[name].special.needs_direct])
 def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
     """`serve` has waited. The value is a time, so no text shows it."""
-    spec, alert, document = BY_NAME[name], alerts.BY_NAME[name], rules("").alert(name).document(SHIPPED.links)
+    spec, alert, document = BY_NAME[name], alerts.WITH_PROMETHEUS[name], rules("").alert(name).document(SHIPPED.links)
 
     assert (alert, alert.for_seconds, alert.has_fallback) == (spec.judged, spec.hold_seconds, bool(spec.fallback))
     assert alert.numbers.items() <= {(number.name, number.default) for number in spec.numbers}

@@ -186,7 +186,7 @@ def test_the_file_has_only_rules_on_metrics(text):
     labels = {rule["alert"]: rule["labels"] for rule in rules if "alert" in rule}
 
     assert [] == re.findall("outrider:open_|disproved|__name__|<cause>", json.dumps(rules))
-    assert WITH_FALLBACK == labels.keys() & alerts.BY_NAME.keys()
+    assert WITH_FALLBACK == labels.keys() & alerts.WITH_PROMETHEUS.keys()
     assert WITH_FALLBACK == {name for name in labels if labels[name].get("decided_by") == "prometheus"}
     assert rule_names(chosen) <= {rule.get("alert") or rule["record"] for rule in rules}
 
@@ -214,7 +214,7 @@ def test_a_warning_of_serve_waits_for_its_inhibitor_from_prometheus(text):
     chosen = settings(text)
     times, thresholds = chosen.times, thresholds_of(chosen)
 
-    for name, alert in alerts.BY_NAME.items():
+    for name, alert in alerts.WITH_PROMETHEUS.items():
         for cause in map(rule_set(chosen).alert, BY_NAME[name].silenced_by):
             arrives = budget.firing_seconds(cause.onset, cause.hold_seconds, times) + times.delay_seconds
             assert cause.is_judged or arrives <= thresholds.for_seconds(alert) + times.group_wait_seconds, name

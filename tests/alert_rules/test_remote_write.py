@@ -7,7 +7,7 @@ import pytest
 
 from alert_rules.choices.settings import ExpectedRegion
 from alert_rules.rule_set import rule_files
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import REGION, World
 from tests.alert_rules.test_back_ends import VICTORIA, settings
@@ -33,7 +33,7 @@ def of_serve(name, value, labels="", since=0):
 
 def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1):  # noqa: B008, it is frozen
     found = world.input_series() | of_serve("up", lambda _: 1) | of_serve("outrider_jobs_left_out", lambda _: 0)
-    for name in BY_NAME:
+    for name in WITH_PROMETHEUS:
         found |= of_serve("outrider_alert_judged_seconds", float, f'alert="{name}"')
     lost = of_serve("outrider_alert", lambda at: min(at, led_at - 1), 'alert="NomadQuorumLost"', lost_at)
     return found | of_serve("outrider_verdict_unknown", lambda _: 0) | silent(lost, led_at + 75)

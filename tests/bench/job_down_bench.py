@@ -19,7 +19,7 @@ from urllib.parse import urlencode
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.alerting.records import AlertRecord
 from telemetry.relay.series import labels_of
 from tests.bench.figures import figure, progress, sized
@@ -84,7 +84,7 @@ def measure(prometheus: str, folder: Path, rules: list) -> float:
 def healthy_samples() -> int:
     """Return the samples that all rules on records read in one evaluation, in a region that was healthy for a day."""
     rules = [each["expr"] for group in rule_files(SHIPPED)[NOMAD_FILE]["groups"] for each in group["rules"]]
-    judged = [f"outrider_alert_judged_seconds{{{_ALERT.replace('NomadJobDown', name)}}}" for name in BY_NAME]
+    judged = [f"outrider_alert_judged_seconds{{{_ALERT.replace('NomadJobDown', name)}}}" for name in WITH_PROMETHEUS]
     with tempfile.TemporaryDirectory() as name:
         folder, now, total = Path(name), time.time(), 0
         write_samples(folder, sized(1_440, 2), judged)

@@ -503,3 +503,13 @@ def test_an_unreachable_region_has_a_record_with_its_last_jobs(serve, tmp_path):
     assert re.search(r"Resolved.*Region global is unreachable.*Last known jobs.*&lt;script", pages.get(link), re.DOTALL)
     assert "Last known jobs" not in pages.get(link, "other")
     assert [] == pages.watched.exporter.region_state.alert_store.records()
+
+
+def test_the_link_to_the_runbook_names_the_group(serve):
+    pages = serve()
+    record = down()
+    pages.store(record)
+
+    link = re.search(r'href="(runbooks/NomadJobDown[^"]*)"', pages.get(LINK))[1]
+
+    assert record.subject[2] == query_of(urlsplit(unescape(link)).query)["task_group"]

@@ -34,7 +34,7 @@ from dashboards.job import JOB
 from dashboards.preview.model import read_board
 from dashboards.preview.server import Preview, answered
 from dashboards.render import DASHBOARDS, render
-from telemetry.alerting.alerts import BY_NAME as OF_SERVE
+from telemetry.alerting.alerts import WITH_PROMETHEUS as OF_SERVE
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload

@@ -11,7 +11,7 @@ from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.targets import answering, from_build, of_clusters, takes, with_settings
 from compose.settings.thresholds import thresholds_of
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
@@ -322,7 +322,7 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    loaded = [rule.expr for rule in prometheus.rules if rule.name in BY_NAME]
+    loaded = [rule.expr for rule in prometheus.rules if rule.name in WITH_PROMETHEUS]
     # Grafana does not list its rules, so assume that they are up to date.
     of_records = (verdicts.ALERT_JUDGED, *OPEN.values())
     reads_records = not loaded or any(series.name in expr for series in of_records for expr in loaded)

@@ -19,7 +19,7 @@ from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import watcher
@@ -190,7 +190,7 @@ class Handover:
 
 def _is_sent_by_serve(labels: Labels, settings: Settings) -> bool:
     """Return whether `serve` continues this alert under the same labels, so that a silence would hide it."""
-    return settings.rules.is_direct and labels.get("alertname") in BY_NAME and DECIDED_BY not in labels
+    return settings.rules.is_direct and labels.get("alertname") in WITH_PROMETHEUS and DECIDED_BY not in labels
 
 
 def _written(text: str) -> Iterator[_Rule]:

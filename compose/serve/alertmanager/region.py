@@ -17,6 +17,7 @@ from compose.serve.outbox.outbox import Outbox
 from compose.serve.state import RegionFiles
 from compose.serve.threads import repeat_in_thread
 from compose.settings.file import Settings
+from telemetry.alerting.alerts import STANDALONE
 from telemetry.catalogue.verdicts import ALERT_FIRING, DELIVERY_FAILING
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.jobs.jobs import text_of
@@ -135,7 +136,11 @@ class RegionDelivery:
 
     def _messages(self) -> Messages:
         external = self._settings.external_alert_labels
-        return Messages(self._settings.rules, self._state.cluster, self._state.region, external)
+        messages = Messages(self._settings.rules, self._state.cluster, self._state.region, external)
+        # Prometheus sends these alerts, so `serve` must neither send them nor take them over.
+        for alert in STANDALONE:
+            messages.rules.pop(alert.name, None)
+        return messages
 
     def _has(self, sender: Sender) -> bool:
         return sender in self._senders.values()

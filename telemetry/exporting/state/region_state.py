@@ -16,9 +16,10 @@ from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.records import Subject
 from telemetry.alerting.results import Result
 from telemetry.alerting.store import AlertStore
+from telemetry.apis.certificate import Validity
 from telemetry.catalogue import conditions as condition_series
 from telemetry.catalogue import exporter, outrider
-from telemetry.cluster import conditions
+from telemetry.cluster import conditions, standalone
 from telemetry.cluster.clients import ClientEvaluator
 from telemetry.cluster.figures import FIGURES
 from telemetry.cluster.quorum import GONE
@@ -333,6 +334,11 @@ class RegionState:
             )
             alert_store.evaluate(conditions.of_clients(nodes, self.left_on_drains, alert_store), wall)
             alert_store.evaluate(conditions.of_storage(plugins, volumes, alert_store), wall)
+            if settings.is_standalone:
+                certificates = {name: _certificates(server.expiry, now) for name, server in self._servers.items()}
+                alert_store.evaluate(standalone.of_certificates(certificates, alert_store), wall)
+            elif left_over := standalone.left_to_prometheus(alert_store):
+                alert_store.evaluate(left_over, wall)
             self._verdicts.update(nodes, wall, settings.linger_seconds)
             self.cluster_evaluated_at = now
 
@@ -503,6 +509,13 @@ class RegionState:
         yield Sampled(exporter.DIFFERENCES_TOTAL, float(self._differences))
         for task, count in self._failures.items():
             yield Sampled(outrider.TASK_FAILURES_TOTAL, float(count), (task,))
+
+
+def _certificates(expiry: Expiry | None, now: float) -> standalone.ServerCertificates | None:
+    if expiry is None:
+        return None
+    authority_seconds = None if expiry.authority is None else expiry.authority - now
+    return standalone.ServerCertificates(Validity(expiry.certificate - now, expiry.lifetime), authority_seconds)
 
 
 def _speaker(seen: _Reading, views: dict[str, ServerView]) -> str:

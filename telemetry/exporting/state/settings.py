@@ -121,6 +121,8 @@ class ExporterSettings:
     synthetic_job: SyntheticJob | None = None
     """If None, the exporter writes nothing to Nomad."""
     prometheus: PrometheusWatch | None = None
+    is_standalone: bool = False
+    """Whether it also decides the alerts about disks and certificates, because no Prometheus does."""
 
     def __post_init__(self) -> None:
         if not self.servers:

@@ -200,11 +200,13 @@ def _of_own(alert):
     yield replace(case("an ended alert stays ended", days, quiet=(86_400,)), interval=540.0)
 
 
-_SHARED = [alert for alert in alerts.BY_NAME.values() if not (alert.is_own or BY_NAME[alert.name].special.needs_direct)]
+_SHARED = [
+    alert for alert in alerts.WITH_PROMETHEUS.values() if not (alert.is_own or BY_NAME[alert.name].special.needs_direct)
+]
 
 CASES = (
     *(case for alert in _SHARED for case in _of_records(alert)),
-    *(case for alert in alerts.BY_NAME.values() if alert.is_own for case in _of_own(alert)),
+    *(case for alert in alerts.WITH_PROMETHEUS.values() if alert.is_own for case in _of_own(alert)),
     *(
         _without_fallback(alert, case)
         for alert in _SHARED
@@ -235,6 +237,6 @@ CASES = (
     ),
 )
 
-NUMBERS = {name: dict(alert.numbers) for name, alert in alerts.BY_NAME.items() if not alert.has_fallback}
+NUMBERS = {name: dict(alert.numbers) for name, alert in alerts.WITH_PROMETHEUS.items() if not alert.has_fallback}
 NUMBERS[alerts.JOB_DOWN.name] = {"memory": 86_400.0, "steady": 300.0}
 """Only `memory` reaches a rule. `serve` applies the other numbers."""

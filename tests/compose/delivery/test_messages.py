@@ -10,7 +10,7 @@ from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.serve.outbox.messages import Messages
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.alerting.records import AlertRecord, SharedIncident
 from telemetry.catalogue.verdicts import ALERT
 from telemetry.relay.series import labels_of
@@ -63,9 +63,9 @@ def test_every_alert_is_the_same_with_direct_delivery_and_the_relay(more, tmp_pa
     rules = rule_files(relay)[NOMAD_FILE]
     written = {rule["alert"]: rule for group in rules["groups"] for rule in group["rules"] if "alert" in rule}
     inputs, expectations = [series("up", target)], []
-    for name in written.keys() & BY_NAME.keys():
+    for name in written.keys() & WITH_PROMETHEUS.keys():
         expected = []
-        for record in records_of(BY_NAME[name]):
+        for record in records_of(WITH_PROMETHEUS[name]):
             labels = dict(zip(ALERT.labels, labels_of(record, place), strict=True))
             labels["exported_job"] = labels.pop("job")
             inputs.append(series(ALERT.name, labels | target))
@@ -102,13 +102,13 @@ def test_a_message_names_only_the_part_of_its_place_of_which_there_are_several(c
     ]
     messages = Messages(RuleSettings(cluster="prod", regions=tuple(regions)), "prod", "eu", {})
 
-    assert place == messages.message(next(records_of(BY_NAME["NomadJobDown"])), Place(), "serve").place
+    assert place == messages.message(next(records_of(WITH_PROMETHEUS["NomadJobDown"])), Place(), "serve").place
 
 
 def test_external_labels_are_added_as_prometheus_adds_them():
     settings = parse_settings(SETTINGS + "external_labels: {site: a, team: x, replica: r}\nreplica_label: replica")
     messages = Messages(settings.rules, "demo", "global", settings.external_alert_labels)
-    _, owned = records_of(BY_NAME["NomadJobDown"])
+    _, owned = records_of(WITH_PROMETHEUS["NomadJobDown"])
 
     assert ["a", "shop", None] == [messages.labels(owned, "serve").get(name) for name in ("site", "team", "replica")]
 

@@ -3,6 +3,7 @@
 from telemetry.alerting.records import Ending
 from tests.telemetry.recovery.case import case
 from tests.telemetry.recovery.jobs import Job
+from tests.telemetry.recovery.region import DAY, HOUR
 
 CROWD = 51
 """One more than the product reports from a list."""
@@ -171,6 +172,36 @@ def client_keeps_stalling(region, network, name):
     region.every(60.0, lambda: region.stall_client(client), until=lambda: is_repaired)
     yield
     is_repaired = True
+
+
+# Without Prometheus.
+
+
+@case("NomadClientDiskFilling", opens=190, ends=70, source="nodes")
+def disk_fills(region, network, name):
+    client = region.join(name, name)
+    yield {"agent": name}
+    client.disk_percent = 97.0
+    yield
+    client.disk_percent = 60.0
+
+
+def _certificate_has_left(region, seconds):
+    server = region.follower()
+    yield {"agent": server.name}
+    server.certificate_ends_at = region.now + seconds
+    yield
+    server.certificate_ends_at = region.now + 365 * DAY
+
+
+@case("NomadCertificateExpiring", opens=110, ends=15, source="network")
+def certificate_gets_old(region, network, name):
+    return _certificate_has_left(region, 10 * DAY)
+
+
+@case("NomadCertificateAlmostExpired", opens=40, ends=15, source="network")
+def certificate_runs_out(region, network, name):
+    return _certificate_has_left(region, 12 * HOUR)
 
 
 # The catalogs.

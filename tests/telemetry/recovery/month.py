@@ -13,6 +13,7 @@ from statistics import median
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import NamedTuple
 
+from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.exporting.state.saved_state import decoded
 from tests.telemetry.recovery.cases import CASES
 from tests.telemetry.recovery.incident import Incident
@@ -29,7 +30,7 @@ FILLING_DAYS = 3
 GROWTH_MAX = {"state_bytes": 4_000, "memory_bytes": 20_000}
 """The faults of each day differ, and so do the sizes. A leak of one entry for each job or run exceeds this in a month."""
 MEDIAN_DAYS_MIN = 4
-_FAULTS = [each for each in CASES if not each.loses_data and not each.is_inhibited]
+_FAULTS = [each for each in CASES if each.alert in WITH_PROMETHEUS and not each.loses_data and not each.is_inhibited]
 """The simulation can restore a snapshot only while no other job changes. An inhibited alert reaches nobody."""
 _NOT_RETAINED = (type, ModuleType, FunctionType, BuiltinFunctionType, Enum, logging.Logger, Region, Network)
 

@@ -164,11 +164,7 @@ class Network:
                 return self._of_node(region.clients.get(name), "".join(part))
             case ["client", "stats"]:
                 client = region.clients.get(query["node_id"])
-                return (
-                    (200, {"AllocDirStats": {"Size": 2**36, "Available": 2**35}})
-                    if client and client.is_up
-                    else _NO_PATH
-                )
+                return (200, _host_stats(client)) if client and client.is_up else _NO_PATH
             case ["client", "allocation", name, "checks"]:
                 return _checks(region.allocations.get(name))
         raise AssertionError(f"the simulation has no answer for {path}")
@@ -360,6 +356,13 @@ def _node(client):
             for name, is_well in client.drivers.items()
         },
     }
+
+
+def _host_stats(client):
+    disks = [{"Device": "/dev/sda1", "Mountpoint": "/", "Size": 2**36, "UsedPercent": 50.0}]
+    if client.disk_percent is not None:
+        disks.append({"Device": "/dev/sdb1", "Mountpoint": "/data", "Size": 2**37, "UsedPercent": client.disk_percent})
+    return {"AllocDirStats": {"Size": 2**36, "Available": 2**35}, "DiskStats": disks}
 
 
 def _stub(allocation):

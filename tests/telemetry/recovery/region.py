@@ -33,6 +33,8 @@ class Server:
     lags: bool = False
     claims_lead: bool = False
     has_keys: bool = True
+    certificate_ends_at: float = START + 365 * DAY
+    authority_ends_at: float | None = START + 365 * DAY
 
 
 @dataclass(eq=False)
@@ -51,6 +53,8 @@ class Client:
     is_eligible: bool = True
     draining_since: float | None = None
     drivers: dict[str, bool] = field(default_factory=lambda: {"docker": True})
+    disk_percent: float | None = 50.0
+    """None if Nomad cannot read the data disk."""
     modified: int = 0
     missed_at: list[datetime] = field(default_factory=list)
 

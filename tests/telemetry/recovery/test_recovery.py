@@ -33,6 +33,8 @@ DIRECT, NOTIFY = (pytest.param(each, id=each.value) for each in (Delivery.DIRECT
 
 def _deliveries(case):
     """Only the pages run with `--notify` too, which shares the outbox."""
+    if BY_NAME[case.alert].is_standalone:
+        return [NOTIFY]
     if case.is_inhibited:
         return [RELAY]
     return [DIRECT, NOTIFY, RELAY] if BY_NAME[case.alert].is_critical else [DIRECT_AND_SLOW, RELAY]

@@ -19,6 +19,7 @@ from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
+from telemetry.exporting.state.series import Expiry
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from telemetry.relay.series import labels_of
 from telemetry.scrape.description import Target
@@ -76,7 +77,7 @@ class HostClock:
 class Process:
     """One `serve`. *state* is the content of its state file. *deliver* starts its delivery from the stored file."""
 
-    def __init__(self, name, network, random, deliver):
+    def __init__(self, name, network, random, deliver, *, is_standalone=False):
         self.name, self.state, self.region_state, self.readers = name, EMPTY, None, []
         self.peers = set(_ADDRESSES) - {name}
         self.region, self.host = network.region, HostClock(network.region)
@@ -91,6 +92,7 @@ class Process:
             prometheus=PrometheusWatch(urls=("http://192.0.2.203:9090",), login=Login(), query="", scraped_seconds=22),
             scrape_seconds=TICK_SECONDS,
             evaluation_seconds=TICK_SECONDS,
+            is_standalone=is_standalone,
         )
 
     def start(self, state=None):
@@ -127,11 +129,22 @@ class Process:
 
     def step(self):
         now = self._region.monotonic()
+        if self.region_state:
+            self._shake_hands()
         for reader in self.readers:
             if self._due[reader] <= now:
                 self._due[reader] = now + reader.step()
         if self.delivery:
             self.delivery.step()
+
+    def _shake_hands(self):
+        """Report the certificates as `ServerReader` does. The simulated network has no TLS."""
+        ahead = self._region.monotonic() - self._region.wall()
+        for server in self._region.servers:
+            authority = server.authority_ends_at and server.authority_ends_at + ahead
+            is_reached = server.is_up and "network" not in self._network.denied
+            expiry = Expiry(server.certificate_ends_at + ahead, authority) if is_reached else None
+            self.region_state.certified(server.name, expiry)
 
     def scrape(self):
         return self.region_state.records(self.clock.wall()) if self.region_state else []
@@ -154,7 +167,10 @@ class World:
         self.person, self.service = Person(), Service()
         self.alertmanager = Alertmanager(SETTINGS.rules, self.region, self.service, self.person)
         self.webhook = Webhook(self.region, self.service, self.person)
-        self.first, self.second = (Process(name, self.network, self.random, self._deliver) for name in _ADDRESSES)
+        self.first, self.second = (
+            Process(name, self.network, self.random, self._deliver, is_standalone=delivery is Delivery.NOTIFY)
+            for name in _ADDRESSES
+        )
         self.prometheus, self.firing = Prometheus(_ADDRESSES), {}
         self.watch = lambda: None
         self.steps = deque([f"seed {seed}"], maxlen=400)

@@ -1,0 +1,80 @@
+"""Without Prometheus, `serve` decides the alerts about disks and certificates. With Prometheus, the rules do."""
+
+import pytest
+
+from alert_rules.alerts import BY_NAME as SPECS
+from telemetry.alerting import alerts
+from telemetry.alerting.records import Ending
+from telemetry.exporting.polling.disks import _ClientDisks, _MountedDisk
+from tests.telemetry.recovery.cases import named
+from tests.telemetry.recovery.incident import Incident
+from tests.telemetry.recovery.region import DAY
+from tests.telemetry.recovery.world import Delivery, living
+
+
+@pytest.mark.parametrize("alert", alerts.STANDALONE, ids=lambda alert: alert.name)
+def test_the_defaults_are_those_of_the_rule(alert):
+    spec = SPECS[alert.name]
+
+    assert spec.judged is None
+    assert (spec.hold_seconds, spec.severity.value == "critical") == (alert.for_seconds, alert.is_critical)
+    assert alert.numbers == {name: spec.number(name).default for name in alert.numbers}
+
+
+def test_with_prometheus_serve_opens_no_record_and_ends_an_earlier_one():
+    with living("standalone", Delivery.NOTIFY) as before:
+        Incident(before, named("disk_fills")).open()
+        state = before.first.saved()
+
+    with living("full", Delivery.DIRECT) as world:
+        world.region.join("web", "web").disk_percent = 99.0
+        world.region.follower().certificate_ends_at = world.region.now + 60
+        world.first.stop()
+        world.first.start(state)
+        world.run(200)
+
+        assert [("NomadClientDiskFilling", Ending.TURNED_OFF)] == [(one.alert, one.ending) for one in world.records({})]
+        assert [] == world.person.received
+
+
+def test_a_disk_that_hovers_at_the_limit_or_is_left_out_stays_full():
+    with living("hover", Delivery.NOTIFY) as world:
+        incident = Incident(world, named("disk_fills"))
+        incident.open()
+        [client] = (each for each in world.region.clients.values() if each.name == "web")
+        for percent in (94.0, None):
+            client.disk_percent = percent
+            world.run(100)
+
+            assert [0.0] == [record.ended_at for record in world.records(incident.labels)]
+
+
+def test_an_unreadable_ca_does_not_end_the_warning_about_it():
+    labels = {"alert": "NomadCertificateExpiring", "agent": "server-3"}
+    with living("authority", Delivery.NOTIFY) as world:
+        server = world.region.servers[2]
+        server.authority_ends_at = world.region.now + 5 * DAY
+        assert world.run_until(lambda: world.records(labels), 90)
+        server.authority_ends_at = None
+        world.run(60)
+        [record] = world.records(labels)
+        assert not record.ended_at
+        assert "Its CA certificate expires in 5 days." in record.cause
+
+        server.authority_ends_at = world.region.now + 500 * DAY
+        world.run(30)
+
+        assert [Ending.RECOVERED] == [record.ending for record in world.records(labels)]
+
+
+def test_images_are_left_out_and_each_device_counts_once():
+    root = _MountedDisk("/dev/sda1", "/", 1_000, 50.0, 10.0)
+    others = [_MountedDisk("/dev/sda1", "/bind", 1_000, 50.0), _MountedDisk("/dev/loop0", "/snap", 9, 100.0, 100.0)]
+    disks = _ClientDisks(
+        [root, *others, _MountedDisk("/dev/sr0", "/cd", 9, 100.0)], _MountedDisk(Size=1_000, UsedPercent=50.0)
+    )
+
+    assert [("Disk /dev/sda1 at /", 50.0)] == disks.usages()
+    assert [("The disk of the allocations", 97.0)] == _ClientDisks(
+        None, _MountedDisk(Size=5, UsedPercent=97.0)
+    ).usages()
