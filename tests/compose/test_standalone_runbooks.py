@@ -18,7 +18,8 @@ from compose.serve.notify.region import Standalone
 from tests.compose.notify.test_standalone_port import serving
 
 OF_THE_FULL_INSTALLATION = re.compile(
-    r"prometheus|promtool|amtool|alertmanager|dashboard|scrape|outrider (?:build|check)|generated/|\$ADDRESS", re.IGNORECASE
+    r"prometheus|promtool|amtool|alertmanager|dashboard|scrape|outrider (?:build|check)|generated/|\$ADDRESS",
+    re.IGNORECASE,
 )
 
 
