@@ -23,8 +23,8 @@ from compose.inspection.silence_requests import (
 from compose.inspection.why.history import HistorySource
 from compose.locating.local_serve import local_serve
 from compose.settings.serve import ServeSettings, read_serve
-from compose.settings.topology import read_text
-from compose.settings.yaml_reader import read_sections
+from compose.settings.short_file import OF_THE_FULL_INSTALLATION, is_short, read_mapping
+from compose.settings.yaml_reader import Section
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.serve_api import connect_to_serve
@@ -33,8 +33,6 @@ from telemetry.shared.terminal import printable
 _PROBE_SECONDS = 3.0
 _TIMEOUT_SECONDS = 30.0
 _KEY_BYTES = 64
-_OF_ALERTMANAGER = ("receivers", "alertmanager", "prometheus", "deploy")
-"""`serve --notify` refuses a file with one of these."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,23 +86,23 @@ def notifying_serve(file: Path, url: str, *, is_file_named: bool, allows_http: b
 
     Raises SettingsError and MaintenanceError.
     """
-    serve: ServeSettings | None = None
     has_file = is_file_named or os.path.lexists(file)
-    if has_file:
-        top = read_sections(read_text(file), str(file))
-        if any(map(top.has, _OF_ALERTMANAGER)):
-            return None
-        serve = read_serve(top)
+    top = Section(str(file), "", read_mapping(file if has_file else None))
+    if any(map(top.has, OF_THE_FULL_INSTALLATION)):
+        return None
+    serve = read_serve(top)
+    if serve and serve.home == ServeSettings().home and not url:
+        serve = replace(serve, url=local_serve())  # --listen may have chosen another interface.
     address = url or (serve.home if serve else local_serve())
     try:
         with NomadApi(ApiSettings(address=address, timeout_seconds=_PROBE_SECONDS)) as api:
             offer = msgspec.convert(api.get(PATH).value, SilenceOffer)
     except (ApiFailure, msgspec.ValidationError) as error:
-        if has_file:
+        if not is_short(top):
             return None
         reason = error.body.strip()[:200] if isinstance(error, ApiError) and error.status == 409 else str(error)
         raise MaintenanceError(
-            f"there is no {file}, and no `outrider serve --notify` at {address}: {printable(reason)}. With Alertmanager,"
+            f"there is no `outrider serve --notify` at {address}: {printable(reason)}. With Alertmanager,"
             " give the settings file with -f. Otherwise give the address of `serve` with --history"
         ) from None
     source = HistorySource(url=address, is_named=bool(url or (serve and is_file_named)), allows_http=allows_http)
