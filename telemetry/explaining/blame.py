@@ -27,16 +27,37 @@ def onset_of(group: GroupEvidence, fault: Fault, past: Sequence[Fault]) -> Onset
     first = fault
     earlier_failures = [each for each in past if each.task and each.at < fault.at] if fault.task else []
     for earlier in reversed(earlier_failures):
-        if is_steady(first.ran) or not _continues(group.evidence, earlier, first):
+        if _worked_before(group, first) or not _continues(group.evidence, earlier, first):
             break
         first = earlier
     blamed = _blamed(group, first)
-    if not first.task or is_steady(first.ran):
+    if not first.task or _worked_before(group, first):
         return Onset(first.at, is_exact=True, blamed=blamed)
     if first.allocation is not None and _has_lost_events(first.allocation, first.task):
         return Onset(_earliest_known(first.allocation, first), is_exact=False, blamed=blamed)
     is_cut_off = first.allocation is not None and group.evidence.follows_a_gap(first.allocation)
     return Onset(first.at, is_exact=blamed is not None and not is_cut_off, blamed=blamed)
+
+
+def _worked_before(group: GroupEvidence, fault: Fault) -> bool:
+    """Return whether the task worked steadily before *fault*."""
+    return is_steady(fault.ran) and not _never_passed_checks(group, fault)
+
+
+def _never_passed_checks(group: GroupEvidence, fault: Fault) -> bool:
+    """Return whether `check_restart` killed a task while its deployment still waited for the checks.
+
+    The length of such a run shows only how long `check_restart` waits.
+    """
+    spec = group.timeline.spec
+    if fault.kind is not Kind.CHECK or fault.allocation is None or spec.Update is None:
+        return False
+    version = group.evidence.version_of(fault.allocation)
+    if version is None or version.Stable or not (spec.is_deployed and spec.is_decided_by_checks):
+        return False
+    status = fault.allocation.DeploymentStatus
+    was_healthy = status is not None and status.Healthy
+    return not was_healthy and fault.ran <= spec.Update.HealthyDeadline / NANOSECONDS
 
 
 def _has_lost_events(allocation: Allocation, task: str) -> bool:
@@ -67,7 +88,7 @@ def _continues(evidence: JobEvidence, earlier: Fault, later: Fault) -> bool:
 
 def _blamed(group: GroupEvidence, first: Fault) -> Job | None:
     evidence = group.evidence
-    if evidence.run or first.kind in EVICTIONS or is_steady(first.ran):
+    if evidence.run or first.kind in EVICTIONS or _worked_before(group, first):
         return None
     version = evidence.version_of(first.allocation) if first.allocation else group.job
     if version is None or not _could_break(group, version, first):
@@ -83,9 +104,7 @@ def _blamed(group: GroupEvidence, first: Fault) -> Job | None:
 
 
 def _could_break(group: GroupEvidence, version: Job, first: Fault) -> bool:
-    position = group.evidence.versions.index(version)
-    diffs = group.evidence.diffs
-    changes = changes_of(diffs[position]) if position < len(diffs) else []
+    changes = changes_of(group.evidence.diff_of(version))
     if first.kind is Kind.NO_ROOM:
         changes = [change for change in changes if change.can_take_room]
     return any(change.can_break(group.name) for change in changes)
@@ -94,7 +113,7 @@ def _could_break(group: GroupEvidence, version: Job, first: Fault) -> bool:
 def _has_worked(group: GroupEvidence, own: Sequence[Allocation], first: Fault) -> bool:
     if first.kind is Kind.UNREGISTERED:
         return True  # Only an allocation that has run for a while can be missing from the catalog.
-    if any(is_steady(fault.ran) for allocation in own for fault in faults_of(allocation)):
+    if any(_worked_before(group, fault) for allocation in own for fault in faults_of(allocation)):
         return True
     return first.kind is not Kind.CHECK and any(allocation.ID in group.steady for allocation in own)
 

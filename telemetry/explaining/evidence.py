@@ -78,6 +78,11 @@ class JobEvidence:
         older = [each for each in self.versions if each.Version < bad.Version]
         return next((each for each in older if each.Stable), older[0])
 
+    def diff_of(self, version: Job) -> Mapping[str, Any]:
+        """Return Nomad's diff between *version* and the one before it. It is empty if Nomad has dropped that one."""
+        position = self.versions.index(version)
+        return self.diffs[position] if position < len(self.diffs) else {"Type": "None"}
+
     def follows_a_gap(self, allocation: Allocation) -> bool:
         """Return whether *allocation* replaced a failed allocation that is missing from both Nomad and the history."""
         earlier = (each for each in self.allocations if each.CreateIndex < allocation.CreateIndex)

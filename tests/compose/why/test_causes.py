@@ -14,8 +14,18 @@ from telemetry.jobs.statements import in_full
 from telemetry.jobs.wording import outage_sentences
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
-from telemetry.nomad.job_bodies import Check, Evaluation, Reschedules, Service, Task, TaskLifecycle, Transition
-from tests.compose.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
+from telemetry.nomad.job_bodies import (
+    AllocationHealth,
+    Check,
+    Evaluation,
+    Reschedules,
+    Service,
+    Strategy,
+    Task,
+    TaskLifecycle,
+    Transition,
+)
+from tests.compose.why.bodies import NOW, NS, allocation, crash, diff, event, task, unplaced, version
 from tests.places import FOR_NOMAD, PLACE
 
 OLD = version(0, 90_000, stable=True)
@@ -381,3 +391,18 @@ def test_a_kill_that_nomad_did_not_send_points_to_memory(signal, is_hinted):
     answer, text = why([OLD], broken), cause_in_page(page(broken))
 
     assert ("task failure", is_hinted, is_hinted) == (answer.kind, "memory" in answer.cause, "memory" in text)
+
+
+@pytest.mark.parametrize(
+    ("deadline", "health", "is_blamed"),
+    [(300, None, True), (300, AllocationHealth(Healthy=True), False), (20, None, False)],
+    ids=["never healthy", "was healthy", "ran beyond the deadline"],
+)
+def test_a_run_that_only_waited_for_check_restart_does_not_clear_its_version(deadline, health, is_blamed):
+    new = version(1, 100)
+    group = replace(new.TaskGroups[0], Update=Strategy(HealthyDeadline=deadline * NS))
+    killed = [event("Started", 99), *restarted(60, 'healthcheck: check "alive" unhealthy')[:2], COUNTED]
+
+    answer = why([replace(new, TaskGroups=[group]), OLD], allocation(99, killed, "pending", DeploymentStatus=health))
+
+    assert is_blamed == ("The failures began with version 1." in answer.cause)
