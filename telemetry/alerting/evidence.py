@@ -11,12 +11,21 @@ BOOT_TIMES_SECONDS = 10.0
 """The longest wait of a page for the first read of the boot times. A machine that has just booted answers slowly."""
 
 
+class ChangedSettings(NamedTuple):
+    """What a job version changed, in fixed words such as "the image". It has no value from the job."""
+
+    names: tuple[str, ...] = ()
+    has_unnamed: bool = False
+    """Whether the version also changed a setting that has no such name."""
+
+
 class BadVersion(NamedTuple):
     """A job version that has never worked, and the one to revert to. *modified* is the job's Raft index."""
 
     number: int
     good: int
     modified: int
+    changed: ChangedSettings = ChangedSettings()
 
 
 class LossReport(NamedTuple):

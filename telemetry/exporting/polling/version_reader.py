@@ -4,6 +4,7 @@ from urllib.parse import quote
 
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.evidence import BadVersion
+from telemetry.explaining.changed_settings import changed_settings
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import reports_of
 from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
@@ -58,7 +59,12 @@ class VersionReader(Asking):
         )
         job = versions.Versions[0]
         return {
-            each.group: BadVersion(each.blamed.Version, evidence.before(each.blamed).Version, job.JobModifyIndex)
+            each.group: BadVersion(
+                number=each.blamed.Version,
+                good=evidence.before(each.blamed).Version,
+                modified=job.JobModifyIndex,
+                changed=changed_settings(evidence.diff_of(each.blamed), each.group),
+            )
             for each in reports_of(evidence, job)
             if each.blamed and each.is_current
         }

@@ -7,10 +7,23 @@ from telemetry.alerting.evidence import BadVersion
 from telemetry.alerting.records import Brief
 from telemetry.jobs.statements import Sentence, Statement
 
+_SETTINGS_MAX = 3
+
 
 def never_worked(version: BadVersion) -> str:
     """Return the sentence that blames a job version."""
     return f"Version {version.number} has never worked."
+
+
+def _with_changes(version: BadVersion) -> str:
+    """Return the sentence that blames a job version, with the settings that it changed."""
+    names = list(version.changed.names[:_SETTINGS_MAX])
+    if not names:
+        return never_worked(version)
+    if version.changed.has_unnamed or len(version.changed.names) > _SETTINGS_MAX:
+        names.append("more")
+    listed = names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"
+    return f"Version {version.number} changed {listed}, and has never worked."
 
 
 def brief_of(
@@ -27,7 +40,7 @@ def brief_of(
     if not first_line and evidence:
         first_line.append(evidence.pop(0))
     if version:
-        first_line.append(never_worked(version))
+        first_line.append(_with_changes(version))
     if cause and cause.through:
         needed = "/".join(cause.through).removeprefix(f"{namespace}/")
         evidence.insert(0, f"This job depends on {needed:.200}.")
