@@ -274,6 +274,17 @@ class Runs:
             waits += (wait._replace(since=max(wait.since, self._dequeued_at)) for wait in run.unplaced())
         return min(waits, default=None)
 
+    def wait_of_oldest_run(self, now: float) -> RunDelay | None:
+        """Return the wait in which the run of `running_seconds` has spent most of its time, if there is one."""
+        placed = [(at, job) for job, run in self.open.items() if (at := run.placed_at()) is not None]
+        if not placed:
+            return None
+        placed_at, job = min(placed)
+        run = self.open[job]
+        wait = min((*run.pending(self._main_tasks), *run.unplaced()), default=None)
+        halfway = (placed_at + now) / 2
+        return wait if wait is not None and wait.since <= halfway else None
+
     def late_seconds(self, now: float) -> float:
         """Return how overdue the next run is, or 0 if Nomad skipped it because a placed run is still active."""
         if not self.cron or self._is_parameterized:

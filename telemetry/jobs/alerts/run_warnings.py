@@ -6,7 +6,7 @@ from telemetry.alerting.records import FLAPPING, AlertEvidence, AlertRecord, End
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator
 from telemetry.jobs.alerts.group_warnings import over
-from telemetry.jobs.attempts import FailedRun
+from telemetry.jobs.attempts import FailedRun, RunDelay
 from telemetry.jobs.runs import STEADY_RUNS, Runs
 from telemetry.jobs.statements import Sentence, Statement, failure_statement, first_line, unless_only
 from telemetry.shared.durations import duration_in_words
@@ -67,8 +67,7 @@ def _failed(case: JobCase, record: AlertRecord | None) -> Finding | None:
     return _until_success(case, record)
 
 
-def _waiting(runs: Runs) -> Sentence:
-    wait = runs.timing.wait
+def _waiting(wait: RunDelay | None) -> Sentence:
     if wait is None:
         return ""
     return Statement(f"Nomad has not started {wait.job}: {wait.reason}.", first_line(wait.event or wait.reason))
@@ -80,7 +79,7 @@ def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
         return _until_success(case, record)
     text = f"The job should have started {over(runs.timing.late)} ago."
     due_at = round(now - runs.timing.late)
-    return case.found(text, _waiting(runs), since=due_at, evidence=AlertEvidence(at=due_at), shares=False)
+    return case.found(text, _waiting(runs.timing.wait), since=due_at, evidence=AlertEvidence(at=due_at), shares=False)
 
 
 def _is_on_time(case: JobCase, record: AlertRecord) -> bool | Ending:
@@ -93,7 +92,7 @@ def _not_starting(case: JobCase, _: AlertRecord | None) -> Finding | None:
     if wait is None or now - wait.since <= case.moment.thresholds.number(alerts.RUN_NOT_STARTING, "patience"):
         return None
     text = f"The run has waited for {over(now - wait.since)}."
-    return case.found(text, _waiting(runs), since=wait.since, argument=wait.job, shares=False)
+    return case.found(text, _waiting(wait), since=wait.since, argument=wait.job, shares=False)
 
 
 def _has_started(case: JobCase, record: AlertRecord) -> bool:
@@ -113,8 +112,14 @@ def _slow(case: JobCase, _: AlertRecord | None) -> Finding | None:
         text = f"A usual run takes {duration_in_words(usual)}, and the limit is {duration_in_words(allowed)}."
     else:
         return None
-    is_slow = runs.timing.running > allowed
-    return case.found(f"This run has taken {over(runs.timing.running)}.", text, shares=False) if is_slow else None
+    if runs.timing.running <= allowed:
+        return None
+    now = case.moment.now
+    if wait := runs.wait_of_oldest_run(now):
+        waited = f"The run has waited for {over(now - wait.since)}."
+        step = alerts.RUN_NOT_STARTING.step
+        return case.found(waited, _waiting(wait), text, step=step, since=wait.since, shares=False)
+    return case.found(f"This run has taken {over(runs.timing.running)}.", text, shares=False)
 
 
 def _blocking(case: JobCase, record: AlertRecord | None) -> Finding | None:

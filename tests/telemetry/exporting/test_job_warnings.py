@@ -233,6 +233,40 @@ def test_each_warning_about_runs_has_its_threshold():
     assert "outrider_max_runtime is 5 minutes" in of_runs(slow, 301, max_runtime_seconds=300)[alerts.RUN_SLOW]
 
 
+def slow_brief(batch, at):
+    batch.runs.look(START + at)
+    job = JobState(1, Owner(max_runtime_seconds=300), "batch", runs=batch.runs)
+    case = JobCase(("default", "job"), job, Moment(START + at, Thresholds(), ClusterEvidence()))
+    [rule] = [rule for rule in OF_RUNS if rule.alert is alerts.RUN_SLOW]
+    return rule.bad(case, None).brief
+
+
+WAITS_FOR_KEY = {
+    "main": bodies.TaskState("pending", Events=[bodies.TaskEvent("Template", 1, DisplayMessage="Missing: kv.block(a)")])
+}
+
+
+def test_a_slow_run_that_has_never_started_says_what_it_waits_for():
+    batch = Batch(Periodic=HOURLY)
+    batch.child(10, "job/1")
+    batch.allocation(13, "job/1", "pending", created=10, states=WAITS_FOR_KEY)
+
+    brief = slow_brief(batch, 311)
+
+    assert ("Missing: kv.block(…).", START + 10) == (brief.cause, brief.since)
+    assert "Find out what the run waits for." == brief.step
+
+
+@pytest.mark.parametrize(("waiting_run", "created"), [("job/periodic-10", 300), ("job/2", 20)])
+def test_a_short_wait_or_that_of_another_run_does_not_explain_a_slow_run(waiting_run, created):
+    batch = Batch(Periodic=HOURLY)
+    batch.run(10, 11, "running")
+    batch.child(20, "job/2")
+    batch.allocation(created, waiting_run, "pending", created=created, name="late", states=WAITS_FOR_KEY)
+
+    assert slow_brief(batch, 311).cause.startswith("This run has taken")
+
+
 @pytest.mark.parametrize(("usual", "limit"), [(300, 900), (5, 600)])
 def test_a_run_is_slow_at_a_multiple_of_the_usual_duration(usual, limit):
     batch = Batch(Periodic=HOURLY)
