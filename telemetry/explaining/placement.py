@@ -39,12 +39,22 @@ def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
         if group.allocations and not group.timeline.blocked:
             return Unplaced(None, is_waiting)
         is_waiting = True
+    failure = failure.with_constraints(_named_constraints(group, failed))
     fault = replace(unplaced(group.name, failure, group.job), at=_waiting_since(group, failed))
     if is_waiting and fault.kind is Kind.NO_ROOM and (room := evidence.room.get(group.name)):
         fault = replace(fault, text=f"{fault.text} {room}")
     if is_waiting:
         fault = _with_eviction(group, fault, past)
     return Unplaced(fault, is_waiting)
+
+
+def _named_constraints(group: GroupEvidence, failed: Sequence[Evaluation]) -> tuple[str, ...]:
+    """Return the constraints that an evaluation of the current job version has last named."""
+    for evaluation in reversed(failed):
+        constraints = (evaluation.FailedTGAllocs or {})[group.name].constraints
+        if constraints and evaluation.CreateIndex >= group.job.JobModifyIndex:
+            return constraints
+    return ()
 
 
 def _waiting_since(group: GroupEvidence, failed: Sequence[Evaluation]) -> float:

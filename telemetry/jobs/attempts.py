@@ -24,6 +24,13 @@ KILLED = frozenset({_TIMED_OUT, _PREEMPTED, _MOVED})
 """The reasons of the runs that Nomad ended before they were done."""
 
 
+class _NamedConstraints(NamedTuple):
+    """The constraints that excluded clients in the evaluation that was created *at* that time."""
+
+    constraints: tuple[str, ...]
+    at: float
+
+
 class FailedRun(NamedTuple):
     """Which run failed, where and why. *job* is the child's ID for a periodic or parameterized job."""
 
@@ -110,6 +117,8 @@ class Run:
     _queued_index: int = 0
     _reasons: Mapping[str, str] = field(default_factory=dict)
     _reasons_index: int = 0
+    _constraints: dict[str, _NamedConstraints] = field(default_factory=dict)
+    """By group. A later evaluation may hide them."""
 
     def status(self, job: Job | JobStub) -> bool:
         """Apply the job's status, and return whether anything changed."""
@@ -133,7 +142,14 @@ class Run:
         if evaluation.QueuedAllocations is not None:
             self._queue(evaluation.QueuedAllocations, evaluation.ModifyIndex)
         if evaluation.FailedTGAllocs and evaluation.ModifyIndex >= self._reasons_index:
-            self._reasons = {name: failed.reason for name, failed in evaluation.FailedTGAllocs.items()}
+            reasons = {}
+            for group, failure in evaluation.FailedTGAllocs.items():
+                if failure.constraints:
+                    self._constraints[group] = _NamedConstraints(
+                        failure.constraints, evaluation.CreateTime / NANOSECONDS
+                    )
+                reasons[group] = failure.with_constraints(self._known_constraints(group)).reason
+            self._reasons = reasons
             self._reasons_index = evaluation.ModifyIndex
         return before != (self._queued, self._reasons)
 
@@ -249,6 +265,11 @@ class Run:
     def _queue(self, counts: Mapping[str, int], index: int) -> None:
         if index >= self._queued_index:
             self._queued, self._queued_index = tuple(sorted(name for name in counts if counts[name] > 0)), index
+
+    def _known_constraints(self, group: str) -> tuple[str, ...]:
+        """Return the constraints that Nomad has named since the job was last submitted."""
+        named = self._constraints.get(group)
+        return named.constraints if named and named.at >= self.started_at else ()
 
     def _unplaced_reason(self, group: str) -> str:
         return f"{_NO_CLIENT}: {self._reasons.get(group, '')}".removesuffix(": ")[:REASON_LETTERS_MAX]

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, SIGKILLED, Kind
-from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.nomad.job_bodies import UNMET_CONSTRAINTS, TaskGroup
 from telemetry.nomad.quoting import GAP
 from telemetry.nomad.task_errors import TaskError
 
@@ -71,7 +71,8 @@ def placement_statement(intro: str, reason: str, *, lacks_room: bool, group: str
     step = "Check the job's constraints, and that a matching client is ready and eligible."
     if lacks_room:
         step = "Free that resource on a client, or add a client."
-    return Statement(f"{intro}: {reason}.", first_line(f"no client fits: {reason}", group=group), step)
+    error = reason if reason == UNMET_CONSTRAINTS else f"no client fits: {reason}"
+    return Statement(f"{intro}: {reason}.", first_line(error, group=group), step)
 
 
 def first_line(error: str, **places: str) -> str:

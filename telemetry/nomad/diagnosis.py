@@ -248,7 +248,10 @@ def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> F
     if exhausted:
         lacking = ", ".join(re.sub(r"^(network|devices): ", "", each) for each in exhausted)
         return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted resources: {lacking}.')
-    if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
+    if failure.hides_constraints:
+        text = f'No client meets the constraints of group "{group}". Nomad does not say which one is not met.'
+        return Fault(kind=Kind.CONSTRAINT, text=text)
+    if filtered := sorted(failure.constraints or failure.ClassFiltered or ()):
         return Fault(
             kind=Kind.CONSTRAINT,
             text=f'No client matches group "{group}". Clients were filtered out by: {"; ".join(filtered)}.',

@@ -297,6 +297,11 @@ class Deployment(msgspec.Struct, frozen=True, gc=False):
     """The `JobModifyIndex` of the job version that it deploys."""
 
 
+UNMET_CONSTRAINTS = "no client meets the job's constraints"
+_CACHED_VERDICT = "computed class ineligible"
+"""The scheduler reports this in place of a constraint if it has already rejected a client of the same kind."""
+
+
 class PlacementFailure(msgspec.Struct, frozen=True, gc=False):
     """Why the scheduler found no client for a group."""
 
@@ -307,13 +312,32 @@ class PlacementFailure(msgspec.Struct, frozen=True, gc=False):
     QuotaExhausted: list[str] | None = None
 
     @property
+    def constraints(self) -> tuple[str, ...]:
+        """The constraints that Nomad names as having excluded a client."""
+        return tuple(sorted(name for name in self.ConstraintFiltered or () if name != _CACHED_VERDICT))
+
+    @property
+    def hides_constraints(self) -> bool:
+        """Whether constraints have excluded clients, but Nomad names none of them."""
+        return bool(self.ConstraintFiltered) and not self.constraints
+
+    def with_constraints(self, known: tuple[str, ...]) -> "PlacementFailure":
+        """Return the failure with the constraints that are *known* from another evaluation, if it hides its own."""
+        if not (known and self.hides_constraints):
+            return self
+        return msgspec.structs.replace(self, ConstraintFiltered=dict.fromkeys(known, 1))
+
+    @property
     def reason(self) -> str:
         """Nomad's reasons, without the counts of clients, which change."""
         reasons = [
             *(f"{dimension} exhausted" for dimension in sorted(self.DimensionExhausted or ())),
             *(f"quota limit {limit} reached" for limit in self.QuotaExhausted or ()),
-            *(f"constraint {constraint}" for constraint in sorted(self.ConstraintFiltered or ())),
-        ] or [f"class {name} filtered" for name in sorted(self.ClassFiltered or ())]
+            *(f"constraint {constraint}" for constraint in self.constraints),
+        ]
+        if self.hides_constraints:
+            reasons.append("the other clients do not meet the job's constraints" if reasons else UNMET_CONSTRAINTS)
+        reasons = reasons or [f"class {name} filtered" for name in sorted(self.ClassFiltered or ())]
         return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
 
 
@@ -331,6 +355,22 @@ class Evaluation(msgspec.Struct, frozen=True, gc=False):
     TriggeredBy: str = ""
     ID: str = ""
     WaitUntil: datetime | None = None
+
+
+def telling_evaluations(evaluations: list[Evaluation], job_index: int) -> list[Evaluation]:
+    """Return the evaluations that say why the job version with Raft index *job_index* is not placed, oldest first.
+
+    That is the last one. If it hides the constraints, the last one that names them comes before it.
+    """
+    done = sorted((each for each in evaluations if each.QueuedAllocations), key=lambda each: each.ModifyIndex)
+    if not done or not any(failure.hides_constraints for failure in (done[-1].FailedTGAllocs or {}).values()):
+        return done[-1:]
+    naming = []
+    for evaluation in done[:-1]:
+        failures = (evaluation.FailedTGAllocs or {}).values()
+        if evaluation.CreateIndex >= job_index and any(failure.constraints for failure in failures):
+            naming.append(evaluation)
+    return [*naming[-1:], done[-1]]
 
 
 class Payload(msgspec.Struct, frozen=True, gc=False, rename="pascal"):

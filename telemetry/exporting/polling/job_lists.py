@@ -27,6 +27,7 @@ from telemetry.nomad.job_bodies import (
     decode_job,
     decode_list,
     decode_versions,
+    telling_evaluations,
 )
 from telemetry.nomad.source import index_only
 
@@ -187,14 +188,14 @@ class JobLists:
             and not past_limit(stub)
         }
         self._explained = {key: index for key, index in self._explained.items() if queued.get(key) == index}
+        modified = {(stub.Namespace, stub.ID): stub.JobModifyIndex for stub in stubs}
         for key in [key for key in queued if key not in self._explained][:EXPLAINED_MAX]:
             evaluations: list[Evaluation] = []
             with self._alone(workload, key, now):
                 evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
             for each in evaluations:
                 self._show(each)
-            done = [each for each in evaluations if each.QueuedAllocations]
-            workload.take(sorted(done, key=lambda each: each.ModifyIndex)[-1:], now)
+            workload.take(telling_evaluations(evaluations, modified[key]), now)
             self._explained[key] = queued[key]
 
     def _jobs(self, workload: Workload, stubs: list[JobStub], now: float) -> Iterator[Job]:

@@ -41,6 +41,8 @@ class Placement(NamedTuple):
     """Whether the node pool may be empty. A system job may then run nowhere."""
     exhausted: tuple[str, ...] = ()
     """The resources that the last failed placement lacked."""
+    constraints: tuple[str, ...] = ()
+    """The constraints that an evaluation of the current job version has last named. A later one may hide them."""
 
 
 class Rollout(NamedTuple):
@@ -98,7 +100,7 @@ class Observations:
             self.catalog = self.catalog._replace(absent={})
         if version.index != self.versions.current.index:
             # Nomad tries every client again, unless the new version excludes it.
-            self.placement = self.placement._replace(failed_on=frozenset())
+            self.placement = self.placement._replace(failed_on=frozenset(), constraints=())
         if not spec.is_at_maximum:
             self.at_maximum_since = None
         elif self.at_maximum_since is None:
@@ -150,6 +152,9 @@ class Observations:
             return
         placement = self.placement._replace(queued=queued or 0, failure="", exhausted=())
         if failure is not None:
+            if failure.constraints and evaluation.CreateIndex >= self.versions.current.index:
+                placement = placement._replace(constraints=failure.constraints)
+            failure = failure.with_constraints(placement.constraints)
             placement = placement._replace(
                 failure=failure.reason or "no client fits", exhausted=tuple(sorted(failure.DimensionExhausted or ()))
             )
