@@ -47,6 +47,14 @@ _BOILERPLATE = re.compile(
     r"|^Failed to start container \w+: |^failed to launch command with executor: |^Template failed: (?=[a-z.]+\()"
     r"|\b(?:Get|Head|Put|Post) \"[^\"\\]*\": |(?<=\n\t)\* "
 )
+_HOST_AND_PORT = r"(?:[\d.]{7,15}|\[[\da-f:]{2,39}\])?:(?P<port>\d{1,5})"
+_BIND_ERRORS = (
+    re.compile(rf"\blisten (?:tcp|udp)[46]? {_HOST_AND_PORT}: bind(?=: )"),
+    re.compile(rf"\bBind for {_HOST_AND_PORT} failed(?=: )"),
+    re.compile(rf"\bfailed to bind (?:host )?port (?:for )?{_HOST_AND_PORT}(?::[\d.:]{{1,21}})?/(?:tcp|udp)(?=: )"),
+)
+"""How Go and Docker report an address that they cannot bind. Only its port passes."""
+_CANNOT_BIND = "cannot bind port"
 _TOKEN = re.compile(rf"(?P<quoted>{_QUOTED.pattern})|(?P<space>\s+)|[^\s\"`\[<{{]+|.", re.DOTALL)
 _PUNCTUATED = re.compile(r"(\(?)(.*?)([).,:;?]{0,3})", re.DOTALL)
 _DEPENDENCY = re.compile(r"((?:vault|kv|nomad|health|catalog)(?:\.[a-z]{1,10}){1,2})\(([^@|?)]*)\S*?\)?([:,]?)")
@@ -66,6 +74,8 @@ def quote(message: str, names: Collection[str] = ()) -> str:
     """Return the error in *message* without any value, or "" if no word is left. *names* are the job's own names."""
     text = _NESTED.sub(_unescaped, message[:_READ_MAX].strip())
     text = _without_values(_BOILERPLATE.sub("", text))
+    for bind_error in _BIND_ERRORS:
+        text = bind_error.sub(rf"{_CANNOT_BIND} \g<port>", text)
     text = _REPEATED_GAPS.sub(GAP, _filtered(text, names))
     clauses = [clause.strip(" .,;:") for clause in text.split(": ")]
     clauses = list(dict.fromkeys(clause for clause in clauses if re.search(r"\w", clause)))
@@ -116,7 +126,13 @@ def _word(token: str, previous: str, names: Collection[str]) -> str:
     opening, word, punctuation = parts.groups()
     is_ordinary = (_WORD.fullmatch(word) or _TERM.fullmatch(word)) and not _UNSPEAKABLE.search(word)
     is_number = previous.rstrip(":") in _BEFORE_NUMBER and re.fullmatch(r"\d{1,5}", word)
-    return token if not word or word in names or is_ordinary or is_number else f"{opening}{GAP}{punctuation}"
+    if not word or word in names or is_ordinary or is_number:
+        return token
+    program = word.rpartition("/")[2]
+    if previous == "fork/exec" and word.startswith("/") and program and program in names:
+        # The driver has looked the command up. The job file names the program, but not its directory.
+        return f"{opening}{GAP}/{program}{punctuation}"
+    return f"{opening}{GAP}{punctuation}"
 
 
 def _around_root(clauses: list[str]) -> list[str]:
@@ -136,6 +152,8 @@ def _around_root(clauses: list[str]) -> list[str]:
 def _is_wrapping(clause: str) -> bool:
     if clause == "Missing":
         return False  # The list of dependencies that follows is no error by itself.
+    if clause.startswith(_CANNOT_BIND):
+        return False  # The error that follows does not name the port.
     return _WRAPPING.search(clause) is not None or len(clause.split()) <= _WRAPPING_WORDS_MAX
 
 

@@ -267,3 +267,33 @@ def test_a_huge_message_gives_a_short_quote_at_once(part):
 
     assert len(text) <= QUOTE_LETTERS_MAX
     assert time.process_time() - began < 0.5
+
+
+@pytest.mark.parametrize(
+    ("message", "quoted"),
+    [
+        ("listen tcp :80: bind: permission denied", "cannot bind port 80: permission denied"),
+        ("listen udp6 [::1]:53: bind: address already in use", "cannot bind port 53: address already in use"),
+        ("failed to bind host port for 0.0.0.0:80:172.17.0.2:8080/tcp: in use", "cannot bind port 80: in use"),
+        ("dial tcp 10.0.0.5:4711: connection refused", "dial tcp …: connection refused"),
+        ('bad input "listen tcp :4711: bind: x"', "bad input …"),
+        ("bad token=listen tcp :4711: bind: denied", "bad …: bind: denied"),
+    ],
+)
+def test_only_a_bind_error_keeps_its_port(message, quoted):
+    assert quoted == quote(message)
+
+
+@pytest.mark.parametrize(
+    ("command", "path", "shown"),
+    [
+        ("/opt/shop/run", "/opt/shop/run", "/opt/shop/run"),
+        ("sleep", "/hunter2/bin/sleep", "…/sleep"),
+        ("sleep", "/usr/bin/hunter2", "…"),
+        ("/bin/sh --pin 4711", "/bin/sh --pin 4711", "…"),
+    ],
+)
+def test_a_path_passes_only_as_far_as_it_is_the_command(command, path, shown):
+    names = bodies.Task("app", Config={"command": command}).names
+
+    assert f"fork/exec {shown}: permission denied" == quote(f"fork/exec {path}: permission denied", names)
