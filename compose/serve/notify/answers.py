@@ -46,7 +46,7 @@ class Answers:
         """Return the incident for which *query* was signed; None if the link is forged or has expired."""
         with self._feed.lock:
             self._notified.forget_expired(self._feed.clock.wall())
-            return self._state(links.key_in(query, self._notified.secret)) if self._groups.signs_links else None
+            return self._state(links.key_in(query, self._notified.secret)) if self._groups.has_signed_links else None
 
     def of_key(self, key: str) -> IncidentState | None:
         """Return the incident with this *key*."""

@@ -69,7 +69,7 @@ class Groups:
     ) -> None:
         self.open = open_groups
         self.notified = notified
-        self.signs_links = True
+        self.has_signed_links = True
         self._outbox = outbox
         self._started_at = self._now = now
 
@@ -161,7 +161,7 @@ class Groups:
         """Return *notification* with its keys, and with its link signed."""
         keys = self._keys(group, last, notification)
         link = notification.link
-        if link and self.signs_links:
+        if link and self.has_signed_links:
             link = links.signed(link, keys[0], self.notified.secret)
         return replace(notification, keys=keys, link=link)
 

@@ -72,10 +72,10 @@ class Notifier:
         self._saved_at = feed.clock.monotonic()
         self._written_at = feed.clock.monotonic()
 
-    def follow(self, services: Sequence[NotifyService], *, signs_links: bool = True) -> None:
+    def follow(self, services: Sequence[NotifyService], *, has_signed_links: bool = True) -> None:
         """Notify *services* from now on."""
         with self._feed.lock:
-            self._groups.signs_links = signs_links
+            self._groups.has_signed_links = has_signed_links
             self.services = services
             self._backlog.follow([service.id for service in services], self._groups.open.values())
 

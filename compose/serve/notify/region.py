@@ -62,7 +62,9 @@ class RegionNotifications:
         with self._feed.lock:
             self._feed.outbox.messages = messages
         self.notifier.names_cluster = standalone.has_listed_servers
-        self.notifier.follow(standalone.services, signs_links=settings.serve is None or settings.serve.signed_links)
+        self.notifier.follow(
+            standalone.services, has_signed_links=settings.serve is None or settings.serve.signed_links
+        )
         for service in standalone.services:
             if service.id not in self._senders:
                 self._senders[service.id] = repeat_in_thread(

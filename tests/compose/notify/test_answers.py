@@ -259,7 +259,7 @@ def test_a_signature_fits_only_its_own_link_and_its_own_serve(world):
 def test_the_setting_turns_off_new_and_old_links(world):
     [page] = world.down("db").wait(10).phone.got
 
-    world.notifier.follow(world.services, signs_links=False)
+    world.notifier.follow(world.services, has_signed_links=False)
 
     assert linked(world, page) is None
     assert "signature" not in world.down("shop").wait(10).phone.got[-1].link

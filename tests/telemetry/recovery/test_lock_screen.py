@@ -11,7 +11,7 @@ from tests.telemetry.recovery.world import Delivery, living
 
 SHOWN = {
     "NomadQuorumLost": ("CRITICAL: Quorum lost: 2 of 3 servers are", "server-1"),
-    "NomadNoLeader": ("CRITICAL: No leader", "has no leader"),
+    "NomadNoLeader": ("CRITICAL: No leader", "cannot elect a leader"),
     "NomadTwoLeaders": ("CRITICAL: Two leaders: server-1, server-3", "Servers that act as leader"),
     "NomadServerDown": ("WARNING: Server server-3 is down", "refuses connections"),
     "NomadQuorumAtRisk": ("WARNING: Quorum at risk: server server-3", "refuses connections"),
@@ -20,8 +20,8 @@ SHOWN = {
     "NomadKeyringBroken": ("CRITICAL: Server server-3 is missing a root", "no such key"),
     "NomadEvalBrokerPaused": ("WARNING: Nomad schedules nothing", "PauseEvalBroker"),
     "NomadZoneDown": ("CRITICAL: Zone c is down", "Servers that do not answer: server-3"),
-    "NomadManyClientsDown": ("CRITICAL: Many clients are down", "Nomad lost 3 of 6 clients"),
-    "NomadClientDown": ("WARNING: Client web is down", "client"),
+    "NomadManyClientsDown": ("CRITICAL: Many clients are down", "Clients web-0, web-1 and web-2 are lost"),
+    "NomadClientDown": ("WARNING: Client web is down", "it times out"),
     "NomadDrainStuck": ("WARNING: The drain of web is stuck", "Allocations left on the client: web.g[0]"),
     "NomadDriverUnhealthy": ("WARNING: Driver docker fails on web", "No answer"),
     "NomadCsiUnhealthy": ("WARNING: CSI plugin web is unhealthy", "Unhealthy or missing nodes: 2"),
