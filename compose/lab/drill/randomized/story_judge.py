@@ -10,7 +10,6 @@ from compose.lab.drill.randomized.record import (
     CLIENTS,
     OPERATORS,
     OWNERS,
-    REGISTRY,
     TEAM,
     VARIABLE,
     ZONES,
@@ -35,9 +34,8 @@ _EARLY_UPDATES = 2
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
 _DURATION = re.compile(r"Lasted|It lasted|down for")
 _IN_NOMADS_WORDS = {
-    Cascade.REGISTRY: re.escape(REGISTRY),
     Cascade.VAULT: r"(?i)vault",
-    Cascade.PREEMPTION: r"(?i)preempted",
+    Cascade.PREEMPTION: r"preempted|higher priority took its place",
     Cascade.CONSUL: r"(?i)consul|kv\.block",
     Cascade.NO_ROOM: r"memory exhausted",
     Cascade.VARIABLE: f"Variable {re.escape(VARIABLE)} was changed",
@@ -139,6 +137,8 @@ class _Case:
         shown = words(self._first.text) if self._cascade is Cascade.WAVE else _on_a_lock_screen(self._first)
         if self._cascade in _IN_NOMADS_WORDS and re.search(_IN_NOMADS_WORDS[self._cascade], shown):
             return True
+        if self._cascade is Cascade.CLIENTS:
+            culprits.append(f"clients: {self._act.target.replace(' and ', ', ')}.")  # Before they have been probed.
         if self._cascade is Cascade.DEPENDENCY:
             culprits = [f": {self._act.target.removeprefix('default/')} is down, and"]
         return any(form in shown for each in culprits for form in _with_short_form(each))
@@ -167,7 +167,8 @@ class _Case:
         messages = [message for thread in self._threads for message in thread]
         for job in self._record.jobs:
             starts = [start for start, _ in _outages(self._record, job.key) if self._act.began <= start < self._end]
-            if starts and not any(is_about(message, job.key) for message in messages):
+            is_named_as_cause = job.key == self._act.target and self.is_right
+            if starts and not is_named_as_cause and not any(is_about(message, job.key) for message in messages):
                 yield f"{job.key} was down, and no message names it"
             if starts and job.team == TEAM and self._is_kept_from_owners(job.key):
                 yield f"the owners of {job.key} got no page"
