@@ -84,7 +84,9 @@ class CauseKind(Enum):
     DRIVER = CauseDefinition(
         "Driver {} is unhealthy", is_outside_the_job=True, has_own_alert=True, step="Check {} on the job's clients."
     )
-    REGISTRY = CauseDefinition("Images cannot be pulled from {}", step="Check that the clients can pull from {}.")
+    REGISTRY = CauseDefinition(
+        "Images cannot be pulled from {}", restates_error=True, step="Check that the clients can pull from {}."
+    )
     VAULT = CauseDefinition(
         "Tasks get no secrets from Vault",
         restates_error=True,

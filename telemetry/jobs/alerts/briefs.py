@@ -26,6 +26,15 @@ def _with_changes(version: BadVersion) -> str:
     return f"Version {version.number} changed {listed}, and has never worked."
 
 
+def _is_restated(cause: Cause, errors: Sequence[str]) -> bool:
+    """Return whether Nomad's own *errors* say as much as *cause*. A registry's bare HTTP status does not."""
+    if cause.kind is CauseKind.REGISTRY and not any(
+        word in error for error in errors for word in ("pull", "docker auth")
+    ):
+        return False
+    return cause.definition.restates_error and bool(errors) and not cause.through
+
+
 def brief_of(
     sentences: Sequence[Sentence], cause: Cause | None, version: BadVersion | None, namespace: str, *, may_revert: bool
 ) -> Brief:
@@ -35,7 +44,7 @@ def brief_of(
     statements = [sentence for sentence in sentences if isinstance(sentence, Statement)]
     first_line = [statement.short for statement in statements]
     evidence = [sentence for sentence in sentences if sentence and isinstance(sentence, str)]
-    if cause and (cause.through or not cause.definition.restates_error or not statements):
+    if cause and not _is_restated(cause, first_line):
         first_line.insert(0, short_sentence(cause, namespace))
     if not first_line and evidence:
         first_line.append(evidence.pop(0))

@@ -10,6 +10,7 @@ from compose.lab.drill.randomized.record import (
     CLIENTS,
     OPERATORS,
     OWNERS,
+    REGISTRY,
     TEAM,
     VARIABLE,
     ZONES,
@@ -34,6 +35,7 @@ _EARLY_UPDATES = 2
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
 _DURATION = re.compile(r"Lasted|It lasted|down for")
 _IN_NOMADS_WORDS = {
+    Cascade.REGISTRY: re.escape(REGISTRY),
     Cascade.VAULT: r"(?i)vault",
     Cascade.PREEMPTION: r"preempted|higher priority took its place",
     Cascade.CONSUL: r"(?i)consul|kv\.block",
