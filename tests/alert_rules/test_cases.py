@@ -4,7 +4,7 @@ import pytest
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
-from alert_rules.choices.settings import Severity
+from alert_rules.model.spec import OUTAGE
 from alert_rules.queries.parsing import parse
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
@@ -20,7 +20,6 @@ CASES = cases()
 TRIALS = case_trials()
 RULES = rule_set(settings()).alerts
 ALERTS = [rule.alert for rule in RULES if rule.alert != WATCHDOG]
-PAGES = {rule.alert for rule in RULES if rule.severity is Severity.CRITICAL}
 DEAD = Case(
     alert="NomadClientDown",
     name="dead",
@@ -38,8 +37,8 @@ def firing(instance="c1", cluster="demo", region="global", severity="warning"):
 
 
 def tier(trial):
-    """Return the marks of *trial*: it is slow unless it is about a page."""
-    return () if trial.subjects & PAGES else pytest.mark.slow
+    """Return the marks of *trial*: it is slow unless it is about the loss of the quorum or the leader."""
+    return () if trial.subjects & set(OUTAGE) else pytest.mark.slow
 
 
 @needs_promtool

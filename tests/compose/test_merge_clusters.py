@@ -18,6 +18,8 @@ from compose.install.builder.merged import faithful
 from compose.install.builder.records import with_records
 from compose.settings.file import parse_settings
 
+pytestmark = pytest.mark.slow
+
 PRODUCTION = """
 - name: production
   regions:
@@ -132,7 +134,6 @@ def one_server(host, more=""):
     return f"cluster: nomad\nservers: [{{name: s, address: '{host}:4646'{more}}}]\n"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("has_records", "more"),
     [

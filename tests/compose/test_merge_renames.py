@@ -11,6 +11,8 @@ from compose.install.builder.merged import ALERTMANAGER, faithful
 from compose.settings.file import parse_settings
 from tests.releases.test_open_pages import SERVE, THEIRS, TWO, groups, load
 
+pytestmark = pytest.mark.slow
+
 PAGE = {"alertname": "NomadJobDown", "severity": "critical", "region": "eu", "exported_job": "web"}
 
 

@@ -9,6 +9,8 @@ from telemetry.exporting.polling.job_lists import JobLists
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import living
 
+pytestmark = pytest.mark.slow
+
 MANY = SINGLE_JOBS_MAX + 5
 
 

@@ -16,6 +16,8 @@ from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
 
+pytestmark = pytest.mark.slow
+
 FIRST_SEED = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
 SEEDS = (
     5,
@@ -125,7 +127,6 @@ def stored(past, service, kind):
         return Spans(database.execute(query, (service.job.name, kind)))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_outage_has_its_true_down_time(tmp_path, seed):
     with recording(tmp_path, seed) as past:

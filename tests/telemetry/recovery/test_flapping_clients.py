@@ -6,6 +6,8 @@ import pytest
 
 from tests.telemetry.recovery.world import living
 
+pytestmark = pytest.mark.slow
+
 FLAPPING = {"alert": "NomadClientFlapping"}
 
 

@@ -9,6 +9,8 @@ from tests.telemetry.recovery.commands import why
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import living
 
+pytestmark = pytest.mark.slow
+
 SIX_HOURS = 6 * 3_600 * 10**9
 RESCHEDULES = {"ReschedulePolicy": {"Unlimited": True}}
 NO_RESCHEDULE = {"ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}

@@ -5,6 +5,8 @@ import pytest
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def test_collecting_the_allocation_of_a_failed_deployment_opens_no_second_warning():
     world = World(1)

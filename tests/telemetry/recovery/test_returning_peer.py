@@ -6,6 +6,8 @@ from telemetry.alerting.alerts import JOB_DOWN
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.world import living
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("reads_peer", [True, False], ids=["with the peer's state", "after a timeout"])
 @pytest.mark.parametrize("seconds", [5, 25, 45, 60])

@@ -6,6 +6,8 @@ from tests.places import PLACE
 from tests.telemetry.recovery.jobs import Job, never
 from tests.telemetry.recovery.world import living
 
+pytestmark = pytest.mark.slow
+
 STALE = {"alert": "NomadServiceInstanceStale"}
 COMMANDS = {"nomad": "-namespace shop web {}` removes", "consul": "`consul services deregister -id={}` removes"}
 each_provider = pytest.mark.parametrize("provider", COMMANDS)

@@ -9,6 +9,8 @@ from tests.telemetry.recovery.commands import ok_to_stop
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.world import World
 
+pytestmark = pytest.mark.slow
+
 PROVIDERS = ("", "nomad", "consul")
 
 

@@ -22,7 +22,7 @@ def _no_log(caplog):
     caplog.set_level(logging.CRITICAL)
 
 
-@pytest.mark.parametrize("seed", quick_first(range(4), 2))
+@pytest.mark.parametrize("seed", quick_first(range(4), 1))
 def test_the_person_gets_every_page_and_no_false_resolved(seed):
     assert tell(seed).outages_to_report >= 5
 

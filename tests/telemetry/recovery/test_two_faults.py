@@ -6,6 +6,8 @@ from tests.telemetry.recovery.jobs import Job, always
 from tests.telemetry.recovery.region import DAY
 from tests.telemetry.recovery.world import World
 
+pytestmark = pytest.mark.slow
+
 UNKNOWN, SIDECAR = "NomadJobAllocationsUnknown", "NomadJobSidecarDown"
 
 

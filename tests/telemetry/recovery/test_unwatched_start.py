@@ -8,6 +8,8 @@ from telemetry.history.availability import AvailabilityState
 from tests.telemetry.recovery.jobs import always, never
 from tests.telemetry.recovery.test_availability import SLACK, near, recording
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def past(tmp_path):
