@@ -20,6 +20,7 @@ from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
+from tests.compose.notify.world import World
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 JOB = "/job?namespace=default&job=db"
@@ -126,6 +127,21 @@ def test_the_password_silences_only_through_a_form_of_our_own_page(start):
     assert "Silenced: job default/db" in requests.get(serve.url, timeout=10).text
 
 
+@pytest.mark.parametrize("has_relapse", [False, True])
+def test_a_link_does_not_end_with_its_recovery_if_the_job_has_failed_again(start, monkeypatch, has_relapse):
+    serve = start()
+    world = World().down("db").wait(10).up("db").wait(60)
+    if has_relapse:
+        world.down("db").wait(10)
+    monkeypatch.setattr(serve.watched.delivery.notifier, "answers", world.notifier.answers)
+    query = world.phone.got[0].link.partition("?")[2].replace("cluster=demo", "cluster=c")
+
+    page = requests.get(f"{serve.url}/incident?{query}", timeout=10).text
+
+    assert "db works again" in page
+    assert (has_relapse, not has_relapse) == ("It has failed again" in page, "card resolved" in page)
+
+
 def test_with_alertmanager_the_command_asks_for_the_settings(start):
     result = start(is_standalone=False).run("--job", "db", "--for", "1h")
 
@@ -141,7 +157,7 @@ def test_the_agents_page_lists_each_change_of_leader_once(start):
 
     page = requests.get(f"{serve.url}/agents", timeout=10).text
 
-    assert ["s2 became the leader", "No leader", "s1 led when this list began"] == re.findall(
+    assert ["s2 became the leader", "No leader", "s1 was the first leader that Outrider saw"] == re.findall(
         r"</time><td>([\w ]+)", page
     )
 

@@ -152,7 +152,7 @@ def test_the_user_of_serve_silences_a_job_without_a_token(scene):
 
 
 def test_a_silence_of_a_mistyped_agent_is_refused_and_another_one_ends(scene):
-    assert "did you mean nuc" in scene.silence("nux", "--for", "1h").stderr
+    assert "Did you mean nuc" in scene.silence("nux", "--for", "1h").stderr
 
     [silence_id] = re.findall(r"id (\w+);", scene.silence("--region", "global", "--for", "1h").stdout)
 

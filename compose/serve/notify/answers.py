@@ -25,7 +25,10 @@ class NotAnswered(Exception):
 
 
 class IncidentState(NamedTuple):
-    """A notified incident as it is now. *quiet_until* is 0 unless silences cover all its open *records*."""
+    """A notified incident as it is now. *quiet_until* is 0 unless silences cover all its open *records*.
+
+    After its end, *records* are those of a relapse, which a silence may have kept from the person.
+    """
 
     key: str
     notified: NotifiedIncident
@@ -129,7 +132,11 @@ class Answers:
         notified = self._notified.incidents.get(key)
         if notified is None:
             return None
-        entries = [entry for entry in self._groups.entries_of(key) if not entry.record.ended_at]
+        entries = self._groups.entries_of(key)
+        if notified.end:
+            faults = set(notified.faults)
+            entries = [entry for entry in self._feed.outbox.entries.values() if fault_of(entry.record) in faults]
+        entries = [entry for entry in entries if not entry.record.ended_at]
         quiet_until = min(map(self._groups.quiet_until, entries), default=0.0)
         return IncidentState(key, replace(notified), [entry.record for entry in entries], quiet_until)
 

@@ -17,7 +17,7 @@ from compose.serve.notify import links, reminders, texts
 from compose.serve.notify.notifications import Notification, NotificationState, NotifiedIncident
 from compose.serve.notify.notified import NotifiedIncidents
 from compose.serve.notify.reminders import Reminder
-from compose.serve.notify.silences import SilenceKind
+from compose.serve.notify.silences import SilenceKind, fault_of
 from compose.serve.outbox.entries import OutboxEntry
 from compose.serve.outbox.message import began_at
 from compose.serve.outbox.outbox import Outbox
@@ -179,6 +179,7 @@ class Groups:
         """Record what *notification* tells. Nobody has acknowledged what *is_news*."""
         since = min((began_at(entry.record) for entry in change.firing), default=notification.at)
         incident = self.notified.note(notification, since)
+        incident.faults = tuple(sorted({*incident.faults, *(fault_of(entry.record) for entry in change.firing)}))
         if is_news:
             incident.acknowledged_at, incident.acknowledged_by = 0.0, ""
         if notification.is_loud or not change.is_page:

@@ -74,6 +74,8 @@ class NotifiedIncident(msgspec.Struct, kw_only=True, omit_defaults=True):
     told: Notification
     """The last message while it was open, without its list of alerts."""
     end: Notification | None = None
+    faults: tuple[tuple[str, ...], ...] = ()
+    """The `fault_of` each alert that it has had."""
     opened_at: float
     reminded_at: float
     """When the wait for its next repeat began."""

@@ -12,7 +12,7 @@ def headline(view: RegionView) -> str:
     if view.is_dark:
         return "No server answers"
     records = [record for row in view.open_rows for record in row.whole.records if not record.ended_at]
-    down = {record.job for record in records if record.alert == JOB_DOWN.name}
+    down = {record.job for record in records if record.alert == JOB_DOWN.name and not view.works_again([record])}
     if down:
         return f"{len(down)} of {counted(max(len(down), _job_count(view)), 'job')} {'is' if len(down) == 1 else 'are'} down"
     if view.open_rows:
@@ -21,7 +21,7 @@ def headline(view: RegionView) -> str:
         return "The state of the jobs is hidden"
     if view.problems:
         return "Outrider cannot see everything"
-    return f"No incident{' that your token may read' * view.is_signed_in} is open"
+    return f"No incident{'' if view.rights.is_management() else ' that you may read'} is open"
 
 
 def servers_line(view: RegionView) -> str:

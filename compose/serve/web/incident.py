@@ -124,8 +124,15 @@ class IncidentView:
     @property
     def seconds(self) -> float:
         """How long the trouble has lasted."""
-        end = (self.incident and self.incident.ended_at) or self._view.now
+        end = self._view.now
+        if self.incident and self.incident.ended_at:
+            end = max(record.brief.recovered_at or record.ended_at for record in self._records)
         return end - min(map(began_at, self._records), default=end)
+
+    @property
+    def is_down_again(self) -> bool:
+        """Whether a job of the ended incident has a new page."""
+        return any(record.ended_at and record.job in self._down for record in self._records)
 
     @property
     def leading_jobs(self) -> tuple[Subject, ...]:

@@ -98,11 +98,11 @@ class Silencing:
     def silence_job(self, job: Subject, seconds: float) -> tuple[LocalSilence, list[str]]:
         """Return a new silence of *job*, and notes for the person. Raises Refused."""
         silence = self._new(SilenceKind.JOB, job, seconds, f"the jobs of namespace {job[0][:_TEXT_LETTERS_MAX]}")
-        notes = ["The outages that it causes are silenced too, unless its client is lost or drained."]
+        notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
         workload = self.view.region_state.workload
         if workload is None or job not in workload.submitted():
-            notes.append(
-                "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
+            notes.insert(
+                0, "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
             )
         return silence, notes
 
@@ -165,10 +165,10 @@ class Silencing:
         if found:
             raise Refused(HTTPStatus.BAD_REQUEST, f"{word!r} can mean {', '.join(found)}; give one name")
         word = word[:_TEXT_LETTERS_MAX]
-        hint = "".join(f"did you mean {near}? " for near in get_close_matches(word, agents, n=1))
+        hint = "".join(f"Did you mean {near}? " for near in get_close_matches(word, agents, n=1))
         if self.view.clients is None:
             hint += "Nomad's list of clients cannot be read now. "
-        text = f"there is no server or client {word!r}; {hint}If it is a job, write `--job {shell_word(word)}`"
+        text = f"there is no server or client {word!r}. {hint}If it is a job, write `--job {shell_word(word)}`"
         raise Refused(HTTPStatus.NOT_FOUND, text)
 
     def _agents(self) -> Iterator[tuple[str, AgentNames]]:

@@ -22,7 +22,7 @@ from compose.serve.service import WatchedRegions
 from compose.serve.web.lazy import lazy
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.visitors import Rights
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.cluster.quorum_texts import LastSeen, need, state
@@ -227,6 +227,16 @@ class RegionView:
         if state is None:
             return "not sent"
         return "acknowledged" if state.notified.acknowledged_at else "not acknowledged"
+
+    def works_again(self, records: Sequence[AlertRecord]) -> bool:
+        """Return whether *records* are open only because their jobs flap and must stay healthy for a while."""
+        workload = self.region_state.workload
+        pages = [record for record in records if not record.ended_at]
+        if workload is None or not pages:
+            return False
+        return all(
+            each.alert == JOB_DOWN.name and each.is_flapping and not workload.is_down(each.job) for each in pages
+        )
 
     def job_quiet_until(self, job: Subject) -> float:
         """Return until when all open alerts of *job* are silenced; 0 if one is not, or if it has none."""

@@ -220,6 +220,17 @@ def test_quiet_for_an_hour_covers_a_relapse_but_no_other_job(world):
     ] == titles(world)
 
 
+def test_the_link_of_an_ended_incident_knows_of_a_relapse_that_was_kept_quiet(world):
+    [page] = world.down("db").wait(10).phone.got
+    world.notifier.answers.quiet(linked(world).key, "ada")
+    assert [] == linked(world.up("db").wait(60).down("shop").wait(10), page).records
+
+    state = linked(world.down("db").wait(10), page)
+
+    assert [("default", "db")] == [record.job for record in state.records]
+    assert state.quiet_until > world.now
+
+
 def test_quiet_on_a_warning_hides_no_page_of_its_incident(world):
     finds(world, alerts.CLIENT_DOWN, "c1", cause=Cause(CauseKind.CLIENTS, "c1")).wait(60)
     world.notifier.answers.quiet(linked(world).key, "ada")
