@@ -223,7 +223,11 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
     world.phone.refuses = False
     world.up(*"abcdef").wait(150)
 
-    chat, phone = ([(each.keys, each.at) for each in service.got] for service in (world.chat, world.phone))
+    # A service that still lacks a page gets no repeat of it.
+    chat, phone = (
+        [(each.keys, each.at) for each in service.got if "Nobody has acknowledged it." not in " ".join(each.lines)]
+        for service in (world.chat, world.phone)
+    )
     assert by_incident(chat) == [message for message, _ in groupby(by_incident(phone))]
     assert len(phone) - len(chat) <= kills
     assert set() == still_firing(world.chat.got)

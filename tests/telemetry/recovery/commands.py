@@ -29,7 +29,7 @@ def why(job, consul=CONSUL_SETTINGS, serve=None):
     history = None
     if serve is not None:
         answer = replace(noted(), groups=serve.region_state.workload.stored_of(job.key))
-        history = SimpleNamespace(is_named=True, url="", read=lambda *_: answer)
+        history = SimpleNamespace(is_named=True, how_to_name=str, url="", read=lambda *_: answer)
     reader = Gatherer(Reader(_api(job.region)), history, job.region.wall, ConsulRead(consul).health)
     return explain(reader.evidence(*job.key), PLACE)
 
