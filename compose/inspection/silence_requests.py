@@ -7,7 +7,7 @@ import msgspec
 
 PATH = "/silences"
 KEY_FILE = "local.key"
-"""In the state folder. Whoever can read it may silence. A port cannot show that, because a proxy is local too."""
+"""In the state folder. Reading it proves that a caller is local. An address does not, because a proxy is local too."""
 PROOF = "proof"
 PROOF_SECONDS = 300.0
 

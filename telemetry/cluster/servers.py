@@ -293,7 +293,12 @@ class ServerEvaluator:
         """Return the sources that show a fault which the leader probes do not show."""
         is_unexplained = not self.quorum.having(Answer.NO_LEADER, *GONE) and not self._stuck
         is_stuck = bool(self._stuck & self.quorum.answers.keys())
-        return AlertEvidence((_AUTOPILOT,) * (is_unexplained and evidence.autopilot is not None) + (_RAFT,) * is_stuck)
+        sources = []
+        if is_unexplained and evidence.autopilot is not None:
+            sources.append(_AUTOPILOT)
+        if is_stuck:
+            sources.append(_RAFT)
+        return AlertEvidence(tuple(sources))
 
     def _cleared(self, alert: AlertDefinition, evidence: ServerEvidence) -> list[Result]:
         """Clear *alert* if the sources that showed its fault have been read, and every missing server is accounted for."""

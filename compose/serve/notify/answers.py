@@ -118,7 +118,7 @@ class Answers:
         self._store()
 
     def silences(self) -> list[LocalSilence]:
-        """Return the active silences, the one that ends first at the front."""
+        """Return the active silences, sorted by their end."""
         with self._feed.lock:
             return sorted(self._notified.active(self._feed.clock.wall()), key=lambda silence: silence.ends_at)
 

@@ -1,4 +1,4 @@
-"""What a person is told about one record, or about a shared incident. Each way of sending prints these fields. Pure."""
+"""The message about one record, or about a shared incident. Each way of sending prints these fields. Pure."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -50,7 +50,7 @@ class Messages:
         self._shown_place = _shown_place(settings, cluster, region)
 
     def message(self, record: AlertRecord, place: Place, instance: str) -> Message:
-        """Return what a person is told about *record*."""
+        """Return the message about *record*."""
         brief = record.brief
         advice = record.advice(place)
         description = self._description(record.alert, place)

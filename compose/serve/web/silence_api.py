@@ -81,7 +81,8 @@ def _done(service: WatchedRegions, asked: SilenceRequest, regions: list[Silencin
     if asked.action is SilenceAction.LIST:
         listed = [region.listed(silence) for region in regions for silence in region.active]
         is_partial = any(len(region.active) < len(region.answers.silences()) for region in regions)
-        return SilenceAnswer(silences=listed, notes=["Silences that you may not read are left out."] * is_partial)
+        notes = ["Silences that you may not read are left out."] if is_partial else []
+        return SilenceAnswer(silences=listed, notes=notes)
     if asked.action is SilenceAction.END:
         return _end(asked.id, regions)
     if len(regions) != 1:

@@ -58,7 +58,7 @@ class Silencing:
         """Return *silence* in words."""
         subjects = {
             SilenceKind.JOB: f"job {'/'.join(silence.subject)}",
-            SilenceKind.AGENT: "".join(silence.subject) + ", and the risk to the quorum" * silence.with_risk,
+            SilenceKind.AGENT: "".join(silence.subject) + (", and the risk to the quorum" if silence.with_risk else ""),
             SilenceKind.REGION: f"the warnings of region {self.view.region}",
             SilenceKind.INCIDENT: f'the incident "{silence.comment}"',
         }
