@@ -179,6 +179,9 @@ class Reader:
             down = [job for job in down if self._down(job, message.at)] or down[: parts.alert == JOB_DOWN]
         announced = [job for job in self._jobs if groups_named(parts.subjects, job)]
         self._update(thread, message, down, announced, is_firing=not is_end(message))
+        # A zone or a client can be reported before any of its jobs has failed.
+        if parts.alert == JOB_DOWN and not thread.named:
+            self.nameless.append(message)
 
     def _named(self, text: str) -> list[Job]:
         return [job for job in self._jobs if names(text, job.key)]
@@ -195,6 +198,8 @@ class Reader:
         # "Affected", "Down" and "New" announce a job. A job that only "Over" names was never announced.
         announced = "\n".join(line for line in text.splitlines() if not line.lstrip("*").startswith("Over:"))
         self._update(thread, message, down, self._named(announced), is_firing=is_firing)
+        if not thread.named:
+            self.nameless.append(message)
 
     def _update(
         self, thread: Thread, message: Message, down: Sequence[Job], announced: Sequence[Job], *, is_firing: bool
@@ -207,8 +212,6 @@ class Reader:
             groups = [group for group in self._down(job, message.at) if (JOB_DOWN, job.key, group) not in self._firing]
             for group in groups or self._down(job, message.at) or [job.groups[0].name]:
                 thread.pages[JOB_DOWN, job.key, group] = Page(JOB_DOWN, job.key, group, message, is_listed=True)
-        if not thread.named:
-            self.nameless.append(message)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
         """Open or close the pages for *keys*. Keep a page open if *message* resolves only an earlier incident."""
