@@ -99,7 +99,10 @@ class Mirror:
         posts = []
         for fingerprint, entry, role in bodies.roles(outbox, now, lambda entry: bodies.is_private(entry, thresholds)):
             is_false_end = not entry.is_firing and (outbox.is_open(entry.record.key) or entry.incident in hollow)
-            if not is_false_end and fingerprint not in doubtful and self._lacks(fingerprint, entry, role, now):
+            has_better = outbox.is_left_to_peer(entry) and entry.holders.get(self.url) == self.started_at
+            if is_false_end or has_better or fingerprint in doubtful:
+                continue
+            if self._lacks(fingerprint, entry, role, now):
                 posts.append(Post(fingerprint, replace(entry), role))
         return sorted(posts, key=lambda post: bodies.order(post.entry))
 

@@ -45,6 +45,7 @@ class Outbox:
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
+        self._only_adopted: set[RecordKey] = set()
         self._down_jobs: set[Subject] = set()
         self._signed_by_peers: dict[RecordKey, Signature] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
@@ -158,6 +159,10 @@ class Outbox:
         """Return whether this process or a peer has an open record with *key*, or its group is interrupted."""
         return key in self._open
 
+    def is_left_to_peer(self, entry: OutboxEntry) -> bool:
+        """Return whether only a peer's stamp tells of this young *entry*. A stamp lacks parts of the message."""
+        return entry.record.key in self._only_adopted
+
     def mute(self, entries: Iterable[OutboxEntry], jobs: Collection[Subject]) -> None:
         """Note what the silences of `--notify` hide. A silenced job may have no entry yet."""
         self._muted = {fingerprint_of(entry.labels) for entry in entries}
@@ -212,6 +217,7 @@ class Outbox:
     ) -> list[AlertRecord]:
         """Give each open entry its latest record. Return the records that the alert store lacks."""
         missing = []
+        self._only_adopted = set()
         for entry in self.entries.values():
             if entry.record.ended_at:
                 continue
@@ -222,6 +228,8 @@ class Outbox:
                 entry.record = latest
             elif abs(now - entry.record.opened_at) > PEER_SECONDS:
                 missing.append(entry.record)
+            else:
+                self._only_adopted.add(key)
         return missing
 
     def _add_uncovered(self, opened: Mapping[RecordKey, AlertRecord]) -> None:
