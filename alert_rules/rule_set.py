@@ -10,16 +10,16 @@ from alert_rules import direct
 from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
 from alert_rules.choices.backend import Kind
-from alert_rules.choices.settings import Choice, RuleSettings, Severity, Times
-from alert_rules.model import budget, unknown
+from alert_rules.choices.settings import Choice, Links, RuleSettings, Severity, Times
+from alert_rules.model import budget
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.rule_types import AlertRule, Latch, Part, RecordingRule, RuleError
+from alert_rules.model.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec
+from alert_rules.queries.dialect import Dialect
 from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
-from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.relay import rules as relay
@@ -78,8 +78,9 @@ def _interval_seconds(group: Group, settings: RuleSettings) -> float:
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
-    recording = list(recording_rules(settings))
+    recording = _widened(recording_rules(settings), budget.range_seconds(settings.times), settings)
     if not settings.is_direct:
+        recording = relay.with_steps(recording, settings)
         recording += relay.open_steps([spec for spec in SPECS if not spec.special.needs_direct], settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
@@ -87,18 +88,22 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         hold = _hold_seconds(spec, alerts, on_time, settings)
         steps, rule = rules_of(spec, settings, hold)
         recording += steps
-        rule = on_time[spec.alert] = _kept(rule, _outlasting_seconds(spec))
+        rule = on_time[spec.alert] = _kept(rule, _keep_firing_seconds(spec, settings.times))
         if settings.needs_verdicts:
             alerts[spec.alert] = _slowed(spec, rule, recording, settings)
         else:
             late = _crossings(rule, recording) if spec.special.waits_for_other_groups else 0
             alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=late))
-    if settings.needs_verdicts:
-        recording = [
-            replace(each, expr=widened(each.expr, budget.window_seconds(settings.times))) for each in recording
-        ]
-    promised = (_latched(_as_served(rule, alerts, settings), settings) for rule in alerts.values())
+    if not settings.is_direct:
+        recording = _widened(recording, budget.window_seconds(settings.times), settings)
+    promised = (_as_served(rule, alerts, settings) for rule in alerts.values())
     return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.plain_rule(settings, 0.0)))
+
+
+def _widened(rules: list[RecordingRule], seconds: float, settings: RuleSettings) -> list[RecordingRule]:
+    if not settings.needs_verdicts:
+        return rules
+    return [replace(each, expr=widened(each.expr, seconds)) for each in rules]
 
 
 def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
@@ -106,7 +111,7 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
     if spec.judged is None:
         return [], spec.plain_rule(settings, hold_seconds)
     if settings.is_direct or spec.special.needs_direct:
-        return direct.rules_of(spec, settings, hold_seconds)
+        return [], direct.rule_of(spec, settings, hold_seconds)
     return relay.rules_of(spec, settings, hold_seconds)
 
 
@@ -153,7 +158,7 @@ def _as_served(rule: AlertRule, alerts: dict[str, AlertRule], settings: RuleSett
         hold = max(hold, _least_direct_hold(spec, alerts, settings))
     skips = spec.judged is not None and spec.judged.skips_group_wait
     # Other rulers may show a recorded series only to the next evaluation.
-    onset = spec.onset_with(settings, has_serve=True).plus(evaluations=settings.backend.kind is not Kind.PROMETHEUS)
+    onset = spec.onset_in(settings).plus(evaluations=settings.backend.kind is not Kind.PROMETHEUS)
     return replace(rule, onset=onset, hold_seconds=hold, skips_group_wait=skips)
 
 
@@ -172,42 +177,26 @@ def _outlasting_seconds(spec: AlertSpec) -> float:
     return KEPT_SECONDS * (3 if consequences.keys() & consequences[spec.alert] else 2)
 
 
+def _keep_firing_seconds(spec: AlertSpec, times: Times) -> float:
+    """Return the least `keep_firing_for` of an alert. It outlasts both a worse fault and the alerts that it inhibits."""
+    outlasting = _outlasting_seconds(spec)
+    if hidden := spec.hidden_by.keep_firing_seconds(times) if spec.hidden_by else 0.0:
+        return hidden + outlasting
+    return outlasting
+
+
 def _kept(rule: AlertRule, seconds: float) -> AlertRule:
     return replace(rule, keep_firing_seconds=max(rule.keep_firing_seconds, seconds))
-
-
-def _latched(rule: AlertRule, settings: RuleSettings) -> AlertRule:
-    """Return *rule* so that it keeps firing in the states of its `unknown_while`."""
-    spec = BY_NAME[rule.alert]
-    if not spec.unknown_while:
-        return rule
-    times = settings.times
-    name = f"result:{rule.alert}"
-    series = f"outrider:{name}"
-    # A recorded series can change this much later than the evidence.
-    late_seconds = 2 * (times.scrape_interval_seconds + times.evaluation_interval_seconds)
-    if any(state.is_late for state in spec.unknown_while):
-        rule = _kept(rule, late_seconds)
-    kept = unknown.kept(series, spec.unknown_while, for_seconds=rule.for_seconds, late_seconds=late_seconds)
-    kept = spec.filled(kept, settings)
-    if settings.needs_verdicts:
-        kept = widened(kept, budget.window_seconds(times))
-    age_seconds = budget.window_seconds(times) + 2 * _interval_seconds(rule.group, settings)
-    latch = Latch(
-        name=name,
-        kept=kept,
-        read=current(series, format_duration(age_seconds)) if settings.backend.is_plain_prometheus else None,
-        why=f"The condition of {rule.alert}. {rule.why} The last operand of `or` repeats the value of a firing alert.",
-    )
-    return replace(rule, latch=latch, why=f"Its condition is recorded above. {unknown.in_words(spec.unknown_while)}")
 
 
 def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule], settings: RuleSettings) -> AlertRule:
     """Return *rule* with ranges and waits that allow for slow scrapes, a gap in remote write, and rules in any order."""
     times = settings.times
-    window, interval = budget.window_seconds(times), times.evaluation_interval_seconds
+    interval = times.evaluation_interval_seconds
+    window = budget.window_seconds(times) if spec.judged and not settings.is_direct else budget.range_seconds(times)
     parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
-    rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
+    if not rule.is_direct:
+        rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
     rule = _kept(rule, _outlasting_seconds(spec) / KEPT_SECONDS * interval)
     if spec.judged and (settings.is_direct or settings.backend.kind is Kind.PROMETHEUS):
         return rule
@@ -219,10 +208,12 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
     hold = spec.hold_seconds
     if hold and spec.severity is not Severity.CRITICAL:
         # A window is empty until the first samples are older than the delay.
-        start = times.delay_seconds if spec.onset is budget.WINDOW else 0.0
+        start = times.delay_seconds if spec.onset in {budget.WINDOW, budget.RANGE} else 0.0
         hold = max(hold, _HOLD_SCRAPES * times.scrape_interval_seconds + start)
     if "[$mean]" in spec.expr:
-        hold = max(hold, window + 2 * interval)  # One slow event stays in the widened mean for the whole window.
+        hold = max(
+            hold, max(window, settings.windows.mean_seconds) + 2 * interval
+        )  # One slow event stays in the widened mean for the whole window.
     if settings.backend.is_plain_prometheus:
         lag = interval * _crossings(rule, recording) * spec.special.waits_for_other_groups
     else:
@@ -264,29 +255,38 @@ def rule_groups(rules: RuleSet) -> list[RuleGroup]:
 
 def rule_files(settings: RuleSettings) -> dict[str, dict[str, Any]]:
     """Return the content of each rule file, keyed by its path relative to prometheus.yml."""
-    groups = [
+    return {NOMAD_FILE: group_documents(rule_groups(rule_set(settings)), settings, settings.dialect)}
+
+
+def group_documents(groups: Sequence[RuleGroup], settings: RuleSettings, dialect: Dialect) -> dict[str, Any]:
+    """Return the content of a rule file with *groups*."""
+    documents = [
         {
             "name": group.name,
             # Without its own interval, a group is evaluated once a minute by default.
             "interval": format_duration(group.interval_seconds(settings)),
-            "rules": [_document(rule, settings) for rule in group.rules],
+            "rules": [_document(rule, settings.links, dialect) for rule in group.rules],
         }
-        for group in rule_groups(rule_set(settings))
+        for group in groups
     ]
-    return {NOMAD_FILE: {"groups": groups}}
+    return {"groups": documents}
 
 
-def _document(rule: Rule, settings: RuleSettings) -> dict[str, Any]:
-    dialect = settings.dialect
+def _document(rule: Rule, links: Links, dialect: Dialect) -> dict[str, Any]:
     if isinstance(rule, AlertRule):
-        return rule.document(settings.links, dialect) | {"expr": printed(dialect.translated(rule.named()[1]))}
+        return rule.document(links, dialect) | {"expr": printed(dialect.translated(rule.named()[1]))}
     return rule.document(dialect)
 
 
 def rule_comments(settings: RuleSettings) -> dict[str, str]:
     """Return the comment above each group, recorded series and alert of the rule files, by its name."""
+    return comments_of(rule_groups(rule_set(settings)))
+
+
+def comments_of(groups: Sequence[RuleGroup]) -> dict[str, str]:
+    """Return the comment above each of *groups* and each of their rules, by its name."""
     comments = {}
-    for group in rule_groups(rule_set(settings)):
+    for group in groups:
         comments[group.name] = group.subject.value
         for rule in group.rules:
             match rule:
@@ -339,6 +339,8 @@ def _hold_seconds(
 def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> tuple[float, str]:
     """Return the minimum `for` of *spec*, and the alert in *causes* that requires it."""
     least, because, times = 0.0, "", settings.times
+    if not spec.special.waits_for_inhibitors:
+        return least, because
     for cause in (
         causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].special.lengthens_holds
     ):

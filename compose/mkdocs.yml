@@ -16,6 +16,7 @@ nav:
   - Newcomer:
       - Try it: start/try.md
       - One command: start/standalone.md
+      - Only rules and dashboards: start/mixin.md
       - Install on a real Nomad: start/install.md
       - Install without monitoring: start/deploy.md
   - On call:

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from alert_rules.alerts import SPECS
 from alert_rules.model.spec import OUTAGE
-from alert_rules.recording.rules import events
+from alert_rules.recording.phrases import events
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Lead, Note, Row, Series
 from telemetry.catalogue.verdicts import SUBJECTS

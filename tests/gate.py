@@ -44,7 +44,7 @@ ran Outrider's agent or a simulation. Some steps run side by side, so the total 
 class Step(NamedTuple):
     """*command* has the arguments for make. The step fails if it takes longer than *minutes*.
 
-    A step waits for the earlier steps to end. It does not wait for the step in *beside*.
+    A step waits for the earlier steps to end. It does not wait for the steps that *beside* lists.
     """
 
     part: str
@@ -94,14 +94,27 @@ STEPS = (
     Step("installs", "standalone", 10, "install-standalone"),
     Step("installs", "compose-up", 10, "compose-up"),
     Step("random", "random", 51, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
-    # The random drill has a network of its own, and leaves enough CPU for one light step.
-    Step("others", "oldest", 10, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random"),
-    Step("others", "relay", 10, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random"),
-    Step("others", "victoriametrics", 14, _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"), beside="random"),
-    Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random"),
-    Step("installs", "clusters", 15, "install-clusters", beside="random"),
-    Step("installs", "from-last-release", 12, "install-upgrade", beside="random"),
-    Step("installs", "deploy", 15, "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'", beside="random"),
+    # The random drill has a network of its own, and leaves enough CPU for the mixin, which mostly waits, and one light step.
+    Step("others", "mixin", 25, "mixin", beside="random"),
+    Step("others", "oldest", 10, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random mixin"),
+    Step("others", "relay", 10, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random mixin"),
+    Step(
+        "others",
+        "victoriametrics",
+        14,
+        _drill(_BOTH_PAGES, "--servers 3 --stack victoriametrics"),
+        beside="random mixin",
+    ),
+    Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random mixin"),
+    Step("installs", "clusters", 15, "install-clusters", beside="random mixin"),
+    Step("installs", "from-last-release", 12, "install-upgrade", beside="random mixin"),
+    Step(
+        "installs",
+        "deploy",
+        15,
+        "install-deploy DRIVERS=docker AGENTS=nomad ARGS='--parts pages'",
+        beside="random mixin",
+    ),
     Step("code", "upgrade", 20, "upgrade", beside="deploy"),
     Step("code", "stories", 11, "stories SEED={seed}"),
     Step("code", "sim", 7, "sim ARGS='--first {seed}'", beside="stories"),
@@ -176,7 +189,7 @@ def run_steps(steps, seed, minutes):
                 running.remove(run)
 
             has_more = waiting and time.monotonic() < deadline
-            if has_more and all(run.step.name == waiting[0].beside for run in running):
+            if has_more and all(run.step.name in waiting[0].beside.split() for run in running):
                 running.append(Run(waiting.pop(0), seed, deadline))
             elif not running:
                 return

@@ -63,7 +63,7 @@ def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, A
 def _sources(settings: RuleSettings, alert: str) -> list[list[str]]:
     """Return the matchers of each form in which *alert* inhibits. An alert that `serve` sends outlives it, and does not."""
     if settings.is_direct and alert in INHIBITING:
-        return [_of_running_serve(alert), [equal("alertname", alert), equal(DECIDED_BY, BY_PROMETHEUS)]]
+        return [_of_running_serve(alert), _of_fallback(alert)]
     return [[equal("alertname", alert)]]
 
 
@@ -71,27 +71,30 @@ def _of_running_serve(alert: str) -> list[str]:
     return [equal("alertname", INHIBITOR), equal(INHIBITS_AS, alert)]
 
 
+def _of_fallback(alert: str) -> list[str]:
+    return [equal("alertname", alert), equal(DECIDED_BY, BY_PROMETHEUS)]
+
+
 def _fallback_inhibitions(settings: RuleSettings, marks: list[str]) -> Iterator[dict[str, Any]]:
-    """Yield the rules by which a running `serve` inhibits the fall-backs for the same fault.
+    """Yield the rules that leave one page for one outage: that of a running `serve`, or else the best fall-back."""
 
-    No fall-back is a source here, so two of them cannot inhibit each other.
-    """
-
-    def rule(source: str, target: str, same: tuple[str, ...]) -> dict[str, Any]:
+    def rule(source: list[str], target: str, same: tuple[str, ...]) -> dict[str, Any]:
         return {
-            "source_matchers": [*_of_running_serve(source), *marks],
-            "target_matchers": [equal("alertname", target), equal(DECIDED_BY, BY_PROMETHEUS)],
+            "source_matchers": [*source, *marks],
+            "target_matchers": _of_fallback(target),
             "equal": settings.dialect.grouping(same),
         }
 
     for spec in SPECS:
-        if spec.judged is None or spec.fallback is None:
+        fallback = spec.fallback
+        if spec.judged is None or fallback is None:
             continue
-        subject = subject_of(spec.judged) if spec.fallback.names_subject else EQUAL_LABELS
-        yield rule(spec.alert, spec.alert, subject)
-        other = spec.fallback.yielding(settings)
-        if other and other.to_serve:
-            yield rule(other.alert.name, spec.alert, EQUAL_LABELS)
+        subject = subject_of(spec.judged) if fallback.names_subject else EQUAL_LABELS
+        yield rule(_of_running_serve(spec.alert), spec.alert, subject)
+        for other in dict.fromkeys(filter(None, (fallback.same_outage_as, *fallback.inhibited_by))):
+            yield rule(_of_running_serve(other.name), spec.alert, EQUAL_LABELS)
+        for other in fallback.inhibited_by:
+            yield rule(_of_fallback(other.name), spec.alert, EQUAL_LABELS)
 
 
 def _time_interval(mute: MuteTime, prefix: str) -> dict[str, Any]:

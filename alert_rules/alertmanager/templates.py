@@ -11,6 +11,7 @@ from importlib.resources import files
 
 from alert_rules.alertmanager.layout import in_markup
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.model import worse
 from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING, Ending
 
 INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
@@ -80,9 +81,11 @@ _VARIABLES = {
     "SHARED": "(and .GroupLabels.about (not .GroupLabels.alertname))",
     "TITLE": "(index (or .Alerts.Firing .Alerts) 0).Annotations.title",
     "IS_OVER": f'"{INCIDENT_IS_OVER}"',
-    # $isExpired: nothing fires, and at least one alert has ended without a recovery.
+    # $isExpired: nothing fires, and at least one alert may have ended without a recovery.
     "EXPIRY": f"""$isExpired := false }}}}{{{{ if not .Alerts.Firing }}}}{{{{ range .Alerts }}}}
-{{{{- if or {_IS_EXPIRED} (and .Annotations.effect (ne .Annotations.ending "RESOLVED")) }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
+{{{{- if or {_IS_EXPIRED} .Annotations.{worse.ANNOTATION} (and .Annotations.effect (ne .Annotations.ending "RESOLVED")) }}}}{{{{ $isExpired = true }}}}{{{{ end }}}}{{{{ end }}}}{{{{ end""",
+    # The worse fault that also ends an alert on metrics, or "".
+    "WORSE": f"(index .Alerts 0).Annotations.{worse.ANNOTATION}",
     "HAS_EXPIRED": f'"{HAS_EXPIRED}"',
     "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
     # The sentence that names what broke the job, or "".

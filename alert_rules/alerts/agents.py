@@ -3,105 +3,27 @@
 from dataclasses import replace
 
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
-from alert_rules.alerts.blindness import QUORUM_HOLDS, RENEWAL_LEFT, RENEWAL_SHARE
+from alert_rules.alerts.blindness import RENEWAL_LEFT, RENEWAL_SHARE
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, Wording
-from alert_rules.recording.evidence import SCRAPED, current
-from alert_rules.recording.rules import own
+from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import FLEET, TELEMETRY, Also
 from telemetry.apis.certificate import SHORT_SECONDS
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 
-_CERTIFICATE_UNREAD = unknown.Unknown(
-    "only `serve` can read the certificate and is down",
-    f"{unknown.SERVE_DOWN.clause} unless on (cluster, region, instance) nomad_agent_tls_cert_expiration_seconds",
-)
-
 MISSING = AlertSpec(
     alert="NomadMetricsMissing",
     group=Group.VOTERS,
-    why="The alerts about the quorum are blind in five cases: too few scrapes; clients reach servers that Prometheus"
-    " does not; Raft series are missing; the leader counts more voters than answer; a leader exists although too"
-    " few servers answer. `serve` also knows of healthy agents that Prometheus cannot scrape."
-    " If the scrapers die with their hosts, NomadQuorumLost explains the missing scrapes for an hour.",
-    expr=f"""
-    (outrider:servers_up - outrider:servers_blind)
-    and (
-        $region_unscraped == 1
-      or
-        outrider:servers_blind > 0
-      or
-        $healthy_servers_unscraped == 1
-      or
-        $ready_clients_unscraped == 1
-      or
-        outrider:servers_up < {current("outrider:voters_healthy")}
-      or
-        (
-          outrider:servers_up < outrider:servers_quorum
-          and outrider:leader_signals > 0
-          unless outrider:failure_tolerance
-        )
-    )
-    """,
-    parts=(
-        Part(
-            "region_unscraped",
-            f"""
-            group by (cluster, region) (
-              (
-                outrider:servers_expected unless on (cluster, region) {SCRAPED}
-                unless on (cluster, region) (
-                  outrider_alert{{alert="NomadQuorumLost"}} and on (cluster, region) present_over_time(up{{role="server"}}[1h])
-                )
-              )
-              or (outrider:clients_connected > 0 and outrider:servers_up == 0)
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while no server is scraped, or only the clients reach the servers; otherwise 0.",
-        ),
-        Part(
-            "healthy_servers_unscraped",
-            f"""
-            group by (cluster, region) (
-              max_over_time(outrider:servers_up[1m])
-              < max by (cluster, region) ({current('outrider_raft_voters_healthy{role="exporter"}')})
-              or (outrider:servers_up == 0 and on (cluster, region) {QUORUM_HOLDS})
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while Prometheus can scrape fewer servers than `serve` finds alive; otherwise 0. Note that autopilot reports"
-            " a dead server as healthy for a minute.",
-        ),
-        Part(
-            "ready_clients_unscraped",
-            """
-            group by (cluster, region) (
-              outrider:clients_targeted - outrider:clients_down
-              < min by (cluster, region) (outrider_verdict_clients - outrider_verdict_clients_down)
-              and on (cluster, region) (
-                outrider:client_target_down and outrider:client_target_down offset 1m
-                unless on (cluster, region, instance)
-                  label_replace(
-                    max by (cluster, region, client) (outrider_verdict_client_down) == 1, "instance", "$1", "client", "(.+)"
-                  )
-              )
-              and outrider:clients_down > 0
-              unless (outrider:servers_gone > 0 and outrider:elections > 0)
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while a client's scrapes fail, and fewer clients answer than Nomad lists as ready; otherwise 0. After a"
-            " failover, Nomad lists a dead client as ready for five minutes.",
-        ),
-    ),
+    why="A server answers without Raft's series, or an agent works although Prometheus cannot scrape it.",
+    expr="outrider:servers_blind > 0 or outrider:servers_unscraped > 0 or outrider:clients_unscraped > 0",
+    silenced_by=("NomadQuorumLost",),
+    special=Special(waits_for_inhibitors=False),
     onset=budget.WINDOW,
     promise=Promise(87),
     hold_seconds=45.0,
@@ -111,7 +33,7 @@ MISSING = AlertSpec(
     summary="Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.",
     description="""
     Run `outrider check`. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft metrics.
-    The cluster may be healthy, but a fault would be detected late or not at all. Servers with Raft metrics:
+    The cluster may be healthy, but a fault would be detected late or not at all. Agents affected:
     {{ $value }}.
     """,
     dashboard=TELEMETRY,
@@ -138,18 +60,19 @@ FROZEN = AlertSpec(
     outrider:server_up == 1
     and on (cluster, region, instance) (
         (
-          changes(nomad_runtime_malloc_count{role="server"}[$window]) == 0
-          and on (cluster, region, instance) changes(nomad_runtime_heap_objects{role="server"}[$window]) == 0
+          changes(nomad_runtime_malloc_count{role="server"}[$range]) == 0
+          and on (cluster, region, instance) changes(nomad_runtime_heap_objects{role="server"}[$range]) == 0
         )
       or
         (
           present_over_time(nomad_runtime_malloc_count{role="server"}[$memory])
           unless on (cluster, region, instance) nomad_runtime_malloc_count{role="server"}
+          and on (cluster, region, instance) nomad_raft_appliedIndex
         )
     )
     """,
-    onset=budget.WINDOW,
-    promise=Promise(117),
+    onset=budget.RANGE,
+    promise=Promise(125),
     special=Special(waits_for_other_groups=False),
     hold_seconds=80.0,
     hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
@@ -163,8 +86,7 @@ FROZEN = AlertSpec(
             why="How long the alert keeps firing after a server has stopped exporting its runtime metrics.",
         ),
     ),
-    keep_firing_seconds=KEPT_SECONDS,
-    unknown_while=(unknown.ITS_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.",
@@ -199,7 +121,6 @@ SCRAPE_SLOW = AlertSpec(
     special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a burst of work.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.SECONDS,
     numbers=(
         Number(
@@ -211,7 +132,7 @@ SCRAPE_SLOW = AlertSpec(
             why="A share of the scrape interval, which is also the scrape timeout. Nomad needed 0.5 s for 77,000 series.",
         ),
     ),
-    unknown_while=(unknown.TARGET_DOWN,),
+    hidden_by=worse.AGENT_DOWN,
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.",
     description="""
@@ -229,51 +150,35 @@ SCRAPE_SLOW = AlertSpec(
     route_of_release="0.4",
 )
 
-_AUTHORITY = Part(
-    "authority_seconds",
-    f"""
-    min by (cluster, region, instance) (
-      label_replace(nomad_agent_tls_ca_expiration_seconds, "of", "agent", "", "")
-      or {own("outrider_tls_ca_expiration_seconds")}
-    )
-    """,
-    "Time until the authority of an agent's certificate expires.",
-)
-_CERTIFICATE = Part(
-    "certificate_seconds",
-    f"""
-    min by (cluster, region, instance) (
-      label_replace(nomad_agent_tls_cert_expiration_seconds, "of", "agent", "", "")
-      or label_replace(nomad_agent_tls_ca_expiration_seconds, "of", "authority", "", "")
-      or label_replace({own("outrider_tls_cert_expiration_seconds")}, "of", "server", "", "")
-      or {own("outrider_tls_ca_expiration_seconds")}
-    )
-    """,
-    "Time until an agent's certificate or its authority expires. `serve` reports it where Nomad does not.",
-)
 _EXPIRES = f"""
-$certificate_seconds < $left
-unless (
-  $certificate_seconds > $share * (outrider:certificate_lifetime_seconds < {SHORT_SECONDS:.0f}) unless $authority_seconds < $left
+min by (cluster, region, instance) (
+  last_over_time(outrider:certificate_left_seconds[1d]) < $left
+  unless (
+    last_over_time(outrider:certificate_left_seconds{{of="agent"}}[1d])
+    > on (cluster, region, instance) group_left ()
+    $share * (last_over_time(outrider:certificate_lifetime_seconds[1d]) < {SHORT_SECONDS:.0f})
+  )
 )
+and on (cluster, region, instance) (outrider:certificate_left_seconds or up)
 """
+_EXPIRED_LONG_AGO = worse.WorseFault("the agent has been down for a day", 0.0)
+_RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 
 CERTIFICATE_EXPIRING = AlertSpec(
     alert="NomadCertificateExpiring",
-    group=Group.AGENTS,
-    why="An agent with an expired certificate cannot connect to the other agents.",
+    group=Group.USAGE,
+    why="Less than `left` remains. A short-lived certificate must also be past its usual time of renewal. An agent with an"
+    " expired certificate cannot be scraped, so its last value counts for a day while it is a target.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
     expr=_EXPIRES,
-    parts=(_CERTIFICATE, _AUTHORITY),
-    onset=budget.SCRAPE,
-    promise=Promise(255),
-    hold_seconds=240.0,
+    onset=_RECORDED,
+    promise=Promise(300),
+    hold_seconds=180.0,
     hold_why="An agent needs a moment to read a new certificate.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.SECONDS,
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
-    unknown_while=(unknown.TARGET_DOWN, _CERTIFICATE_UNREAD),
+    hidden_by=_EXPIRED_LONG_AGO,
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.",
     description="""
@@ -297,17 +202,15 @@ CERTIFICATE_EXPIRING = AlertSpec(
 
 CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     alert="NomadCertificateAlmostExpired",
-    group=Group.AGENTS,
+    group=Group.USAGE,
     why="The same condition as NomadCertificateExpiring, with a shorter limit.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
     expr=_EXPIRES,
-    parts=(_CERTIFICATE, _AUTHORITY),
-    onset=budget.SCRAPE,
-    promise=Promise(35),
-    hold_seconds=20.0,
-    hold_why="Two scrapes.",
-    keep_firing_seconds=KEPT_SECONDS,
+    onset=_RECORDED,
+    promise=Promise(135),
+    hold_seconds=60.0,
+    hold_why="Two evaluations.",
     unit=Unit.SECONDS,
     numbers=(
         Number(
@@ -319,7 +222,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
         ),
         replace(RENEWAL_SHARE, default=RENEWAL_SHARE.default / 2),
     ),
-    unknown_while=(unknown.TARGET_DOWN, _CERTIFICATE_UNREAD),
+    hidden_by=_EXPIRED_LONG_AGO,
     severity=Severity.CRITICAL,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.",
     description="""
@@ -349,8 +252,8 @@ DESCRIPTORS = AlertSpec(
     expr="""
     process_open_fds{role="server"} / process_max_fds{role="server"} > $share
     or
-    last_over_time(process_open_fds{role="client"}[$window])
-    / last_over_time(process_max_fds{role="client"}[$window]) > $share
+    last_over_time(process_open_fds{role="client"}[$range])
+    / last_over_time(process_max_fds{role="client"}[$range]) > $share
     """,
     onset=budget.SCRAPE,
     promise=Promise(75),
@@ -367,7 +270,7 @@ DESCRIPTORS = AlertSpec(
             why="The rest is needed for a failover, when every client reconnects.",
         ),
     ),
-    unknown_while=(unknown.TARGET_DOWN,),
+    hidden_by=worse.AGENT_DOWN,
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""

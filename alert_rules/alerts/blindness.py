@@ -1,15 +1,13 @@
 """Alerts about an exporter that cannot see the jobs. Without these alerts, unwatched jobs would look healthy."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
-from alert_rules.model.fallback import Fallback, judged
+from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.rule_types import Recorded
 from alert_rules.model.spec import AlertSpec, Number, Special, decided
-from alert_rules.queries import series as recorded
-from alert_rules.recording.evidence import current
+from alert_rules.recording.phrases import SERVERS_GONE
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import TELEMETRY
 from telemetry.alerting import alerts
@@ -34,11 +32,6 @@ SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
 """The `reason` values of `outrider_jobs_blind` that mean that the exporter has no current data on any job."""
 
 _JUDGES_JOBS = 'outrider_alert_judged_seconds{alert=~"NomadJob.+"}'
-_SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
-QUORUM_HOLDS = f"""(
-  {judged(alerts.QUORUM_LOST, "$window")} unless on (cluster, region) outrider_alert{{alert=~"NomadQuorumLost|NomadNoLeader"}}
-)"""
-"""Regions in which `serve` finds the servers alive, even if they refuse our certificate."""
 
 _MEMORY = Number(
     name="memory",
@@ -65,11 +58,11 @@ EXPORTER_DOWN = AlertSpec(
     up{role="exporter"} == 0
     or (
       0 * present_over_time(up{role="exporter"}[$memory])
-      unless on (cluster, region) (up{role="exporter"} and present_over_time(up{role="exporter"}[$window]))
+      unless on (cluster, region) (up{role="exporter"} and present_over_time(up{role="exporter"}[$range]))
       $and_stores
     )
     """,
-    onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,
+    onset=lambda context: budget.RANGE if context.times.gap_seconds else budget.GONE,
     promise=Promise(80),
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than a restart.",
@@ -89,25 +82,6 @@ EXPORTER_DOWN = AlertSpec(
     route_of_release="0.4",
 )
 
-_UNWATCHED = f"""
-(
-  (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
-  or outrider_exporter_source_denied{{source="workload"}} == 1
-  or (
-    {current("outrider_jobs_left_out")}
-    unless on ({_EXPORTER}) (
-      outrider_alert_judged_seconds{{alert="OutriderJobsUnwatched"}} $and_sends or outrider_jobs_blind
-    )
-  )
-  or up{{role="exporter"}} < max_over_time(up{{role="exporter"}}[$gap])
-)
-unless on (cluster, region) outrider:servers_in_outage > 0
-"""
-_IN_OUTAGE = f"""
-group by (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
-or 0 * group by (cluster, region) (up{{role="exporter"}})
-"""
-
 _WITHOUT_RECORD = (
     "Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps"
     " restarting."
@@ -122,17 +96,11 @@ JOBS_UNWATCHED = decided(
     alerts.JOBS_UNWATCHED,
     group=Group.EXPORTER,
     fallback=Fallback(
-        condition=_UNWATCHED,
-        reports_delivery=True,
-        why="A `serve` that keeps restarting, cannot deliver, or is older than the rules cannot report that itself."
-        " An outage of the servers has its own page.",
+        expr=f'max by ({_EXPORTER}) (max_over_time(up{{role="exporter"}}[$gap])) == 1',
+        why="`serve` has answered lately, but does not take this alert over. It keeps restarting, reaches no"
+        " Alertmanager, or is older than the rules.",
         onset=_NOTICED,
-        steps=(
-            Recorded(recorded.SERVERS_IN_OUTAGE, Group.EXPORTER, _IN_OUTAGE),
-            Recorded(
-                recorded.DENIED_SOURCES, Group.EXPORTER, f"sum by ({_EXPORTER}) (outrider_exporter_source_denied)"
-            ),
-        ),
+        scrapes=3.0,
     ),
     onset=_NOTICED,
     promise=Promise(85),
@@ -170,7 +138,7 @@ BLIND = AlertSpec(
       unless on ({_EXPORTER}) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}
     )
     unless on (cluster, region) (
-      outrider_jobs_blind{{reason="no leader"}} and outrider_jobs_blind{{reason="no leader"}} offset $restart
+      outrider_jobs_blind{{reason="no leader"}} and outrider_jobs_blind{{reason="no leader"}} offset $range
     )
     """,
     onset=_NOTICED,
@@ -280,12 +248,11 @@ CREDENTIAL_EXPIRING = AlertSpec(
     promise=Promise(165),
     hold_seconds=90.0,
     hold_why="`serve` looks at a renewed certificate within a minute.",
-    keep_firing_seconds=RESTART_SECONDS,
     unit=Unit.SECONDS,
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
     oldest_nomad=None,
     works_with_exporter=True,
-    unknown_while=(unknown.ITS_SERVE_DOWN,),
+    hidden_by=worse.SERVE_DOWN,
     severity=Severity.WARNING,
     summary=f"{_SERVE} has a {{{{ $labels.credential }}}} that expires soon.",
     description="""
@@ -307,7 +274,7 @@ DISCOVERY_STALE = AlertSpec(
     unless on ({_EXPORTER}) (
       outrider_jobs_blind{{reason=~"denied|unreachable"}} or outrider_exporter_source_denied == 1
     )
-    unless on (cluster, region) {_SERVERS_GONE}
+    unless on (cluster, region) {SERVERS_GONE}
     """,
     onset=lambda context: Onset(scrapes=1, seconds=context.numbers["age"]),
     promise=Promise(135),
@@ -341,7 +308,7 @@ HISTORY_FAILING = AlertSpec(
     unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
-    unknown_while=(unknown.ITS_SERVE_DOWN,),
+    hidden_by=worse.SERVE_DOWN,
     severity=Severity.WARNING,
     summary=f"{_SERVE} cannot save the history of job failures.",
     description="""

@@ -2,10 +2,10 @@
 
 from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import KEPT_SECONDS, AlertSpec, Number, Special, Wording, decided
+from alert_rules.model.spec import AlertSpec, Number, Special, Wording, decided
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
@@ -15,18 +15,6 @@ from telemetry.exporting.polling import variables
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _STATE = f"{WHY_COMMAND} shows the state of the job."
-
-_CLIENT_LOST = unknown.Unknown(
-    "a client is down, until the pool has two clients and no job waits for room",
-    """
-    and on (cluster, region) max_over_time(outrider:clients_down[2m]) > 0
-    unless on (cluster, region, node_pool) (
-      count by (cluster, region, node_pool) (nomad_client_allocated_memory offset 90s) > 1
-      unless on (cluster, region) (changes(outrider:clients_down[2m]) > 0 or max_over_time(outrider:evaluations_blocked[2m]) > 0)
-    )
-    """,
-    is_late=True,
-)
 
 NO_SPARE_CLIENT = AlertSpec(
     alert="NomadNoRoomForLostClient",
@@ -39,7 +27,7 @@ NO_SPARE_CLIENT = AlertSpec(
     hold_why="Long enough for an autoscaler to add clients, and for a deployment to release its extra allocations.",
     special=Special(hold_is_stated=True),
     unit=Unit.RATIO,
-    unknown_while=(_CLIENT_LOST,),
+    hidden_by=worse.CLIENT_DOWN,
     severity=Severity.WARNING,
     summary="Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -57,11 +45,6 @@ NO_SPARE_CLIENT = AlertSpec(
     route_of_release="0.4",
 )
 
-_NO_INODES = unknown.Unknown(
-    "the disk has no free inode",
-    "and on (cluster, region, instance, disk) nomad_client_host_disk_inodes_percent == 100",
-)
-
 DISK_FILLING = AlertSpec(
     alert="NomadClientDiskFilling",
     group=Group.USAGE,
@@ -77,7 +60,6 @@ DISK_FILLING = AlertSpec(
     promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than it takes to unpack an image.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.PERCENT,
     numbers=(
         Number(
@@ -97,7 +79,7 @@ DISK_FILLING = AlertSpec(
             why="At this level the alert fires without growth. Nomad has collected all finished allocations long before.",
         ),
     ),
-    unknown_while=(unknown.TARGET_DOWN, _NO_INODES),
+    hidden_by=worse.WorseFault("the client dies or the disk has no free inode", 240.0),
     severity=Severity.WARNING,
     summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is almost full, or will be full within four hours"
     " (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
@@ -129,7 +111,6 @@ NODE_PRESSURE = AlertSpec(
     promise=Promise(195),
     hold_seconds=120.0,
     hold_why="A starting task may briefly need a lot of memory.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.PERCENT,
     numbers=(
         Number(
@@ -141,7 +122,7 @@ NODE_PRESSURE = AlertSpec(
             why="Above this, the kernel soon starts to kill tasks.",
         ),
     ),
-    unknown_while=(unknown.TARGET_DOWN,),
+    hidden_by=worse.CLIENT_DOWN,
     severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -167,15 +148,6 @@ def _task_summary(title: str) -> str:
     )
 
 
-_AT_THE_LIMIT = unknown.Unknown(
-    "a task of the group is at its limit, or was lately killed there",
-    """
-    and on (cluster, region, namespace, exported_job, task_group)
-      (outrider:task_memory_ratio >= 1 or outrider_job_oom_kills or outrider:group_oom_kills)
-    """,
-    is_late=True,
-)
-
 MEMORY_FILLING = AlertSpec(
     alert="NomadTaskMemoryFilling",
     group=Group.CAPACITY,
@@ -200,7 +172,7 @@ MEMORY_FILLING = AlertSpec(
             why="Heaps and caches are often sized at up to 90 % of the limit, and stay there.",
         ),
     ),
-    unknown_while=(_AT_THE_LIMIT,),
+    hidden_by=worse.WorseFault("the task reaches its limit", 120.0),
     severity=Severity.WARNING,
     summary=_task_summary("will reach its memory limit within four hours"),
     description="""

@@ -1,16 +1,13 @@
 """Alerts about clients: those that fail, miss heartbeats or accept no work."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
-from alert_rules.model.fallback import Fallback, Yield, judged
+from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.rule_types import Part, Recorded
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
-from alert_rules.queries import series as recorded
-from alert_rules.recording.evidence import LEADERLESS, current, greater
-from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
+from alert_rules.recording.phrases import OF_THE_LEADER, UNLESS_OUT_OF_SERVICE
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.alerting import alerts
@@ -19,110 +16,22 @@ from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling import client_events
 from telemetry.nomad.source import LIST_SECONDS
 
-_MARKED_SECONDS = 30.0
-"""The longest time from a client's last heartbeat until Nomad marks it down, in a region of up to 500 clients."""
-_LISTED = Onset(scrapes=1, seconds=_MARKED_SECONDS + 2.0 - 20.0)
+_LISTED = Onset(scrapes=1, seconds=budget.MARKED_SECONDS + 2.0 - 20.0)
 """`serve` reads the list within 2 s, and counts 20 s of Nomad's own wait towards `for`."""
-_OR_ZERO = "or 0 * outrider:servers_expected"
-_MANY = "outrider:clients_many"
-
-_EXCUSED = """
-count by (cluster, region) (
-  group by (cluster, region, instance) (
-    last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$drains])
-    or (max_over_time(up{role="server"}[$drains]) == 1 and outrider:client_target_down)
-    or (
-      outrider:client_target_down unless outrider:client_target_down offset $drains
-      and on (cluster, region, instance)
-        label_replace(
-          group by (cluster, region, agent) (present_over_time(outrider_verdict_client_replaced[$drains])),
-          "instance", "$1", "agent", "(.+)"
-        )
-    )
-  )
-  unless on (cluster, region, instance) last_over_time(up{role="client"}[$window]) == 1
-)
-"""
-_NEWLY_UNSCRAPED = f"""
-count by (cluster, region) ({current("outrider:client_target_down")} and max_over_time(up{{role="client"}}[$recent]) == 1)
-"""
-_NEWLY_UNHEARD = "max_over_time(outrider:heartbeats_active[$recent]) - outrider:heartbeats_active"
-_LEADER_CANNOT_TELL = f"""
-outrider:clients_down >= {_MANY}
-and on (cluster, region) (
-  present_over_time(nomad_raft_state_leader[5m]) and on (cluster, region) outrider:heartbeats_active offset 6m
-  or count by (cluster, region) (present_over_time(outrider:leader[6m])) > 1
-  or (outrider:servers_up > 0 unless present_over_time(outrider:heartbeats_active[$bridge]))
-)
-"""
-"""Rely on failed scrapes if the leader's metrics are missing, or while a new leader waits five minutes for heartbeats."""
-
-_LOSS = (
-    Recorded(
-        recorded.CLIENTS_BEFORE,
-        Group.HEARTBEATS,
-        """
-        (
-          last_over_time(outrider:clients_before[1h]) <= max_over_time(outrider:heartbeats_active[1d])
-          and last_over_time(outrider:many_clients_down_fallback[1h]) == 1
-        )
-        or max_over_time(outrider:heartbeats_active[$recent]) > 0
-        or outrider:clients_targeted
-        """,
-        "It stands still while the page is open, for a day at most.",
-    ),
-    Recorded(recorded.CLIENTS_MANY, Group.HEARTBEATS, "clamp_min($share * outrider:clients_before, $clients)"),
-    Recorded(
-        recorded.CLIENTS_EXCUSED,
-        Group.CLIENTS,
-        f"{greater(_EXCUSED, events('nomad_nomad_client_update_drain_count', '$drains'))} {_OR_ZERO}",
-        "An idle client can be gone before a scrape has seen its drain, so the leader's count of drains is read too."
-        " Only `serve` can tell that a client was replaced, so its last verdict counts.",
-    ),
-    Recorded(
-        recorded.CLIENTS_LOST,
-        Group.CLIENTS,
-        f"{greater(_NEWLY_UNSCRAPED, _NEWLY_UNHEARD)} - outrider:clients_excused > 0 {_OR_ZERO}",
-    ),
-    Recorded(
-        recorded.LOSS_CONFIRMED,
-        Group.CLIENTS,
-        f"""
-        group by (cluster, region) (
-          outrider:heartbeats_missed - outrider:clients_excused >= {_MANY}
-          or (({_LEADER_CANNOT_TELL}) and on (cluster, region) last_over_time(up{{role="client"}}[$bridge]) == 0)
-        )
-        {_OR_ZERO}
-        """,
-        "A firewall in front of Prometheus costs no heartbeats. A new leader waits five minutes for them."
-        " Failed scrapes must be fresh, because a restarted Prometheus does not mark removed targets stale.",
-    ),
-    Recorded(
-        recorded.LOSS_LASTS,
-        Group.CLIENTS,
-        f"""
-        group by (cluster, region) (
-          outrider:clients_before - last_over_time(outrider:heartbeats_active[1h]) >= {_MANY} or ({_LEADER_CANNOT_TELL})
-        )
-        {_OR_ZERO}
-        """,
-    ),
-)
 
 MANY_DOWN = decided(
     alerts.MANY_CLIENTS_DOWN,
     group=Group.CLIENTS,
     special=Special(waits_for_other_groups=False),
     fallback=Fallback(
-        condition=f"outrider:clients_lost >= {_MANY} unless on (cluster, region) outrider:zone_down_fallback == 1",
-        why="The number of clients and their share must both be reached, so that one client of a small region does not"
-        " page.",
-        onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.for_seconds),
-        steps=_LOSS,
-        opens="and outrider:client_loss_confirmed == 1",
-        can_be_dismissed=True,
-        yields_to=Yield(alerts.ZONE_DOWN, "outrider:zone_down_by_metrics == 1"),
-        stays="outrider:client_loss_lasts == 1",
+        expr="outrider:clients_down >= clamp_min($share * outrider:clients_targeted, $clients)",
+        why="The clients that do not answer Prometheus reach both a share and a number, so that one client of a small"
+        " region does not page.",
+        onset=budget.GONE,
+        wait=5.0,
+        scrapes=2.5,
+        keep_seconds=10.0,
+        inhibited_by=(alerts.QUORUM_LOST, alerts.ZONE_DOWN),
     ),
     onset=_LISTED,
     promise=Promise(45),
@@ -148,7 +57,7 @@ MANY_DOWN = decided(
     summary="Many clients of Nomad cluster $cluster are down in region $region.",
     description=f"""
     Look for a common cause, such as a failed rack, a network outage or a recent update.
-    {cause_or("At least $share of the clients failed within $recent. `nomad node status` lists them.")} Nomad
+    {cause_or("At least $share of the clients are down or unreachable. `nomad node status` lists them.")} Nomad
     replaces their allocations on other clients if the jobs allow it and there is capacity.
     """,
     dashboard=CLIENTS,
@@ -185,16 +94,15 @@ CLIENT_DOWN = decided(
     group=Group.NODES,
     special=Special(waits_for_other_groups=False, same_onset_as="NomadManyClientsDown"),
     fallback=Fallback(
-        condition=current('up{role="client"}') + f' == 0 unless up{{role="server"}} {UNLESS_OUT_OF_SERVICE}',
-        why="A client that was ineligible before it stopped is left out. A drained client stays a target until the"
-        " discovery notices."
-        " An agent that is also a server is reported as a server.",
+        expr=f"""
+        max by (cluster, region, instance, datacenter) (up{{role="client"}} == 0 unless up{{role="server"}})
+        {UNLESS_OUT_OF_SERVICE}
+        """,
+        why="A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a"
+        " server is reported as a server.",
         onset=budget.GONE,
-        yields_to=Yield(
-            alerts.MANY_CLIENTS_DOWN,
-            "outrider:many_clients_down_by_metrics == 1 unless outrider:many_clients_down_by_metrics offset 45s == 1",
-            to_serve=False,
-        ),
+        wait=10.0,
+        scrapes=3.0,
     ),
     onset=_LISTED.plus(seconds=15.0),
     promise=Promise(67, without_serve=45),
@@ -273,17 +181,15 @@ NOT_READY = AlertSpec(
     " NomadClientDown reports a client that Nomad lists as down. Clients are matched by ID, because a target may"
     " have another name than its node.",
     expr=f"""
-    group by (cluster, region, instance) ({current(_INITIALIZING)} unless on (cluster, region, node_id) {_LISTED_DOWN})
-    unless on (cluster, region) ({LEADERLESS} or outrider_keyring_broken == 1)
+    group by (cluster, region, instance) ({_INITIALIZING} unless on (cluster, region, node_id) {_LISTED_DOWN})
+    and on (cluster, region) outrider:leader_signals > 0
     """,
     special=Special(waits_for_other_groups=False),
     onset=budget.SCRAPE,
     promise=Promise(135),
     hold_seconds=120.0,
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
-    # Keep firing until NomadClientDown takes over, or the restarted agent exports its status again.
-    keep_firing_seconds=60.0,
-    unknown_while=(unknown.TARGET_DOWN,),
+    hidden_by=worse.CLIENT_DOWN,
     severity=Severity.WARNING,
     unit=Unit.BOOLEAN,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.",
@@ -301,43 +207,26 @@ NOT_READY = AlertSpec(
 HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
     group=Group.CLIENTS,
-    why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
-    " lately down, more clients must also answer scrapes than send heartbeats.",
+    why="More clients answer scrapes than send heartbeats, and none is still starting. Or the leader has just missed a heartbeat, although no client's"
+    " scrapes have failed. Nomad exports that counter for a minute.",
     expr=f"""
-    outrider:heartbeats_missed > 0
-    and (
-      max_over_time(outrider:clients_gone[$recent]) == 0
-      or (min_over_time(outrider:clients_unheard[$restart]) > 0 unless on (cluster, region) {_INITIALIZING})
-    )
-    unless $heartbeats_explained == 1
+    (outrider:clients_unheard > 0 unless on (cluster, region) {_INITIALIZING})
+    or (sum by (cluster, region) (nomad_nomad_heartbeat_invalidate_count {OF_THE_LEADER}) and outrider:clients_gone == 0)
     """,
-    parts=(
-        Part(
-            "heartbeats_explained",
-            f"""
-            group by (cluster, region) (
-              max_over_time(outrider_keyring_broken[$recent]) == 1
-              or present_over_time(outrider_alert{{alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}}[$events])
-              or ({judged(alerts.CLIENT_DOWN, "90s")} unless on (cluster, region) outrider:heartbeats_missed offset 1m > 0)
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while another alert reports the missed heartbeats; otherwise 0. A leader that is missing a root key rejects"
-            " heartbeats. `serve` gets a minute to report a client by its name.",
-        ),
-    ),
-    onset=lambda context: Onset(scrapes=1.2, seconds=60.0 if context.settings.has_serve else 0.0),
-    promise=Promise(76, without_serve=16),
-    special=Special(waits_for_other_groups=False),
-    hold_seconds=0.0,
-    hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
-    " failed much earlier.",
+    onset=budget.SCRAPE.plus(seconds=5.0),
+    promise=Promise(70),
+    special=Special(waits_for_inhibitors=False),
+    hold_seconds=40.0,
+    hold_why="Lets NomadClientDown name the client first. A new leader also needs a moment to count the heartbeats.",
+    keep_firing_seconds=KEPT_SECONDS,
+    hidden_by=worse.WorseFault("the client dies or the region loses its leader", 0.0),
+    silenced_by=(*OUTAGE, "NomadKeyringBroken", "NomadZoneDown", "NomadManyClientsDown", "NomadClientDown"),
     severity=Severity.WARNING,
     summary="Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Check the network between clients and servers. Also check the load on the clients. The servers marked some clients
     as down, but Prometheus saw no outage of those clients. Nomad replaces their allocations if the jobs allow it, so two
-    copies of an allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader,
+    copies of an allocation may be running. Clients affected: {{ $value }}. On the leader,
     `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
     """,
     dashboard=SCHEDULER,
@@ -387,7 +276,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
             why="Nomad detects a lost client after one to two heartbeat intervals, plus ten seconds.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Nomad has too many clients for its heartbeat rate limit (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -405,14 +294,7 @@ INELIGIBLE = AlertSpec(
     alert="NomadClientIneligible",
     group=Group.NODES,
     why="An ineligible client gets no new work, so its capacity is lost to the cluster.",
-    expr="$ineligible_client_allocations",
-    parts=(
-        Part(
-            "ineligible_client_allocations",
-            'max by (cluster, region, instance) (nomad_client_allocations_running{node_scheduling_eligibility="ineligible"})',
-            "Allocations that still run on each ineligible client.",
-        ),
-    ),
+    expr='max by (cluster, region, instance) (nomad_client_allocations_running{node_scheduling_eligibility="ineligible"})',
     onset=budget.SCRAPE,
     promise=Promise(3_735),
     hold_seconds=3_720.0,
@@ -442,10 +324,11 @@ DRAIN_STUCK = decided(
     works_with_exporter=True,
     keep_firing_seconds=60.0,
     fallback=Fallback(
-        condition='label_replace(max_over_time(outrider:nodes_draining[$window]) > 0, "client", "", "", "")',
+        expr='label_replace(max_over_time(outrider:nodes_draining[$range]) > 0, "client", "", "", "")',
         names_subject=False,
         why="Nomad has no metric of drains. Outrider's agent counts them, and names no client.",
         onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
+        keep_seconds=30.0,
     ),
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     promise=Promise(3_675),

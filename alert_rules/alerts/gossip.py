@@ -1,13 +1,13 @@
 """Alerts about gossip between the servers: failed members, flapping members, and inconsistent member lists."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
-from alert_rules.recording.rules import ALIVE, events
+from alert_rules.recording.phrases import ALIVE, counted
 from alert_rules.texts.views import RAFT
 from telemetry.catalogue.metric import Unit
 
@@ -28,7 +28,7 @@ def lists_number() -> Number:
     )
 
 
-_FLAPS = events("nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True)
+_FLAPS = f"max by (cluster, region, instance) ({counted('nomad_serf_member_flap', '$events', as_moments=True)})"
 
 FLAPPING = AlertSpec(
     alert="NomadMemberFlapping",
@@ -110,7 +110,7 @@ FAILED = AlertSpec(
     parts=(
         Part(
             "member_failures",
-            events("nomad_serf_member_failed", "$events", aggregate="max"),
+            f"max by (cluster, region) ({counted('nomad_serf_member_failed', '$events')})",
             "Times that gossip marked a member as failed within `windows.events`.",
         ),
         Part(
@@ -120,14 +120,14 @@ FAILED = AlertSpec(
               topk by (cluster, region) (2, max_over_time({ALIVE}[$events]) - last_over_time({ALIVE}[$lists]))
             )
             - on (cluster) group_left ()
-            sum by (cluster) (max_over_time(outrider:servers_up[$events]) - outrider:servers_up)
+            (sum by (cluster) (max_over_time(outrider:server_up[$events])) - sum by (cluster) (outrider:server_up))
             """,
             "Gossip members that at least two servers no longer list as alive, minus servers whose scrapes began to fail.",
         ),
         Part(
             "members_unlisted",
             f"""
-            sum by (cluster) (outrider:servers_up)
+            sum by (cluster) (outrider:server_up)
             - on (cluster) group_right ()
             max by (cluster, region) (bottomk by (cluster, region) (2, last_over_time({ALIVE}[$lists])))
             """,
@@ -140,9 +140,8 @@ FAILED = AlertSpec(
     hold_seconds=150.0,
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
     " this long.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
-    unknown_while=(unknown.ANY_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -191,8 +190,7 @@ DISAGREE = AlertSpec(
     hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",
     special=Special(hold_is_stated=True),
     numbers=(lists_number(),),
-    keep_firing_seconds=KEPT_SECONDS,
-    unknown_while=(unknown.ANY_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

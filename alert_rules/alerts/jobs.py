@@ -112,7 +112,7 @@ CRASH_LOOPING = decided(
 OUT_OF_MEMORY = decided(
     alerts.OUT_OF_MEMORY,
     group=Group.JOB_WARNINGS,
-    fallback=Fallback(condition="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD),
+    fallback=Fallback(expr="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD, scrapes=0.0),
     onset=_TOLD,
     promise=Promise(16),
     hold_why="The kernel has killed a task already. If that interrupts the whole group, the promised time counts from"

@@ -1,7 +1,7 @@
 """The alert about server memory. A Nomad server exports its memory use, but not its host's total memory."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.spec import AlertSpec, Number
@@ -21,7 +21,6 @@ SERVER_MEMORY = AlertSpec(
     promise=Promise(135),
     hold_seconds=120.0,
     hold_why="A snapshot or a large response needs more memory for a moment.",
-    keep_firing_seconds=60.0,
     unit=Unit.RATIO,
     numbers=(
         Number(
@@ -41,7 +40,7 @@ SERVER_MEMORY = AlertSpec(
             why="The rest is needed for the next snapshot and for the operating system.",
         ),
     ),
-    unknown_while=(unknown.ITS_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

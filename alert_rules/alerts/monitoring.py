@@ -4,9 +4,7 @@ from alert_rules.choices.settings import WATCHDOG, Severity
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import AlertSpec, Context, Number, Special, decided
-from alert_rules.recording.evidence import current
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
 from telemetry.alerting import alerts
@@ -14,8 +12,14 @@ from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.polling.prometheus_reader import ROUND_SECONDS, TIMEOUT_SECONDS
 
+
+def _current(series: str) -> str:
+    """Return PromQL for *series* without the samples that a restarted Prometheus has not marked stale."""
+    return f"({series} and present_over_time({series}[$range]))"
+
+
 # A moved copy leaves the series of its old address behind.
-_PROMETHEUS_UP, _ALERTMANAGER_UP = current('up{role="prometheus"}'), current('up{role="alertmanager"}')
+_PROMETHEUS_UP, _ALERTMANAGER_UP = _current('up{role="prometheus"}'), _current('up{role="alertmanager"}')
 
 RULES_FAILING = AlertSpec(
     alert="OutriderRulesFailing",
@@ -107,7 +111,11 @@ NOTIFICATIONS_FAILING = AlertSpec(
     or
     (
       sum by (instance) (increase(prometheus_notifications_errors_total{role="prometheus"}[$recent])) >= $failures
-      unless on () $alertmanager_restarting == 1
+      unless on () (
+        up{role="alertmanager"} == 0
+        or process_start_time_seconds{role="alertmanager"}
+        unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
+      )
     )
     or
     (
@@ -117,22 +125,6 @@ NOTIFICATIONS_FAILING = AlertSpec(
       process_start_time_seconds{role="prometheus"} == process_start_time_seconds{role="prometheus"} offset $recent
     )
     """,
-    parts=(
-        Part(
-            "alertmanager_restarting",
-            """
-            group by (cluster, region) (
-              outrider:servers_expected and on () (
-                up{role="alertmanager"} == 0
-                or process_start_time_seconds{role="alertmanager"}
-                unless process_start_time_seconds{role="alertmanager"} == process_start_time_seconds{role="alertmanager"} offset $events
-              )
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while an Alertmanager is down or has just started; otherwise 0.",
-        ),
-    ),
     onset=budget.over(60.0),
     promise=Promise(75),
     hold_seconds=0.0,
@@ -176,7 +168,7 @@ ALERTMANAGER_DOWN = AlertSpec(
     expr=f"""
     {_ALERTMANAGER_UP} == 0
     or
-    {current('prometheus_notifications_alertmanagers_discovered{role="prometheus"}')} < $alertmanagers
+    {_current('prometheus_notifications_alertmanagers_discovered{role="prometheus"}')} < $alertmanagers
     """,
     onset=budget.GONE,
     promise=Promise(80),
@@ -240,7 +232,7 @@ COPY_DOWN = AlertSpec(
     group=Group.MONITORING,
     why="Only the targets of a deployed job with two copies have the label `monitoring_copy`.",
     expr=f"""
-    {current('up{role="prometheus", monitoring_copy!=""}')} == 0
+    {_current('up{role="prometheus", monitoring_copy!=""}')} == 0
     and on (monitoring_copy) up{{role="alertmanager", monitoring_copy!=""}} == 0
     """,
     onset=budget.GONE,

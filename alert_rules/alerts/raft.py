@@ -1,13 +1,14 @@
 """Alerts about Raft: elections, leases, commits, logs and threads."""
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
-from alert_rules.recording.rules import RAFT_BUSY, RAFT_LAG, mean, own
+from alert_rules.recording.phrases import mean, own
+from alert_rules.recording.servers import RAFT_BUSY
 from alert_rules.texts.views import CLUSTER, RAFT, REVIEW, Also
 from telemetry.catalogue.metric import Unit
 
@@ -25,7 +26,6 @@ FLAPPING = AlertSpec(
     promise=Promise(110),
     hold_seconds=90.0,
     hold_why="Lets the alerts about an outage or lost leases fire first.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="elections",
@@ -36,7 +36,7 @@ FLAPPING = AlertSpec(
             " The count must also exceed the number of servers.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.",
     description="""
@@ -75,7 +75,6 @@ LEASE_LOST = AlertSpec(
     promise=Promise(80),
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage fire first. The leader also loses its lease in an outage.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="losses",
@@ -86,7 +85,7 @@ LEASE_LOST = AlertSpec(
             " server takes over.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.",
     description="""
@@ -103,10 +102,6 @@ LEASE_LOST = AlertSpec(
     route_of_release="0.4",
 )
 
-_FOLLOWER_SILENT = unknown.Unknown(
-    "a follower does not answer at all", "and on (cluster, region) outrider:contact_milliseconds > $limit"
-)
-
 FOLLOWERS_SLOW = AlertSpec(
     alert="NomadFollowersSlow",
     group=Group.RAFT,
@@ -117,7 +112,6 @@ FOLLOWERS_SLOW = AlertSpec(
     hold_seconds=150.0,
     hold_why="A dead server raises the mean until autopilot removes it (up to 67 s). NomadServerDown needs 150 s to"
     " report it.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
         Number(
@@ -139,7 +133,7 @@ FOLLOWERS_SLOW = AlertSpec(
             " 50 s.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER, _FOLLOWER_SILENT),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
@@ -169,7 +163,6 @@ COMMIT_SLOW = AlertSpec(
     promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than a snapshot or a burst of job registrations.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
         Number(
@@ -182,7 +175,7 @@ COMMIT_SLOW = AlertSpec(
             " scheduler waits longer than it works.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has slow Raft commits in region {{ $labels.region }}.",
     description="""
@@ -218,7 +211,6 @@ LOG_GROWING = AlertSpec(
                 sum_over_time(clamp(nomad_raft_lastIndex - nomad_raft_lastIndex offset 1m, 0, $entries / 4)[$span:1m])
               )
             )
-            unless on (cluster, region, instance) outrider:own_has_leader
             """,
             "Entries in a server's Raft log. From Nomad's metrics, this is an estimate: the growth of the index within the"
             " alert's `span`, or 0 if there was a snapshot. Each minute adds at most a quarter of the alert's limit, because"
@@ -230,7 +222,6 @@ LOG_GROWING = AlertSpec(
     special=Special(waits_for_other_groups=False),
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.INDEX,
     numbers=(
         Number(
@@ -250,7 +241,7 @@ LOG_GROWING = AlertSpec(
             why="The alert fires if the log grows by `entries` within this time and Nomad takes no snapshot.",
         ),
     ),
-    unknown_while=(unknown.ITS_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.",
     description="""
@@ -271,13 +262,13 @@ LOG_GROWING = AlertSpec(
 LAGGING = AlertSpec(
     alert="NomadFollowerLagging",
     group=Group.RAFT,
-    why="Only servers that answer count. NomadServerDown reports the others.",
-    expr=f'{RAFT_LAG} > $entries and on (cluster, region, instance) up{{role="server"}} == 1',
+    why="The range keeps the last value of a server that dies, until NomadServerDown has reported it.",
+    expr="last_over_time(outrider:raft_lag_entries[5m]) > $entries",
+    keep_firing_seconds=KEPT_SECONDS,
     onset=Onset(scrapes=3, seconds=10.0),
     promise=Promise(185),
     hold_seconds=150.0,
     hold_why="A restarted server needs time to catch up. NomadServerDown reports a dead server after 150 s.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.INDEX,
     numbers=(
         Number(
@@ -289,7 +280,7 @@ LAGGING = AlertSpec(
             " gauges are accurate to 8 entries.",
         ),
     ),
-    unknown_while=(unknown.ITS_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN.outlasted_by_range(),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
@@ -316,7 +307,6 @@ SATURATED = AlertSpec(
     promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than a burst of job registrations.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.RATIO,
     numbers=(
         Number(
@@ -328,7 +318,7 @@ SATURATED = AlertSpec(
             why="Above this share, new work has to wait, including heartbeats and votes.",
         ),
     ),
-    unknown_while=(unknown.ITS_SERVER_DOWN,),
+    hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} has a saturated Raft thread.",
     description="""

@@ -3,15 +3,12 @@
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.alerts.quorum import probed
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
-from alert_rules.model.fallback import Fallback, Yield
+from alert_rules.model import budget, worse
+from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.rule_types import Part, Recorded
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
-from alert_rules.queries import series as recorded
-from alert_rules.recording.evidence import LEADERLESS, current
-from alert_rules.recording.rules import cut_off
+from alert_rules.model.spec import OUTAGE, AlertSpec, Number, Special, decided
+from alert_rules.recording.servers import cut_off
 from alert_rules.texts.causes import cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.alerting import alerts
@@ -24,32 +21,17 @@ ZONE_DOWN = decided(
     group=Group.CLIENTS,
     special=Special(waits_for_other_groups=False, lengthens_holds=False),
     fallback=Fallback(
-        condition=f"""
-        count by ({_ZONE}) (up{{role="server", datacenter!=""}} or outrider:client_target_down{{datacenter!=""}}) > 1
-        and max by ({_ZONE}) (up{{role="server"}}) == 0
-        and count by ({_ZONE}) {current("outrider:client_target_down")} == outrider:zone_clients
-        and on (cluster, region) outrider:servers_answering >= outrider:servers_quorum
+        expr=f"""
+        max by ({_ZONE}) (up{{role="server", datacenter!=""}}) == 0
+        and max by ({_ZONE}) (up{{role="client"}}) == 0
+        and count by ({_ZONE}) (up{{role="server"}} or up{{role="client"}}) > 1
         """,
-        why="Every server and client with this `datacenter` label is down. A single agent is not a zone. Without a"
-        " majority of servers, NomadQuorumLost pages instead. An alert that already fires stays open.",
+        why="No server and no client with this `datacenter` label answers Prometheus. A single agent is not a zone.",
         onset=budget.GONE,
-        steps=(
-            Recorded(
-                recorded.SERVERS_ANSWERING,
-                Group.CLIENTS,
-                f"""
-                sum by (cluster, region) (max by (cluster, region, instance) {current('up{role="server"}')})
-                or 0 * outrider:servers_expected
-                """,
-                "`outrider:servers_up` is in another group, and would be one evaluation late.",
-            ),
-        ),
-        can_be_dismissed=True,
-        yields_to=Yield(alerts.MANY_CLIENTS_DOWN),
-        stays=f"""
-        max by ({_ZONE}) (last_over_time(up{{role="server"}}[$recent])) == 0
-        unless on ({_ZONE}) last_over_time(up{{role="client"}}[$window]) == 1
-        """,
+        wait=5.0,
+        keep_seconds=20.0,
+        inhibited_by=(alerts.QUORUM_LOST,),
+        same_outage_as=alerts.MANY_CLIENTS_DOWN,
     ),
     onset=probed(),
     promise=Promise(35),
@@ -68,26 +50,19 @@ ZONE_DOWN = decided(
     route_of_release="0.4",
 )
 
-_ANY_REGION_LEADERLESS = unknown.Unknown(
-    "a region of the cluster has no leader",
-    "and on (cluster) min_over_time(outrider:leader_signals[1m]) == 0",
-    is_late=True,
-)
-
 CUT_OFF = AlertSpec(
     alert="NomadRegionCutOff",
     group=Group.REGIONS,
     why="The servers list only their own region as alive. They listed more members before, and those failed instead"
     " of leaving. Another region has a leader, so the other servers are not dead.",
     oldest_nomad="1.4.3",
-    expr=f"{cut_off('$lists')} unless {LEADERLESS}",
+    expr=f"{cut_off('$lists')} and outrider:leader_signals > 0",
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
     promise=Promise(300),
     hold_seconds=155.0,
     hold_why="Gossip finds a returning region within 30 s, and the member counts show it up to two minutes later.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
-    unknown_while=(_ANY_REGION_LEADERLESS,),
+    hidden_by=worse.WorseFault("a region loses its leader", worse.NO_LEADER.seconds),
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
@@ -105,37 +80,21 @@ CUT_OFF = AlertSpec(
 REPLICATION_STALLED = AlertSpec(
     alert="NomadAclReplicationStalled",
     group=Group.REGIONS,
-    why="An outage in any region of the cluster explains a stall, unless the stall had lasted for three minutes"
-    " before.",
+    why="Replication needs a leader in both regions, and a connection between them. Alertmanager inhibits only within a"
+    " region, so the rule checks that itself.",
     oldest_nomad=None,
     expr="""
     max by (cluster, region) (outrider_acl_replication_age_seconds) > $age
-    unless (
-      $outage_in_cluster == 1
-      unless on (cluster, region) present_over_time(
-        (outrider_acl_replication_age_seconds > $age + 180 and on (cluster, region) $outage_in_cluster == 0)[1h:1m]
-      )
-    )
+    unless on (cluster) (outrider:leader_signals == 0 or outrider:region_cut_off)
     """,
-    parts=(
-        Part(
-            "outage_in_cluster",
-            f"""
-            group by (cluster, region) (outrider:servers_up and on (cluster) ({LEADERLESS} or outrider:region_cut_off))
-            or 0 * outrider:servers_expected
-            """,
-            "1 while any region of the cluster has no leader or is cut off; otherwise 0.",
-        ),
-    ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
     promise=Promise(225),
     special=Special(waits_for_other_groups=False),
     hold_seconds=180.0,
     hold_why="Lets NomadRegionCutOff fire first.",
-    keep_firing_seconds=60.0,  # a new leader counts from zero
     numbers=(Number(name="age", default=30.0, unit=Unit.SECONDS, least=10.0, why="The leader replicates every 5 s."),),
     unit=Unit.SECONDS,
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.WorseFault("a region loses its leader or is cut off", 180.0),
     severity=Severity.WARNING,
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
@@ -149,11 +108,6 @@ REPLICATION_STALLED = AlertSpec(
     route_of_release="0.4",
 )
 
-_FAILING_AGENT_DOWN = unknown.Unknown(
-    "an agent is down that failed to sync within the last hour",
-    f"and on (cluster, region) (present_over_time(nomad_client_consul_sync_failure[1h]) {unknown.TARGET_DOWN.clause})",
-)
-
 CONSUL_FAILING = AlertSpec(
     alert="NomadConsulSyncFailing",
     group=Group.REGIONS,
@@ -163,7 +117,6 @@ CONSUL_FAILING = AlertSpec(
     promise=Promise(175),
     hold_seconds=120.0,
     hold_why="Together with `retries`, longer than a restart of Consul.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="retries",
@@ -175,7 +128,7 @@ CONSUL_FAILING = AlertSpec(
             why="Nomad waits up to 30 s between two attempts.",
         ),
     ),
-    unknown_while=(_FAILING_AGENT_DOWN,),
+    hidden_by=worse.AGENT_DOWN,
     severity=Severity.WARNING,
     summary="Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""

@@ -4,13 +4,14 @@ Only the leader's gauges have a value; those of other servers are 0. So the rule
 """
 
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number, Special
-from alert_rules.recording.rules import SCHEDULING, events
+from alert_rules.model.spec import NOT_SCHEDULING, AlertSpec, Context, Number, Special
+from alert_rules.recording.phrases import counted
+from alert_rules.recording.scheduler import SCHEDULING
 from alert_rules.texts.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 
@@ -23,19 +24,15 @@ def _patience(context: Context) -> Onset:
     return budget.over(context.numbers["patience"])
 
 
-_RUN_MILLISECONDS = f"{SCHEDULING} or 0 * outrider:scheduling_milliseconds"
-
 SCHEDULING_SLOW = AlertSpec(
     alert="NomadSchedulingSlow",
     group=Group.PLANS,
     why="A worker handles one evaluation at a time, so slow scheduling delays every job.",
-    expr=f"({_RUN_MILLISECONDS}) > $limit",
-    parts=(Part("scheduler_run_milliseconds", _RUN_MILLISECONDS, "Mean duration of a scheduler run; 0 without runs."),),
+    expr=f"({SCHEDULING}) > $limit",
     onset=_mean,
     promise=Promise(195),
     hold_seconds=120.0,
     hold_why="Longer than it takes to schedule one very large job.",
-    keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
         Number(
@@ -48,7 +45,7 @@ SCHEDULING_SLOW = AlertSpec(
             " placements, or `spread` over thousands of clients.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.",
     description="""
@@ -80,7 +77,6 @@ STUCK = AlertSpec(
     promise=Promise(195),
     hold_seconds=60.0,
     hold_why="An unfinished evaluation goes to another worker after a minute, which may succeed.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="patience",
@@ -92,7 +88,7 @@ STUCK = AlertSpec(
             why="Even the largest jobs are scheduled faster, and a worker that hangs loses its evaluation after a minute.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Evaluations are stuck in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -119,7 +115,6 @@ PLAN_QUEUE = AlertSpec(
     promise=Promise(205),
     hold_seconds=190.0,
     hold_why="Lets NomadCommitSlow and NomadSchedulingSlow fire first.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="plans",
@@ -129,7 +124,7 @@ PLAN_QUEUE = AlertSpec(
             why="Each worker submits one plan at a time, so this is more than all workers of one server can submit.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Scheduler plans are piling up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -158,7 +153,6 @@ BACKLOG = AlertSpec(
     promise=Promise(215),
     hold_seconds=200.0,
     hold_why="Lets the alerts about its causes fire first. Nomad needed 20 s for 2,000 jobs that were registered at once.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="evaluations",
@@ -168,7 +162,7 @@ BACKLOG = AlertSpec(
             why="A cluster with six workers finishes about this many evaluations in a second.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
@@ -198,18 +192,21 @@ BACKLOG = AlertSpec(
 BLOCKED = AlertSpec(
     alert="NomadEvaluationsBlocked",
     group=Group.SCHEDULER,
-    why="One job must have waited for the whole time. A `for` would add up the waits of different jobs.",
+    why="One job must have waited for nearly the whole time. A `for` would add up the waits of different jobs, and begin"
+    " again at each failover.",
     expr="""
-    max_over_time(outrider:evaluations_blocked[$mean]) > 0
-    and on (cluster, region) max_over_time(outrider:job_waited_seconds[$mean]) >= $hold_seconds
+    outrider:evaluations_blocked > 0
+    and on (cluster, region) (
+      outrider:job_waiting offset $hold
+      and count_over_time(outrider:job_waiting[$hold:$scrape]) * $scrape_seconds > 0.9 * $hold_seconds
+    )
     """,
     onset=budget.SCRAPE,
     promise=Promise(915),
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
-    keep_firing_seconds=KEPT_SECONDS,
     special=Special(waits_for_other_groups=False, hold_is_stated=True),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""
@@ -240,7 +237,7 @@ REJECTED = AlertSpec(
     parts=(
         Part(
             "plan_rejections",
-            events("nomad_nomad_plan_node_rejected", "$events", "cluster, region, node_id"),
+            f"sum by (cluster, region, node_id) ({counted('nomad_nomad_plan_node_rejected', '$events')})",
             "Plans that the leader rejected within `windows.events`, by client.",
         ),
     ),
@@ -258,7 +255,7 @@ REJECTED = AlertSpec(
             " rejection tracker, if enabled, marks a client ineligible after 100 rejections in five minutes.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.",
     description="""
@@ -278,20 +275,16 @@ _FOLLOW_UPS = 'nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up
 FAILING = AlertSpec(
     alert="NomadEvaluationsFailing",
     group=Group.SCHEDULER,
-    why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one."
-    " NomadKeyringBroken has reported the failures that a missing root key caused.",
+    why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.",
     oldest_nomad="1.8",
     expr="""
-    (
-      sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations
-      or $follow_up_evaluations >= $evaluations
-    )
-    unless on (cluster, region) present_over_time(outrider_alert{alert="NomadKeyringBroken"}[$events])
+    sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations
+    or $follow_up_evaluations >= $evaluations
     """,
     parts=(
         Part(
             "follow_up_evaluations",
-            events(_FOLLOW_UPS, "$events"),
+            f"sum by (cluster, region) ({counted(_FOLLOW_UPS, '$events')})",
             "Evaluations that followed a failed one within `windows.events`.",
         ),
     ),
@@ -299,7 +292,6 @@ FAILING = AlertSpec(
     promise=Promise(60),
     hold_seconds=40.0,
     hold_why="Lets NomadKeyringBroken fire first.",
-    keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="evaluations",
@@ -309,7 +301,7 @@ FAILING = AlertSpec(
             why="Nomad marks an evaluation failed only after three attempts.",
         ),
     ),
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary="Evaluations are failing in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""

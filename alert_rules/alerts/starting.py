@@ -1,8 +1,8 @@
 """Alerts about what keeps tasks from starting in a cluster that has a leader and clients, and about the test job."""
 
-from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
+from alert_rules.alerts.jobs import EVENT_SECONDS
 from alert_rules.choices.settings import Severity
-from alert_rules.model import budget, unknown
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
@@ -61,15 +61,14 @@ NO_WORKERS = AlertSpec(
     why="An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.",
     expr="""
     max by (cluster, region) (
-      nomad_nomad_broker_total_ready > 0 and avg_over_time(nomad_nomad_broker_total_unacked[$window]) < 0.5
+      nomad_nomad_broker_total_ready > 0 and avg_over_time(nomad_nomad_broker_total_unacked[$range]) < 0.5
     )
     """,
-    onset=budget.WINDOW,
-    promise=Promise(97),
+    onset=budget.RANGE,
+    promise=Promise(105),
     hold_seconds=60.0,
     hold_why="Longer than the restart of the only server that has workers.",
-    keep_firing_seconds=RESTART_SECONDS,
-    unknown_while=(unknown.NO_STEADY_LEADER,),
+    hidden_by=worse.NO_LEADER,
     severity=Severity.WARNING,
     summary=f"No Nomad scheduler worker is processing the waiting evaluations {_PLACE}.",
     description="""
@@ -141,11 +140,10 @@ TEST_JOB = AlertSpec(
     promise=Promise(270),
     hold_seconds=150.0,
     hold_why="Three consecutive runs. An election or the restart of a client can fail one run.",
-    keep_firing_seconds=RESTART_SECONDS,
     unit=Unit.NONE,
     oldest_nomad=None,
     works_with_exporter=True,
-    unknown_while=(unknown.SERVE_DOWN, unknown.NO_STEADY_LEADER),
+    hidden_by=worse.WorseFault("the serve process dies or the region loses its leader", worse.SERVE_DOWN.seconds),
     severity=Severity.WARNING,
     summary=f"Outrider's Nomad test job is failing or stuck {_PLACE}.",
     description=f"""
@@ -171,11 +169,10 @@ TEST_JOB_DENIED = AlertSpec(
     promise=Promise(165),
     hold_seconds=90.0,
     hold_why="The test job must be denied twice in a row, because somebody may be changing the policy.",
-    keep_firing_seconds=RESTART_SECONDS,
     unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
-    unknown_while=(unknown.SERVE_DOWN,),
+    hidden_by=worse.SERVE_DOWN,
     severity=Severity.WARNING,
     summary=f"Outrider's Nomad token is not allowed to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
     description="""

@@ -5,7 +5,7 @@ to an evaluation, the back end's delay, and Alertmanager's `group_wait`. Network
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
 from alert_rules.choices.settings import RuleSettings, Severity, Times
@@ -27,6 +27,15 @@ SCRAPE_TIMEOUT_SECONDS_MAX = 10.0
 
 PROMISE_SECONDS_MAX = {Severity.CRITICAL: 60.0, Severity.WARNING: 300.0}
 """Maximum detection time with the default intervals, excluding any duration that the alert itself states."""
+
+RANGE_SCRAPES = 3
+"""The scrapes in the range of a plain rule. Two samples are left if one scrape fails."""
+
+SMALL_REGION = 2
+"""A region with at most this many servers loses its quorum whenever a server restarts."""
+
+MARKED_SECONDS = 30.0
+"""The longest time from a client's last heartbeat until Nomad marks it down, in a region of up to 500 clients."""
 
 RESTART_SECONDS = 15.0
 """A server or client that returns within this time raises no alert, even if it was the leader."""
@@ -80,6 +89,10 @@ class Context:
         """The intervals."""
         return self.settings.times
 
+    def onset(self, given: "Onset | Callable[[Context], Onset]") -> Onset:
+        """Return an onset that may depend on this context."""
+        return given if isinstance(given, Onset) else given(self)
+
 
 NOTHING = Onset()
 """The expression is always true, or depends on the settings alone."""
@@ -101,6 +114,8 @@ EVENT = Onset(scrapes=2)
 """A scrape returns an event, and the next step of the subquery counts it."""
 WINDOW = Onset(scrapes=1 + WINDOW_SCRAPES, gaps=1)
 """A window slides past the last sign of life."""
+RANGE = Onset(scrapes=1 + RANGE_SCRAPES, seconds=15.0, gaps=1)
+"""The same for the range of a plain rule."""
 
 
 def over(seconds: float) -> Onset:
@@ -111,6 +126,17 @@ def over(seconds: float) -> Onset:
 def window_seconds(times: Times) -> float:
     """Return a window length that covers at least the last four scrapes, even during a gap in remote write."""
     return WINDOW_SCRAPES * times.scrape_interval_seconds + times.gap_seconds
+
+
+def range_seconds(times: Times) -> float:
+    """Return the shortest range of a plain rule. It still has samples during a gap in remote write."""
+    return rounded(max(30.0, RANGE_SCRAPES * times.scrape_interval_seconds + times.gap_seconds))
+
+
+def rounded(seconds: float) -> float:
+    """Return *seconds* rounded up: to 5 s within the first minute, and after that to half minutes."""
+    step = 5.0 if seconds <= 60.0 else 30.0
+    return math.ceil(seconds / step - 1e-9) * step
 
 
 def scrape_timeout_seconds(times: Times) -> float:

@@ -1,8 +1,7 @@
 """The groups of the rule file, one for each subject.
 
 Prometheus evaluates the rules of a group in order and at one timestamp, but each group at a different offset. So a rule
-sees another group's series up to one evaluation late. Inputs that trigger a page are therefore scraped series, or rules
-in the page's group.
+sees another group's series up to one evaluation late. To save that time, a page has its inputs in its own group.
 """
 
 from enum import Enum
@@ -14,7 +13,7 @@ RULES_MAX = 20
 class Group(Enum):
     """A rule group. The value is its comment in the rule file, which has the groups in this order."""
 
-    EXPECTED = "The number of servers in outrider.yaml."
+    EXPECTED = "The number of servers that each region should have."
     QUORUM = "The leader and the quorum of each region."
     CLIENTS = "The loss of a zone or of many clients."
     NODES = "Single clients that are down or accept no work."

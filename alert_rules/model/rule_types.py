@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from alert_rules.choices.settings import Links, Severity, Times
-from alert_rules.model import budget
+from alert_rules.model import budget, worse
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INCIDENT, Dialect
@@ -63,18 +63,6 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Latch:
-    """The recorded result of an alert's expression. `unknown.py` says why it exists."""
-
-    name: str
-    kept: str
-    """PromQL for the earlier results that still count."""
-    read: str | None
-    """The expression of the alerting rule. None repeats the recording rule, for a ruler whose series lag or linger."""
-    why: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class AlertRule:
     """One alert.
 
@@ -117,6 +105,8 @@ class AlertRule:
     """False if only `outrider serve` raises the alert, so that it is not in the rule file."""
     fallback_hold_seconds: float = 0.0
     """The `for` of the rule if `outrider serve` decides the alert."""
+    fallback_keep_seconds: float = 0.0
+    """The `keep_firing_for` of the rule with direct delivery. *keep_firing_seconds* is then that of `serve`."""
     title: str = ""
     """The template of the annotation `title`."""
     affected: str = ""
@@ -124,7 +114,8 @@ class AlertRule:
     skips_group_wait: bool = False
     is_hold_in_expr: bool = False
     """Whether *expr* itself waits for *hold_seconds*."""
-    latch: Latch | None = None
+    ends_also_if: str = ""
+    """The worse fault that ends the alert without a recovery."""
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -136,8 +127,6 @@ class AlertRule:
             )
         # The rule's `labels` are not available when Prometheus expands the annotations.
         labels = query.shape.labels
-        if self.latch and "$labels.cluster" not in self.summary:
-            raise RuleError(f"{self.alert}: `unknown_while` needs an alert about a cluster, to select its result")
         for text in (self.summary, self.description):
             for label in _LABEL_IN_TEMPLATE.findall(text):
                 if label not in labels:
@@ -173,10 +162,7 @@ class AlertRule:
             if (tree := parse(part.expr)) in walk(whole):
                 parts.append(replace(part, expr=str(shortened(tree))))
                 names[tree] = Selector(part.series)
-        if self.latch is None:
-            return parts, shortened(whole)
-        result = Part(self.latch.name, f"({shortened(whole)}) or ({self.latch.kept})", self.latch.why)
-        return [*parts, result], parse(self.latch.read or result.expr)
+        return parts, shortened(whole)
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
@@ -191,8 +177,8 @@ class AlertRule:
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.translated(parse(self.expr)))}
         if self.for_seconds:
             document["for"] = format_duration(self.for_seconds)
-        if self.keep_firing_seconds:
-            document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
+        if kept := self.fallback_keep_seconds if self.is_direct else self.keep_firing_seconds:
+            document["keep_firing_for"] = format_duration(kept)
         document["labels"] = {"severity": self.severity.value}
         document["labels"] |= self.labels
         # The rule's own `labels` are not available when Prometheus expands a template.
@@ -209,6 +195,7 @@ class AlertRule:
             "summary": dialect.text(self.summary),
             "description": with_places(description, links.places, dialect, self.surely_labelled),
             **({"affected_jobs": self.affected} if self.affected else {}),
+            **({worse.ANNOTATION: self.ends_also_if} if self.ends_also_if else {}),
             **addresses,
         }
         return document

@@ -18,7 +18,7 @@ from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import NO_PROMISE, Promise
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
-from alert_rules.model.unknown import Unknown
+from alert_rules.model.worse import WorseFault
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.series import record_labels, subject_of
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
@@ -108,6 +108,8 @@ class Special:
 
     Set it to False if many clusters can never raise this alert.
     """
+    waits_for_inhibitors: bool = True
+    """False if its `for` is already chosen to let them fire first, and any shorter one stays a valid setting."""
     is_owned: bool = False
     """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
@@ -160,8 +162,8 @@ class AlertSpec:
     """The reason for the `for`, shown in the reference."""
     keep_firing_seconds: float = 0.0
     """The rule's `keep_firing_for`."""
-    unknown_while: tuple[Unknown, ...] = ()
-    """The worse faults that make `expr` return nothing. A firing alert outlasts them."""
+    hidden_by: WorseFault | None = None
+    """The worse fault that makes `expr` return nothing. The alert keeps firing until that fault is reported."""
     unit: Unit = Unit.COUNT
     """The unit of the expression's value."""
     numbers: tuple[Number, ...] = ()
@@ -219,11 +221,13 @@ class AlertSpec:
             raise RuleError(f"{self.alert} has no `expr`; give it one, or define it in telemetry/alerting/alerts.py")
         return definitions.BY_NAME[self.alert]
 
-    def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
+    def context(self, settings: RuleSettings) -> Context:
+        """Return *settings* with the alert's numbers."""
+        return Context(settings, self.chosen(settings.choices.get(self.alert, Choice())))
+
+    def onset_in(self, settings: RuleSettings) -> Onset:
         """Return the delay from the fault until the alert's `for` begins."""
-        onset = self.onset if has_serve or self.fallback is None else self.fallback.onset
-        numbers = self.chosen(settings.choices.get(self.alert, Choice()))
-        return onset if isinstance(onset, Onset) else onset(Context(settings, numbers))
+        return self.context(settings).onset(self.onset)
 
     def recording_rules(self, steps: Iterable[Recorded], settings: RuleSettings) -> list[RecordingRule]:
         """Return the rules for *steps*, which may use the alert's numbers."""
@@ -312,7 +316,7 @@ class AlertSpec:
         If `serve` decides the alert, the expression only names its labels, and the way of delivery completes the rule.
         """
         choice = settings.choices.get(self.alert, Choice())
-        words = self._words(settings) | {"hold_seconds": f"{hold_seconds:.15g}"}
+        words = self._words(settings) | {"hold": format_duration(hold_seconds), "hold_seconds": f"{hold_seconds:.15g}"}
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
@@ -337,7 +341,7 @@ class AlertSpec:
             severity=severity,
             summary=summary,
             description=description,
-            onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
+            onset=self.onset_in(settings),
             hold_seconds=hold_seconds,
             is_hold_in_expr="$hold_seconds" in expr,
             keep_firing_seconds=self.keep_firing_seconds,
@@ -349,6 +353,7 @@ class AlertSpec:
             is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
             title=self.title_template(settings),
+            ends_also_if=self.hidden_by.words if self.hidden_by else "",
         )
 
 
@@ -376,21 +381,24 @@ def decided(alert: AlertDefinition, **fields: Any) -> AlertSpec:
 def standard(settings: RuleSettings) -> dict[str, str]:
     """Return the standard placeholders of expressions, with their values for *settings*.
 
-    - `$window` covers at least four scrapes, and `$bridge` spans one failed scrape.
-    - `$scrape` is the scrape interval, and `$fine` is a fifth of it.
+    - `$range` is a round range of at least three scrapes, and `$scrape` is the scrape interval.
     - `$index_age` is the maximum age of a Raft index gauge.
-    - `$restart` is longer than a restart appears in the metrics.
-    - `$forming` is the time that a new region has to elect a leader.
-    - `$turn` is the time until simultaneous changes on two servers are both visible.
-    - `$overlap` is how old a judgement must be to end a record.
-    - `$memory` is how long a record outlives `serve`.
-    - `$drains` lasts from a drain until the loss of that client no longer counts as recent.
     - `$mean`, `$recent` and `$events` are the configured windows.
     - `$scrape_seconds`, `$evaluation_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
     - `$clusters` is a vector with the value 1 for each cluster.
     - `$stored` is the greatest age of the newest recorded sample in a working back end.
     - `$and_stores` is a clause that drops everything while Prometheus stores nothing, if `serve` can report that.
     - `$and_sends` is a clause that drops a `serve` which has not loaded `delivery: direct` yet.
+
+    Only the relay's rules use the others:
+
+    - `$window` covers at least four scrapes, `$bridge` spans one failed scrape, and `$fine` is a fifth of a scrape.
+    - `$restart` is longer than a restart appears in the metrics.
+    - `$forming` is the time that a new region has to elect a leader.
+    - `$turn` is the time until simultaneous changes on two servers are both visible.
+    - `$overlap` is how old a judgement must be to end a record.
+    - `$memory` is how long a record outlives `serve`.
+    - `$drains` lasts from a drain until the loss of that client no longer counts as recent.
     """
     times = settings.times
     stored = format_duration(budget.stored_seconds(times))
@@ -405,12 +413,13 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         ),
         "scrape_seconds": f"{times.scrape_interval_seconds:.15g}",
         "evaluation_seconds": f"{times.evaluation_interval_seconds:.15g}",
+        "range": format_duration(budget.range_seconds(times)),
         "window": format_duration(budget.window_seconds(times)),
         "window_seconds": f"{budget.window_seconds(times):.15g}",
         "bridge": format_duration(budget.bridge_seconds(times)),
         "scrape": format_duration(times.scrape_interval_seconds),
         "fine": format_duration(times.scrape_interval_seconds / 5),
-        "index_age": format_duration(_INDEX_SECONDS + 2 * times.scrape_interval_seconds),
+        "index_age": format_duration(budget.rounded(_INDEX_SECONDS + 2 * times.scrape_interval_seconds)),
         "restart": format_duration(budget.restart_seconds(times)),
         "forming": format_duration(budget.FORMING_SECONDS),
         "overlap": format_duration(budget.overlap_seconds(times)),

@@ -8,7 +8,6 @@ from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, RuleSettings
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec, Number
-from alert_rules.model.unknown import in_words
 from alert_rules.output.promises import promises
 from alert_rules.rule_set import computed_seconds, rule_set
 from alert_rules.texts.causes import with_cause
@@ -161,8 +160,8 @@ def _section(spec: AlertSpec, rule: AlertRule) -> Iterator[str]:
     stated = ", stated in the text" if spec.special.hold_is_stated else ""
     yield f"- severity `{rule.severity.value}`; promise {_promise(spec.alert)}"
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
-    if spec.unknown_while:
-        yield f"- {in_words(spec.unknown_while)}"
+    if spec.hidden_by:
+        yield f"- [also ends](rules.md#when-things-get-worse) if {spec.hidden_by.words}"
     for number in spec.numbers:
         yield f"- `{number.name}: {setting_text(number, number.default)}`: {number.why}"
     if spec.oldest_nomad != OLDEST_NOMAD:

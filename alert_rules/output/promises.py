@@ -20,7 +20,7 @@ These times hold with `outrider serve`, direct delivery, three or more servers a
 | NomadManyClientsDown | One outage took down at least two clients, and at least 20 % of all clients. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or made ineligible. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
 | NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | {{NomadJobDown:g}} s, plus a failing check's interval | It has served for 30 s (5 minutes more if it is flapping), or is stopped, removed or scaled to zero. |
-| NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed. |
+| NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed, or its agent has been down for a day. |
 | OutriderBlind | Outrider cannot read the jobs, or cannot send their alerts. | {{OutriderBlind:g}} s. OutriderJobsUnwatched warns within {{OutriderJobsUnwatched:g}} s. | It can do both. |
 
 A group serves while one allocation [that users can reach](../jobs/judging.md) runs all its main tasks, and each service passes its checks on some allocation.
@@ -44,7 +44,7 @@ take five minutes.
 | 1 or 2 | `relay` | 39 | 49 | 60 |
 
 - One or two servers lose their quorum at every restart, so `serve` waits 25 s for a leader. If nothing answers in such a region, as
-  when its only machine is switched off, Prometheus pages within 65 s.
+  when its only machine is switched off, Prometheus pages within 50 s.
 - A `serve` that has seen no leader since its start waits two minutes, because the servers may be booting. Prometheus can page sooner.
 - With [`serve --notify`](../start/standalone.md), a region in which nothing answers pages after about 30 s.
 - [The relay](../operate/delivery.md#the-relay) also has more limits.

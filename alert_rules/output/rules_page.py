@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED_DIRECT, RuleSettings, Severity
+from alert_rules.direct import fallback_seconds
 from alert_rules.model.rule_types import AlertRule, Part, RecordingRule
 from alert_rules.rule_set import rule_groups, rule_set
 from telemetry.scrape.duration import format_duration
@@ -20,8 +22,8 @@ with `delivery: direct` and the default settings. [Alerts](alerts.md) has the th
 
 - The file has {alerts} alerts and {records} recording rules, in {groups} groups. A comment above each rule gives its reason.
 - Your file has one more recording rule for each further region. Every [back end](../operate/back-ends.md) gets the same rules.
-- Odd ranges, such as `[22s]`, are computed from the intervals, so that no sample lies on their edge.
-- No rule reads `ALERTS`, and no template calls `query`.
+- An alert is one condition, on at most two layers of recorded series.
+- No rule reads itself or `ALERTS`, and no template calls `query`.
 - Every recorded series begins with `outrider:`. No rule writes to any other series.
 - Selectors of Nomad's series match the `cluster` of outrider.yaml, so the rules ignore your other targets.
 - The alerts about Prometheus and Alertmanager match `job="prometheus"` and `job="alertmanager"`.
@@ -34,14 +36,8 @@ A group has at most 20 rules, the default limit of Mimir and Grafana Cloud.
 |---|---|---|---|---|---|
 {group_rows}
 
-Do not reorder the rules of a group, and do not move a rule to another group. A rule reads what the rules above it have
-just recorded.
-
-Prometheus evaluates each group at its own offset, so a rule sees another group's series up to one interval late.
-A critical alert detects its fault from scraped series and the rules of its own group, so the offsets do not delay it.
-From other groups it reads only values that may be late, such as the expected number of servers.
-Warnings may read
-other groups, and their promised times include that delay.
+The order of the rules changes no result. A rule sees the series of a later rule or of another group one evaluation
+late, so each page stands below its inputs.
 
 ## What the rules cost
 
@@ -57,47 +53,37 @@ The second column of [Recorded series](#recorded-series) shows how many series e
 
 ## The fall-back
 
-Alerts about the leader, servers, zones and clients also have a fall-back: a rule on Nomad's own metrics. Its alert has the
+Alerts about the leader, servers, zones and clients also have a fall-back: a plain rule on Nomad's own metrics. Its alert has the
 same name, and the label `decided_by="prometheus"`.
 
-| fall-back | is silent |
+The rule ends with one `unless`: it is silent while `serve` exports `outrider_alert_overruled` as 1. That needs a `serve` which
+evaluates the alert, and has reached an Alertmanager within 10 s. If `serve` reports a lost quorum, a missing leader or a quorum at
+risk, the fall-back fires too. Alertmanager then [inhibits](../operate/delivery.md#inhibitions) it, so you get one notification.
+
+These are the times to the notification, if `serve` dies or hangs in the moment of the fault:
+
+| fall-back | seconds, at most |
 |---|---|
-| NomadQuorumLost, NomadNoLeader, NomadQuorumAtRisk | while `serve` evaluates the alert and finds no such fault. In a real outage, both Prometheus and `serve` fire. |
-| NomadZoneDown, NomadManyClientsDown | until no `serve` has evaluated the alert for 12 s |
-| all others | until no `serve` has evaluated the alert for 90 s or longer |
+{fallback_rows}
 
-A `serve` that has reached no Alertmanager for 10 s counts as not evaluating, and OutriderJobsUnwatched warns about it.
-
-In Alertmanager, a running `serve` [inhibits](../operate/delivery.md#inhibitions) the fall-back of its alert, so you get one notification. NomadQuorumLost and NomadNoLeader
-also inhibit each other's fall-back, as do NomadZoneDown and NomadManyClientsDown.
-
-Some fall-backs use recorded steps instead of `for`, so that they survive a restart of Prometheus and take over at once:
-
-| step | is 1 while |
-|---|---|
-| `outrider:NAME_by_metrics` | the metrics show the fault |
-| `outrider:NAME_overruled` | `serve` finds no such fault |
-| `outrider:NAME_fallback` | the alert fires. It reads its own last value, because a page must not resolve when its evidence disappears. |
-
-The fall-back of NomadManyClientsDown waits until the leader has missed the heartbeats, which takes longer above 500 clients.
-
-- The rule counts failed scrapes instead of missed heartbeats for six minutes after a failover, and while the leader's
-  metrics are missing.
-- For each drain request of the last six minutes, the rule counts one lost client fewer.
-- The page ends when the leader has enough clients again, or after a day.
+- With one or two servers, NomadQuorumLost and NomadNoLeader wait 20 s longer, because every restart costs the quorum.
+- The fall-backs of warnings first give `serve` a minute to restart.
+- A restart of Prometheus begins the wait again.
+- A fall-back takes an agent that Prometheus cannot scrape for dead. A drained client is left out for five minutes.
 
 ## When things get worse
 
-A dead agent exports no metrics, and Prometheus takes that for a recovery. So most alerts on metrics record their condition
-as `outrider:result:ALERT`, and that rule repeats its last value while a worse fault hides the evidence. Such an alert
-resolves about a minute after the agent is back and healthy, or is no longer a target. [Alerts](alerts.md) names these
-faults for each alert.
+A dead agent exports no metrics, and Prometheus then ends its alerts. So these alerts keep firing until the worse fault
+has been reported, for one to five minutes. Their last message says ENDED instead of RESOLVED, and names that fault.
+
+NomadNoLeader and NomadQuorumAtRisk keep firing when the quorum is lost. NomadCertificateAlmostExpired keeps firing for a day
+after its agent last answered.
 
 ## Inhibition
 
 One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region.
-Alertmanager does that, so Prometheus lists both alerts. The inhibiting alert has a longer `keep_firing_for`, so that the
-inhibited alerts resolve first. If an inhibited warning ends more than 15 minutes before the inhibiting alert, you get no
+Alertmanager does that, so Prometheus lists both alerts. The inhibiting alert keeps firing a little longer, so that the
+inhibited alerts usually resolve first. If an inhibited warning ends more than 15 minutes before the inhibiting alert, you get no
 "resolved" for the warning.
 
 `serve` also opens no alert for a fault that another alert reports, such as a warning about a group that is down.
@@ -116,6 +102,16 @@ one outage never arrives after the start of the next.
 With `delivery: relay`, or without that setting, Prometheus fires a rule for each alert of `serve`. The fall-back is part of
 the same rule, and fires only while no `serve` evaluates the alert. It has the labels of a first incident, so the switch sends no
 new notification.
+
+These fall-backs may be the only detector, so they use recorded steps instead of `for`, and survive a restart of Prometheus:
+
+| step | is 1 while |
+|---|---|
+| `outrider:NAME_by_metrics` | the metrics show the fault |
+| `outrider:NAME_fallback` | the alert fires. It reads its own last value, so do not reorder the rules of such a file. |
+
+Their NomadManyClientsDown also waits until the leader has missed the heartbeats, and counts one lost client fewer for each
+recent drain. For six minutes after a failover, it counts failed scrapes instead.
 
 `outrider serve` exports one `outrider_alert` series for each open alert. The value is the last time at which `serve`
 found the condition true. **The alert fires until a newer evaluation by `serve` no longer includes it.**
@@ -141,9 +137,6 @@ another group. The step records the time of each open alert, and a single 0 at i
 
 ## Recorded series
 
-`X and present_over_time(X[22s])` appears in many rules. After a restart, Prometheus returns the last sample of an ended
-series for five minutes. The second operand drops such old samples.
-
 | series | one for each | meaning |
 |---|---|---|
 {series_rows}
@@ -167,6 +160,7 @@ def document(settings: RuleSettings) -> str:
         alerts=len(alerts),
         records=len(rules) - len(alerts),
         groups=len(groups),
+        fallback_rows="\n".join(_fallback_rows(settings)),
         group_rows="\n".join(_group_rows(settings)),
         series_rows="\n".join(
             f"| `{name}` | {', '.join(label for label in each.labels if label != 'cluster')} | {each.meaning} |"
@@ -174,6 +168,13 @@ def document(settings: RuleSettings) -> str:
         ),
         part_rows="\n".join(f"| `{rule.series}` | {rule.why} |" for rule in rules if isinstance(rule, Part)),
     )
+
+
+def _fallback_rows(settings: RuleSettings) -> Iterator[str]:
+    for rule in rule_set(settings).alerting_rules:
+        spec = BY_NAME[rule.alert]
+        if spec.fallback and spec.is_about_a_cluster and rule.alert.startswith("Nomad"):
+            yield f"| {rule.alert} | {fallback_seconds(spec, rule, settings):.0f} |"
 
 
 def _group_rows(settings: RuleSettings) -> Iterator[str]:

@@ -15,7 +15,7 @@ from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
 from telemetry.catalogue.workload import OWNER
 
-_SOURCE = "alert_rules/recording/rules.py"
+_SOURCE = "alert_rules/recording"
 _REGION = ("cluster", "region")
 _INSTANCE = ("cluster", "region", "instance")
 _TASK = ("cluster", "region", "namespace", "exported_job", "task_group", "task")
@@ -59,6 +59,12 @@ SERVERS_UP = _recorded("outrider:servers_up", "Servers whose last scrape succeed
 SERVERS_BLIND = _recorded(
     "outrider:servers_blind",
     "Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing.",
+)
+
+SERVERS_UNSCRAPED = _recorded(
+    "outrider:servers_unscraped",
+    "Servers that are known to work, minus those whose last scrape succeeded.",
+    present=Presence.LEADER_ONLY,
 )
 
 # Values from our agent and our exporter, deduplicated to one series per server.
@@ -153,7 +159,7 @@ VOTERS_STUCK = _recorded(
 )
 VOTERS_HEALTHY = _recorded(
     "outrider:voters_healthy",
-    "The leader, and the voters that answer it and are not stuck; absent without a leader.",
+    "The leader, and the voters that answer it; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
 VOTERS_QUORUM = _recorded(
@@ -239,6 +245,11 @@ CLIENTS_GONE = _recorded(
     "Times that a client's scrapes began to fail within `windows.events`, plus the clients that stayed down or were"
     " removed.",
 )
+CLIENTS_UNSCRAPED = _recorded(
+    "outrider:clients_unscraped",
+    "Clients that Nomad lists as ready, minus those that answer scrapes; absent while no scrape of such a client fails.",
+    present=Presence.AFTER_FIRST_EVENT,
+)
 HEARTBEATS_ACTIVE = _recorded(
     "outrider:heartbeats_active",
     "Clients that have a heartbeat timer on the current leader; absent without a leader.",
@@ -298,21 +309,6 @@ POOL_SHORTAGE = _recorded(
     labels=(*_REGION, "node_pool"),
     present=Presence.WHEN_CONFIGURED,
 )
-DISK_FILLING = _recorded(
-    "outrider:disk_filling_percent",
-    "Usage of each client disk that will be full within four hours, at the rate of the last half hour. Recorded once"
-    " a minute.",
-    unit=Unit.PERCENT,
-    labels=(*_INSTANCE, "disk"),
-    present=Presence.WHEN_CONFIGURED,
-)
-CLIENT_PRESSURE = _recorded(
-    "outrider:client_pressure_percent",
-    "A client's memory usage or inode usage, whichever is higher. Recorded once a minute.",
-    unit=Unit.PERCENT,
-    labels=_INSTANCE,
-    present=Presence.WHEN_CONFIGURED,
-)
 
 # The scheduler, as the live leader reports it. Other servers report 0.
 
@@ -332,15 +328,6 @@ JOB_WAITING = _of_waiting_job(
     " without a job stands for them.",
     unit=Unit.BOOLEAN,
 )
-JOB_WAITING_SINCE = _of_waiting_job(
-    "outrider:job_waiting_since_seconds", "When each job began to wait for capacity.", unit=Unit.UNIX_SECONDS
-)
-JOB_WAITED = _recorded(
-    "outrider:job_waited_seconds",
-    "The longest time that a job has been waiting for capacity.",
-    unit=Unit.SECONDS,
-    present=Presence.AFTER_FIRST_EVENT,
-)
 PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
 JOB_MISSING = _recorded(
     "outrider:job_missing",
@@ -355,18 +342,18 @@ GROUP_OOM_KILLS = _recorded(
     labels=("cluster", "region", "namespace", "exported_job", "task_group"),
     present=Presence.AFTER_FIRST_EVENT,
 )
-SERVER_CERTIFICATE_LIFETIME = _recorded(
-    "outrider:server_certificate_lifetime_seconds",
-    "The longest lifetime among the servers' certificates; absent without `serve`.",
-    present=Presence.AFTER_FIRST_EVENT,
-    unit=Unit.SECONDS,
+_of_certificate = partial(_recorded, present=Presence.AFTER_FIRST_EVENT, unit=Unit.SECONDS, labels=_INSTANCE)
+CERTIFICATE_LEFT = _of_certificate(
+    "outrider:certificate_left_seconds",
+    "Time until an agent's certificate or its authority expires. Recorded once a minute.",
+    labels=(*_INSTANCE, "of"),
 )
-CERTIFICATE_LIFETIME = _recorded(
+CERTIFICATE_RENEWED = _of_certificate(
+    "outrider:certificate_renewed_seconds", "Time until a certificate expires, in the five minutes after its renewal."
+)
+CERTIFICATE_LIFETIME = _of_certificate(
     "outrider:certificate_lifetime_seconds",
-    "The lifetime of an agent's certificate, as far as it is known.",
-    present=Presence.AFTER_FIRST_EVENT,
-    unit=Unit.SECONDS,
-    labels=(*_REGION, "instance"),
+    "The lifetime of an agent's certificate, as far as it is known. Recorded once a minute.",
 )
 SCHEDULING_MILLISECONDS = _recorded(
     "outrider:scheduling_milliseconds",
@@ -387,7 +374,7 @@ REGION_CUT_OFF = _sometimes(
     "outrider:region_cut_off", "Live gossip members of each region that has lost contact with all other regions."
 )
 
-# The fall-back for the alerts of `outrider serve`.
+# The steps of the relay's fall-backs.
 
 _flag = partial(_sometimes, unit=Unit.BOOLEAN)
 SERVERS_AND_EXPORTER_GONE = _flag(
@@ -475,15 +462,8 @@ FALLBACK = _for_each(
     "1 while the fall-back of {} is firing; 0 afterwards.",
     *(*_LEADERLESS, alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN),
 )
-OVERRULED = _for_each(
-    "overruled",
-    "1 while `outrider serve` evaluates {} and finds no such fault; otherwise 0.",
-    *_LEADERLESS,
-    alerts.AT_RISK,
-)
-"""With direct delivery, these alerts fire in Prometheus also while `serve` reports them."""
 
-# The series that `alert_rules/relay` records.
+# The records of `serve` in the relay.
 
 DISPROVED = _for_each(
     "disproved_seconds",
@@ -523,7 +503,7 @@ Open pages are stored in these series, so their names must not depend on the set
 
 RECORDED = (
     *(value for value in list(globals().values()) if isinstance(value, Metric)),
-    *(metric for table in (BY_METRICS, FALLBACK, OVERRULED, DISPROVED, OPEN) for metric in table.values()),
+    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED, OPEN) for metric in table.values()),
 )
 """All recorded series, in definition order."""
 

@@ -3,6 +3,9 @@
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
+from alert_rules.recording.phrases import own
+from telemetry.apis.certificate import SHORT_SECONDS
+from telemetry.scrape.duration import format_duration
 
 SLOW_SECONDS = 60.0
 """The evaluation interval of these rules."""
@@ -36,8 +39,8 @@ _TASKS: list[Recorded] = [
         recorded.TASK_MEMORY_RATIO,
         Group.USAGE,
         f"""
-        (outrider:task_memory_bytes < {_OF_A_TASK} ({_of_allocations("memory_usage")}))
-        / ({_OF_A_TASK} ({_of_allocations("memory_max_allocated")}) or outrider:task_memory_reserved_bytes)
+        ({_OF_A_TASK} ({_of_allocations("memory_rss")}) > 0 < {_OF_A_TASK} ({_of_allocations("memory_usage")}))
+        / ({_OF_A_TASK} ({_of_allocations("memory_max_allocated")}) or {_OF_A_TASK} ({_of_allocations("memory_allocated")}))
         > 0.5
         """,
         why="A driver that reports the same value for RSS and usage includes the file cache, so its tasks are left"
@@ -92,24 +95,43 @@ _HOSTS: list[Recorded] = [
         """,
         why="The free capacity of an overbooked pool is zero or negative.",
     ),
+]
+
+_LEFT = "nomad_agent_tls_cert_expiration_seconds"
+_OF_AGENT = 'outrider:certificate_left_seconds{of="agent"}'
+_OF_SERVERS = "on (cluster, region) group_left () max by (cluster, region) (outrider_tls_cert_lifetime_seconds)"
+
+
+def _least_left(of: str, in_nomad: str, in_serve: str) -> str:
+    """Return PromQL for the time until a certificate expires. Older versions of Nomad leave that to `serve`."""
+    both = f'label_replace({in_nomad}, "by", "nomad", "", "") or {own(in_serve)}'
+    return f'label_replace(min by (cluster, region, instance) ({both}), "of", "{of}", "", "")'
+
+
+_CERTIFICATES: list[Recorded] = [
     Recorded(
-        recorded.DISK_FILLING,
+        recorded.CERTIFICATE_LEFT,
         Group.USAGE,
-        f"""
-        max by (cluster, region, instance, disk) (
-          nomad_client_host_disk_used_percent
-          and {FILLING}
-        )
-        """,
-        why="Four hours are eight half hours: now + 8 * (now - before) < 0. Two samples cost far less than a"
-        " regression.",
+        _least_left("agent", _LEFT, "outrider_tls_cert_expiration_seconds")
+        + " or "
+        + _least_left("authority", "nomad_agent_tls_ca_expiration_seconds", "outrider_tls_ca_expiration_seconds"),
     ),
     Recorded(
-        recorded.CLIENT_PRESSURE,
+        recorded.CERTIFICATE_RENEWED, Group.USAGE, f"max by (cluster, region, instance) ({_LEFT} > {_LEFT} offset 5m)"
+    ),
+    Recorded(
+        recorded.CERTIFICATE_LIFETIME,
         Group.USAGE,
-        PRESSURE,
-        why="A read-only image, such as a snap, has no free inode and no free space, and is left out.",
+        f"""
+        {own("outrider_tls_cert_lifetime_seconds")}
+        or last_over_time(outrider:certificate_renewed_seconds[{format_duration(SHORT_SECONDS)}])
+        or max by (cluster, region, instance) (
+          (max_over_time({_OF_AGENT}[1d]) > {_OF_SERVERS}) + {SHORT_SECONDS:.0f} or 0 * {_OF_AGENT} + {_OF_SERVERS}
+        )
+        """,
+        "`serve` reads it from the servers. For a client, it is what was left after the last renewal. Before that, it"
+        " is the servers' lifetime, or counts as long if more than that was left within a day.",
     ),
 ]
 
-SLOW_RULES = [*_TASKS, *_HOSTS]
+SLOW_RULES = [*_TASKS, *_HOSTS, *_CERTIFICATES]

@@ -4,16 +4,27 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from alert_rules.choices.settings import Choice, RuleSettings
-from alert_rules.model.fallback import TAKEOVER_SECONDS, Fallback, judged, judging, seen_by_serve
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule
 from alert_rules.model.spec import AlertSpec, standard, substitute
 from alert_rules.queries.series import BY_METRICS, DISPROVED, FALLBACK, judges_of, labels_of, record_labels, subject_of
-from alert_rules.relay import texts
+from alert_rules.recording.rules import filled
+from alert_rules.relay import client_fallbacks, job_fallbacks, server_fallbacks, texts
+from alert_rules.relay.fallback import TAKEOVER_SECONDS, RecordedFallback, judged, judging, seen_by_serve
 from alert_rules.relay.open_records import open_records, record_rule, step
+from alert_rules.relay.steps import STEPS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.scrape.duration import format_duration
+
+FALLBACKS = server_fallbacks.FALLBACKS | client_fallbacks.FALLBACKS | job_fallbacks.FALLBACKS
+
+
+def with_steps(plain: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
+    """Return the *plain* recording rules with the steps of the fall-backs, which replace those of the same name."""
+    steps = filled(STEPS, settings)
+    replaced = {each.record for each in steps}
+    return [*steps, *(rule for rule in plain if rule.record not in replaced)]
 
 
 def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
@@ -25,7 +36,9 @@ def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tu
     steps: list[Recorded] = []
     otherwise = ""
     parts = rule.parts
-    if fallback := spec.fallback:
+    if fallback := FALLBACKS.get(alert):
+        if not settings.needs_verdicts:
+            rule = replace(rule, onset=spec.context(settings).onset(fallback.onset))
         steps += _fallback_steps(fallback, alert, spec.group, settings, hold_seconds)
         otherwise = _operand(fallback, alert, hold_seconds)
         if alert.is_own:
@@ -64,7 +77,7 @@ def open_steps(specs: Sequence[AlertSpec], settings: RuleSettings) -> Iterator[R
 
 
 def _fallback_steps(
-    fallback: Fallback, alert: AlertDefinition, group: Group, settings: RuleSettings, hold_seconds: float
+    fallback: RecordedFallback, alert: AlertDefinition, group: Group, settings: RuleSettings, hold_seconds: float
 ) -> Iterator[Recorded]:
     if not fallback.names_subject:
         condition = f"{fallback.condition} unless on (cluster, region) {open_records(alert, group)}"
@@ -87,7 +100,7 @@ def _fallback_steps(
         yield Recorded(disproved, Group.ELECTIONS, f'label_replace({expr}, "alert", "{alert.name}", "", "")')
 
 
-def _operand(fallback: Fallback, alert: AlertDefinition, hold_seconds: float) -> str:
+def _operand(fallback: RecordedFallback, alert: AlertDefinition, hold_seconds: float) -> str:
     """Return the fall-back's `or` clause. `group` drops the metric name, which would be printed as the cause."""
     if alert in FALLBACK:
         due = f"{FALLBACK[alert].name} == 1"
@@ -99,13 +112,13 @@ def _operand(fallback: Fallback, alert: AlertDefinition, hold_seconds: float) ->
     return f" or on ({', '.join(subject_of(alert))}) group by ({', '.join(labels_of(alert))}) ({due})"
 
 
-def _held_part(fallback: Fallback, alert: AlertDefinition, hold_seconds: float) -> Part:
+def _held_part(fallback: RecordedFallback, alert: AlertDefinition, hold_seconds: float) -> Part:
     """Return the wait as a named part, for an alert about `serve`."""
     name = BY_METRICS[alert].name
     expr = f"({fallback.held(alert, hold_seconds)}) or 0 * {name}"
     return Part(name.removeprefix("outrider:") + "_held", expr, f"1 once `{name}` has lasted; otherwise 0.")
 
 
-def _overruled(fallback: Fallback, alert: AlertDefinition) -> str:
+def _overruled(fallback: RecordedFallback, alert: AlertDefinition) -> str:
     """Return PromQL that matches while `serve` evaluates *alert*."""
     return judging(alert) if fallback.stays else judged(alert, format_duration(TAKEOVER_SECONDS))

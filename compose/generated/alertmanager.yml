@@ -83,7 +83,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadQuorumLost"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff|NomadMetricsMissing"
   equal:
   - cluster
   - region
@@ -91,7 +91,7 @@ inhibit_rules:
   - alertname="NomadQuorumLost"
   - decided_by="prometheus"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff|NomadMetricsMissing"
   equal:
   - cluster
   - region
@@ -99,7 +99,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadNoLeader"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
@@ -107,7 +107,7 @@ inhibit_rules:
   - alertname="NomadNoLeader"
   - decided_by="prometheus"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
@@ -115,7 +115,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadZoneDown"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region
@@ -123,7 +123,7 @@ inhibit_rules:
   - alertname="NomadZoneDown"
   - decided_by="prometheus"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadHeartbeatsMissed|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region
@@ -200,7 +200,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadManyClientsDown"
   target_matchers:
-  - alertname="NomadClientDown"
+  - alertname=~"NomadClientDown|NomadHeartbeatsMissed"
   equal:
   - cluster
   - region
@@ -208,7 +208,7 @@ inhibit_rules:
   - alertname="NomadManyClientsDown"
   - decided_by="prometheus"
   target_matchers:
-  - alertname="NomadClientDown"
+  - alertname=~"NomadClientDown|NomadHeartbeatsMissed"
   equal:
   - cluster
   - region
@@ -216,7 +216,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadKeyringBroken"
   target_matchers:
-  - alertname=~"NomadClientNotReady|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
+  - alertname=~"NomadClientNotReady|NomadHeartbeatsMissed|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
   equal:
   - cluster
   - region
@@ -224,7 +224,23 @@ inhibit_rules:
   - alertname="NomadKeyringBroken"
   - decided_by="prometheus"
   target_matchers:
-  - alertname=~"NomadClientNotReady|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
+  - alertname=~"NomadClientNotReady|NomadHeartbeatsMissed|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
+  - inhibits_as="NomadClientDown"
+  target_matchers:
+  - alertname="NomadHeartbeatsMissed"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadClientDown"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname="NomadHeartbeatsMissed"
   equal:
   - cluster
   - region
@@ -383,6 +399,15 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname="NomadNoLeader"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadTwoLeaders"
   target_matchers:
@@ -449,6 +474,24 @@ inhibit_rules:
   - region
 - source_matchers:
   - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumLost"
+  target_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
   - inhibits_as="NomadManyClientsDown"
   target_matchers:
   - alertname="NomadManyClientsDown"
@@ -458,7 +501,34 @@ inhibit_rules:
   - region
 - source_matchers:
   - alertname="OutriderInhibitor"
+  - inhibits_as="NomadQuorumLost"
+  target_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="OutriderInhibitor"
   - inhibits_as="NomadZoneDown"
+  target_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadQuorumLost"
+  - decided_by="prometheus"
+  target_matchers:
+  - alertname="NomadManyClientsDown"
+  - decided_by="prometheus"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadZoneDown"
+  - decided_by="prometheus"
   target_matchers:
   - alertname="NomadManyClientsDown"
   - decided_by="prometheus"
@@ -507,5 +577,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-344f79d2
+- name: outrider/demo/built-e51814e2
   time_intervals: []

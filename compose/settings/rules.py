@@ -15,7 +15,7 @@ from difflib import get_close_matches
 from alert_rules.alerts import SPECS
 from alert_rules.choices.backend import FAST_SECONDS
 from alert_rules.choices.settings import SEVERITY_ALIASES, Choice, Severity, Times, Windows
-from alert_rules.model.budget import window_seconds
+from alert_rules.model.budget import rounded, window_seconds
 from alert_rules.model.spec import AlertSpec, Number
 from alert_rules.output.kubernetes import DEFAULT_NAME, Manifest
 from alert_rules.queries.dialect import (
@@ -54,7 +54,7 @@ def windows_of(top: Section, times: Times) -> Windows:
     """Return the rules' range windows. Each must cover at least four scrapes."""
     shipped, least = Windows(), window_seconds(times)
     if times.gap_seconds or times.scrape_interval_seconds > FAST_SECONDS:
-        shipped = Windows(**{name: max(seconds, least) for name, seconds in asdict(shipped).items()})
+        shipped = Windows(**{name: max(seconds, rounded(least)) for name, seconds in asdict(shipped).items()})
     section = top.section("windows")
     if section is None:
         return shipped

@@ -170,11 +170,20 @@ class AlertStore:
         with self._lock:
             return [stored for table in self._tables.values() for stored in table.stored_pending()]
 
+    def evaluated(self, now: float) -> list[str]:
+        """Return the names of the alerts whose records are complete and current."""
+        with self._lock:
+            return [name for name, table in self._tables.items() if _is_evaluated(table, now)]
+
     @contextmanager
     def tables(self) -> Iterator[Sequence[AlertTable]]:
         """Yield the tables, and hold the lock meanwhile. It is for a listener, which must see them unchanged."""
         with self._lock:
             yield list(self._tables.values())
+
+
+def _is_evaluated(table: AlertTable, now: float) -> bool:
+    return table.complete_at is not None and now - table.evaluated_at <= GAP_SECONDS
 
 
 def state_samples(tables: Iterable[AlertTable], thresholds: Thresholds, now: float) -> Iterator[Sampled]:
@@ -183,7 +192,7 @@ def state_samples(tables: Iterable[AlertTable], thresholds: Thresholds, now: flo
         labels = (table.alert.name,)
         if pending := sum(not isinstance(state, Suspected) for state in table.waiting().values()):
             yield Sampled(series.ALERT_PENDING, pending, labels)
-        if table.complete_at is not None and now - table.evaluated_at <= GAP_SECONDS:
-            yield Sampled(series.ALERT_JUDGED, table.complete_at, labels)
+        if _is_evaluated(table, now):
+            yield Sampled(series.ALERT_JUDGED, table.complete_at or 0, labels)
     for setting, value in thresholds.chosen.items():
         yield Sampled(series.ALERT_SETTING, value, setting)

@@ -141,6 +141,14 @@ ALERT_FIRING = exporter_gauge(
     Unit.BOOLEAN,
     labels=("alertname", "severity", *SUBJECTS, "team"),
 )
+ALERT_OVERRULED = exporter_gauge(
+    "outrider_alert_overruled",
+    "1 while `outrider serve` evaluates this alert and can send it, so that the alert's fall-back stays silent; otherwise 0."
+    " For NomadQuorumLost, NomadNoLeader and NomadQuorumAtRisk, it is also 0 while `serve` reports that fault. Exported"
+    " only with `delivery: direct`.",
+    Unit.BOOLEAN,
+    labels=("alert",),
+)
 DELIVERY_FAILING = exporter_gauge(
     "outrider_delivery_failing_seconds",
     "For how long the requests of `outrider serve` to this Alertmanager have failed; 0 while they succeed. Exported"

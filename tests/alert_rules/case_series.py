@@ -1,5 +1,7 @@
 """Series that many cases share: who leads, who answers, and what stays as it is."""
 
+import re
+
 from alert_rules.alerts import silenced_by
 from tests.alert_rules.nomad_series import values_text
 
@@ -67,9 +69,9 @@ def unexplained(alert: str) -> dict[str, str]:
 NOT_NEW = {"outrider:region_forms": "_x1"}
 """Makes a region whose servers never have a leader one that had it before the first sample."""
 
-EVENTS = "_x6 2x5 5x5 stale _x1 5x9 stale _x2 5x5 1 2x5 stale"
+EVENTS = "_x6 2x5 5x5 stale _x1 5x9 stale _x3 5x4 1 2x5 stale"
 """Eleven events of a counter: born at 30 s with 2, 3 more at 60 s; not there for 10 s, which is nothing; not there for
-15 s, so that its 5 count anew at 165 s; begun again at 195 s, and one more at 200 s."""
+20 s, so that its 5 count anew at 170 s; begun again at 195 s, and one more at 200 s."""
 
 EVENTS_IN_FINE_STEPS = "_x6 2x5 5x5 stale 5x10 stale _x2 5x5 1 2x5 stale"
 """The same; not there for 5 s, which is nothing in steps of a second."""
@@ -106,3 +108,31 @@ def next_door(name: str, values: str, labels: str = "") -> dict[str, str]:
 def firing(alert: str, labels: str = "") -> str:
     """Return the series of *alert* while it fires."""
     return f'ALERTS{{alertname="{alert}",alertstate="firing",{labels}}}'.replace(",}", "}")
+
+
+def samples(text):
+    """Yield each sample of promtool's notation."""
+    for word in text.split():
+        series = re.fullmatch(r"(_|-?[\d.]+(?:e[+-]?\d+)?)([+-].+)?x(\d+)", word)
+        if series is None:
+            yield word
+        elif series[1] == "_":
+            yield from "_" * int(series[3])
+        else:
+            yield from (repr(float(series[1]) + step * float(series[2] or 0)) for step in range(int(series[3]) + 1))
+
+
+def with_servers(series: dict[str, str]) -> dict[str, str]:
+    """Add the series of single servers that `outrider:servers_up` and `outrider:leader_signals` are the sums of."""
+    found = dict(series)
+    for selector, values in series.items():
+        name, _, place = selector.rstrip("}").partition("{")
+        for number in range(1, 6):
+            labels = ",".join(filter(None, (f'instance="s{number}"', place)))
+            if name == "outrider:servers_up" and number <= max(map(float, samples(values))):
+                answers = " ".join(str(int(float(each) >= number)) for each in samples(values))
+                found[f"outrider:server_up{{{labels}}}"] = found[f'up{{role="server",{labels}}}'] = answers
+            if name == "outrider:leader_signals" and number == 1:
+                heard = " ".join("1" if float(each) else "stale" for each in samples(values))
+                found[f"outrider:leader_heard{{{labels}}}"] = heard
+    return found

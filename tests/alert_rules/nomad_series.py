@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 EXPIRY_SECONDS = 60.0
 GOSSIP_SECONDS = 44.0
 """How long gossip, and autopilot with it, goes on calling a dead server alive."""
+STABLE_SECONDS = 15.0
+"""How long a server that was given up has to be back before autopilot calls it healthy."""
 CLUSTER = "demo"
 REGION = "global"
 
@@ -142,8 +144,10 @@ class _Server:
 
     def _tolerance(self, time: float) -> float:
         """Return what autopilot says, which takes a dead server for healthy until gossip gives it up or it is removed."""
-        voters = self._world.voters_at(time)
-        return max(0, min(self._world.live_servers(time - GOSSIP_SECONDS), voters) - (voters // 2 + 1))
+        world, voters = self._world, self._world.voters_at(time)
+        moments = (time - STABLE_SECONDS, time - GOSSIP_SECONDS)
+        healthy = sum(any(world.is_live(server, moment) for moment in moments) for server in world.servers)
+        return max(0, min(healthy, voters) - (voters // 2 + 1))
 
     def _scrape(self, time: float) -> dict[str, float]:
         world = self._world

@@ -87,7 +87,7 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
         (function, name)
         for rule in (*rules(text).recording, *unkept)
         for function, name, seconds in ranges(pp.parse(rule.expr))
-        if ":" not in name and seconds < budget.window_seconds(times)
+        if ":" not in name and seconds < min(budget.window_seconds(times), budget.range_seconds(times))
     }
 
     # The first only feeds an alert that never notifies. The second limits how long a dead exporter counts as restarting.
@@ -96,16 +96,10 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
 
 
 def shapes(text):
-    """Return each rule without its times. An alert that only reads its recorded result has that rule's expression."""
-    recorded = {rule.get("record"): rule["expr"] for group in groups(text) for rule in group["rules"]}
-
-    def expression(rule):
-        result = f"outrider:result:{rule.get('alert')}"
-        return recorded[result] if rule["expr"].startswith(result) else rule["expr"]
-
+    """Return each rule without its times."""
     return {
         rule.get("alert") or rule["record"]: re.sub(
-            r"\s+|(\d+(\.\d+)?(ms|[smhd])?)+", "", expression(rule) + str(rule.get("annotations"))
+            r"\s+|(\d+(\.\d+)?(ms|[smhd])?)+", "", rule["expr"] + str(rule.get("annotations"))
         )
         for group in groups(text)
         for rule in group["rules"]
@@ -164,7 +158,7 @@ def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
 @pytest.mark.parametrize(
     "name",
     [
-        *("NomadCommitSlow", "NomadFollowersSlow", "NomadFollowerLagging", "NomadRaftSaturated"),
+        *("NomadCommitSlow", "NomadFollowersSlow", "NomadRaftSaturated"),
         *("NomadPlanQueueBacklog", "NomadEvaluationBacklog", "NomadTaskThrottled"),
         *("NomadServerMemoryLow", "NomadClientDiskFilling", "NomadClientExhausted"),
     ],
@@ -174,7 +168,7 @@ def test_a_threshold_reads_only_scraped_series(name):
     rule = rules(GRAFANA).alert(name)
 
     _, expression = rule.named()
-    assert "outrider:" not in str(expression.left if rule.latch else expression)
+    assert "outrider:" not in str(expression)
     assert rule.hold_seconds > max((seconds for _, _, seconds in ranges(pp.parse(rule.expr))), default=0)
 
 

@@ -2,14 +2,12 @@
 
 import json
 import re
-from dataclasses import replace
 
 import pytest
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, Delivery
 from alert_rules.model import budget
-from alert_rules.queries.series import BY_METRICS, FALLBACK
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
 from compose.inspection.check.needed import rule_names
 from compose.settings.file import parse_settings
@@ -17,7 +15,7 @@ from compose.settings.thresholds import thresholds_of
 from telemetry.alerting import alerts
 from tests.alert_rules.asking import rules_in
 from tests.alert_rules.case_table import GAP, given, of, row, since, table, until
-from tests.alert_rules.collection import case_problems, case_trials, crossed
+from tests.alert_rules.collection import case_problems, crossed
 from tests.alert_rules.trial import CaseTrial
 from tests.tools import find_or_explain
 
@@ -25,6 +23,7 @@ PROMTOOLS, ABSENT = find_or_explain("promtool")
 SERVERS = "servers: [{name: s1, address: 's:1'}, {name: s2, address: 's:2'}, {name: s3, address: 's:3'}]"
 BACK_ENDS = ("", "backend: victoriametrics", "backend: grafana", "backend: mimir\nscrape_interval: 60s")
 WITH_FALLBACK = {spec.alert for spec in SPECS if spec.fallback}
+SERVE = of("up", "e", role="exporter")
 FAILING = of("outrider_delivery_failing_seconds", "e", alertmanager="a")
 
 
@@ -32,84 +31,102 @@ def settings(text):
     return parse_settings(f"cluster: c\ndelivery: direct\nserve: {{}}\n{SERVERS}\n{text}").rules
 
 
-def judges(name):
-    return of("outrider_alert_judged_seconds", "e", alert=name)
+def overruled(name):
+    return of("outrider_alert_overruled", "e", alert=name)
 
 
-def firing(alert):
-    return of("outrider_alert_firing", "e", alertname=alert.name)
-
-
-def core_cases(alert, *more):
-    """Return cases in which the metrics show the fault, beside a `serve` that has an open record."""
-    judged, record = judges(alert.name), firing(alert)
-    spec = BY_NAME[alert.name]
-    kept = rule_set(SHIPPED_DIRECT).alert(alert.name).keep_firing_seconds
+def page_beside_serve():
+    series = overruled("NomadQuorumLost")
     return table(
-        alert.name,
-        given({BY_METRICS[alert].name: 1, judged: 1, record: 1, FAILING: 0}, servers_up=3),
-        row("serve reports the fault too", 1),
-        row("serve has just found the fault", 1, {record: since(0)}),
-        row("serve sees health", False, {record: None}),
-        row("serve has just seen the recovery", False, {record: until(5 + kept)}),
-        row("the record ended while Prometheus restarted", False, {record: until(15 + kept, then=GAP)}),
-        row("serve has just died in the outage", 1, dict.fromkeys((judged, record, FAILING), until(5))),
-        row("one scrape of a healthy serve fails", False, {record: None, judged: until(5), FAILING: until(5)}),
-        row("serve cannot deliver", 1, {record: None, judged: until(15)}),
-        row("serve still runs with the relay", 1, {record: None, FAILING: None}),
-        *more,
-        seconds=120,
-        severity=spec.severity.value,
-    )
-
-
-def under_another_name(alert, other):
-    return row("serve reports the outage under the other name", 1, {firing(alert): None, firing(other): 1})
-
-
-def undelivered_loss(alert=alerts.MANY_CLIENTS_DOWN):
-    usual = {BY_METRICS[alert].name: 1, judges(alert.name): until(15), FAILING: 25}
-    return table(
-        alert.name,
-        given(usual, client_loss_confirmed=1, client_loss_lasts=1),
-        row("serve has dismissed the loss", False),
-        row("serve cannot deliver its page", 1, {firing(alert): 1}),
-        row("serve cannot deliver its page about the zone", 1, {firing(alerts.ZONE_DOWN): 1}),
-        row("serve delivers its page", False, {firing(alert): 1, judges(alert.name): 1}),
+        "NomadQuorumLost",
+        given({series: 1, overruled("NomadNoLeader"): 0}, servers_up=1, servers_quorum=2, leader_signals=0),
+        row("serve sees health", False),
+        row("serve reports the fault too, or cannot tell", 1, {series: until(10, then=0)}),
+        row("one scrape of a healthy serve fails", False, {series: until(5)}),
+        row("serve has died", 1, {series: until(20)}),
+        row("serve died while Prometheus restarted", 1, {series: until(20, then=GAP)}),
+        row("one of two processes sees health", False, {series.replace('"e"', '"f"'): 0}),
+        row("a server has a leader", False, {series: 0}, leader_signals=1),
+        row("a majority answers", False, {series: 0}, servers_up=2),
         severity="critical",
     )
 
 
-def undelivered(name, judged, after, **options):
-    """Return cases in which *name* fires once `serve` has been cut off from Alertmanager for *after* seconds."""
+def client(name="c1", zone="a"):
+    return of("up", name, role="client", datacenter=zone)
 
-    def cut_off(seconds):
-        return {FAILING: lambda ago: max(0, seconds - ago), judges(judged): until(seconds - 5)}
 
+def server(name="s1", zone="a"):
+    return of("up", name, role="server", datacenter=zone)
+
+
+def warning_beside_serve():
+    series = overruled("NomadClientDown")
+    drained = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
     return table(
-        name,
-        {of("up", "e", role="exporter"): 1, of("outrider_jobs_left_out", "e"): 0, judges(judged): 1, FAILING: 0},
-        row("serve delivers", False),
-        row("serve is cut off", 1, cut_off(after)),
-        row("the servers fail meanwhile", 1, cut_off(after), servers_in_outage=since(10, before=0)),
-        row("the cut is too short", False, cut_off(after - 5)),
-        row("one of two Alertmanagers is down", False, {FAILING.replace('"a"', '"b"'): 1_000}),
-        row("serve still runs with the relay", 1, {FAILING: None}),
-        seconds=after + 30,
-        **options,
+        "NomadClientDown",
+        {client(): 0, client("c2"): 1, series: 0},
+        row("serve cannot report it", 0),
+        row("serve may be restarting", False, {series: until(85, then=0)}),
+        row("serve is gone", 0, {series: until(105)}),
+        row("the client may be restarting", False, {client(): since(30, 0, before=1)}),
+        row("the client was drained", False, {drained: until(100)}),
+        seconds=150,
+        labels={"instance": "c1", "datacenter": "a"},
     )
 
 
-def with_for(alert=alerts.TWO_LEADERS):
-    second = of("outrider:leader", "s2")
+def zones():
     return table(
-        alert.name,
-        {of("outrider:leader"): 1, second: 1, FAILING: 0},
-        row("the fault has lasted", 1, {second: since(20)}),
-        row("the fault is too young", False, {second: since(15)}),
-        row("serve may be restarting", False, {judges(alert.name): until(85)}),
-        row("serve is gone", 1, {judges(alert.name): until(95)}),
+        "NomadZoneDown",
+        {server(): 0, client(): 0, server("s2", "b"): 1, client("c2", "b"): 0},
+        row("all its agents are down", 0),
+        row("a client answers", False, {client("c3"): 1}),
+        row("a server answers", False, {server("s3"): 1}),
+        row("it has only a server", False, {client(): None}),
+        row("it is restarting", False, {server(): since(15, 0, before=1)}),
+        severity="critical",
+        labels={"datacenter": "a"},
+    )
+
+
+def many_clients():
+    return table(
+        "NomadManyClientsDown",
+        given(clients_down=2, clients_targeted=10),
+        row("a fifth is down", 2),
+        row("fewer are down", False, clients_targeted=11),
+        row("one of two is down", False, clients_down=1, clients_targeted=2),
+        row("they are restarting", False, clients_down=since(20, 2, before=0)),
+        severity="critical",
+    )
+
+
+def unwatched():
+    series = overruled("OutriderJobsUnwatched")
+    return table(
+        "OutriderJobsUnwatched",
+        {SERVE: 1, series: 1},
+        row("serve delivers", False),
+        row("serve is cut off from Alertmanager", 1, {series: since(60, 0, before=1)}),
+        row("the cut is too short", False, {series: since(55, 0, before=1)}),
+        row("serve is older than the rules, or runs with the relay", 1, {series: None}),
+        row("serve keeps restarting", 1, {SERVE: lambda ago: int(ago % 20 == 0), series: None}),
+        row("serve is dead", False, {SERVE: until(70, then=0), series: until(70)}),
         seconds=120,
+    )
+
+
+def blind():
+    judged = of("outrider_alert_judged_seconds", "e", alert="NomadJobDown")
+    return table(
+        "OutriderBlind",
+        {SERVE: 1, of("outrider_jobs_left_out", "e"): 0, judged: 1, FAILING: 0},
+        row("serve delivers", False),
+        row("serve is cut off", 1, {judged: until(905)}),
+        row("the cut is too short", False, {judged: until(900)}),
+        row("serve still runs with the relay", 1, {FAILING: None}),
+        seconds=940,
         severity="critical",
     )
 
@@ -118,62 +135,22 @@ def without_samples():
     ended = until(100, then=GAP)
     return table(
         "OutriderExporterDown",
-        {of("up", "e", role="exporter"): ended},
+        {SERVE: ended},
         row("serve is no target any more", 0),
         row("Prometheus stores nothing", False, servers_expected=ended),
         seconds=120,
     )
 
 
-def own_trials():
-    for cases in (
-        core_cases(alerts.QUORUM_LOST, under_another_name(alerts.QUORUM_LOST, alerts.NO_LEADER)),
-        core_cases(alerts.NO_LEADER, under_another_name(alerts.NO_LEADER, alerts.QUORUM_LOST)),
-        core_cases(alerts.AT_RISK),
-        undelivered_loss(),
-        # A scrape, an evaluation and `group_wait` add 15 s, and 85 s are promised.
-        undelivered("OutriderJobsUnwatched", "OutriderJobsUnwatched", 65),
-        undelivered("OutriderBlind", "NomadJobDown", 910, severity="critical"),
-        with_for(),
-        without_samples(),
-    ):
-        rows = list(cases)
-        yield CaseTrial(f"beside serve: {rows[0].table}", tuple(crossed(rows)), delivery=Delivery.DIRECT)
-
-
-def is_of_relay(case):
-    """Return whether *case* has a relayed record, or expects NomadQuorumAtRisk to wait for a restart of `serve`."""
-    if case.alert == alerts.AT_RISK.name and "serve died" in case.name:
-        return True
-    return any(selector.startswith(("outrider_alert{", "outrider:open_")) for selector in case.series)
-
-
-def sending(part):
-    """Return *part* with the series by which each `serve` shows that it delivers."""
-    series = dict(part.case.series)
-    for selector in part.case.series:
-        if selector.startswith("outrider_alert_judged_seconds"):
-            labels = re.sub(r'alert="\w+"', 'alertmanager="a"', selector.partition("{")[2])
-            series["outrider_delivery_failing_seconds{" + labels] = f"0x{part.case.end / part.case.interval:.0f}"
-    return replace(part, case=replace(part.case, series=series))
-
-
-def shared_trials():
-    """Yield the relay's trials of the fall-backs, unless they give a condition that is part of an alert here."""
-    subjects = WITH_FALLBACK | {series.name for series in FALLBACK.values()}
-    inlined = {series.name for series in BY_METRICS.values()} - rule_names(SHIPPED_DIRECT)
-    for trial in case_trials():
-        if trial.subjects & subjects and not (trial.given | trial.subjects) & inlined:
-            parts = tuple(sending(part) for part in trial.parts if not is_of_relay(part.case))
-            if parts:
-                yield replace(trial, parts=parts, delivery=Delivery.DIRECT)
-
-
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
-@pytest.mark.parametrize("trial", [*own_trials(), *shared_trials()], ids=lambda trial: trial.name)
-def test_the_direct_rules_pass_the_cases(trial):
-    """A fall-back detects the same faults as with the relay."""
+@pytest.mark.parametrize(
+    "cases", [page_beside_serve, warning_beside_serve, zones, many_clients, unwatched, blind, without_samples]
+)
+def test_the_direct_rules_pass_the_cases(cases):
+    """test_plain_worlds.py has the faults of servers."""
+    trial = CaseTrial(cases.__name__, tuple(crossed(list(cases()))), delivery=Delivery.DIRECT)
+
     assert [] == case_problems(PROMTOOLS[-1], trial)
 
 

@@ -138,7 +138,7 @@ def test_a_named_part_is_recorded_once_and_above_its_readers(chosen):
         above = set()
         for rule in group["rules"]:
             read = {node.name for node in walk(parse(rule["expr"])) if isinstance(node, Selector)}
-            above.add(name_of(rule))  # The result of an alert reads its own last value.
+            above.add(name_of(rule))
             assert {name for name in read if KNOWN.find(name) is None} <= above, name_of(rule)
             recorded.append(name_of(rule))
 

@@ -42,8 +42,10 @@ def test_an_alert_is_held_and_kept(promtool, name):
 
 
 def test_a_cause_is_kept_for_as_long_as_its_consequences():
-    """Or Alertmanager would notify them. The consequences of an outage or a broken keyring leave that time out themselves."""
+    """Or Alertmanager would notify them. An alert that must outlast a worse fault is kept for longer than most causes."""
     kept = {rule.alert: rule.keep_firing_seconds for rule in rules_of(settings()).alerts}
+    waits = {spec.alert: spec.hidden_by.seconds if spec.hidden_by else 0 for spec in SPECS}
     rows = [(cause, alert) for cause, alert in ROWS if cause not in (*OUTAGE, "NomadKeyringBroken")]
+    rows = [(cause, alert) for cause, alert in rows if waits[cause] >= waits[alert]]
 
     assert [] == [(cause, alert) for cause, alert in rows if kept[cause] < max(kept[alert], 20)]

@@ -46,10 +46,13 @@ INHIBITING = (
     (served("ManyClientsDown"), fallback("ClientDown", instance="a")),
     (served("ClientDown", instance="a"), fallback("ClientDown", instance="a", datacenter="b")),
     (served("DrainStuck", client="a"), fallback("DrainStuck")),
+    (fallback("QuorumLost"), fallback("NoLeader")),
+    (fallback("QuorumLost"), fallback("ZoneDown", datacenter="a")),
+    (fallback("ZoneDown", datacenter="a"), fallback("ManyClientsDown")),
 )
 INDEPENDENT = (
-    (fallback("QuorumLost"), fallback("NoLeader")),
-    (fallback("ZoneDown", datacenter="a"), fallback("ManyClientsDown")),
+    (fallback("QuorumLost"), served("ZoneDown", datacenter="a")),
+    (fallback("NoLeader"), fallback("ManyClientsDown")),
     (served("ZoneDown", datacenter="a"), fallback("ZoneDown", datacenter="b")),
     (served("ClientDown", instance="a"), fallback("ClientDown", instance="b")),
 )
@@ -65,7 +68,7 @@ def address(tmp_path):
         yield f"127.0.0.1:{server.port}"
 
 
-def test_only_an_alert_of_serve_about_the_same_fault_inhibits_a_fallback(address):
+def test_only_an_alert_about_the_same_outage_inhibits_a_fallback(address):
     """Each pair of alerts has a region of its own."""
     api, now = Alertmanagers([address]), datetime.now(UTC)
 
@@ -109,7 +112,7 @@ def test_loading_the_direct_rules_neither_resolves_nor_silences_a_relayed_page(a
         wait_until(lambda: len(pages()) == 2, 60, "the pages arrive")
         merged = Merged(program=PROMETHEUS, theirs=file, text=config, beside=beside, sign="rules.yml")
         list(effect.load(settings, merged, print, verifies=False))
-        query = f"/api/v1/query?query=timestamp(outrider:quorum_lost_overruled)>{time.time() + 2:.0f}"
+        query = f"/api/v1/query?query=timestamp(outrider:servers_up)>{time.time() + 2:.0f}"
         wait_until(lambda: "global" in str(prometheus.get(query)), 30, "the direct rules are evaluated")
 
         assert ["active", "active"] == pages()

@@ -324,7 +324,7 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     loaded = [rule.expr for rule in prometheus.rules if rule.name in WITH_PROMETHEUS]
     # Grafana does not list its rules, so assume that they are up to date.
-    of_records = (verdicts.ALERT_JUDGED, *OPEN.values())
+    of_records = (verdicts.ALERT_JUDGED, verdicts.ALERT_OVERRULED, *OPEN.values())
     reads_records = not loaded or any(series.name in expr for series in of_records for expr in loaded)
     for each in exporters_of(prometheus, facts):
         place, judges = f"{prometheus.url}, {each.place}", bool(each.of(verdicts.ALERT_JUDGED))

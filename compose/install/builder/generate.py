@@ -29,6 +29,7 @@ from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOTIFYING
 from alert_rules.choices.versions import parse_version
 from alert_rules.output.kubernetes import prometheus_rule
+from alert_rules.output.mixin_files import mixin_files
 from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
@@ -120,7 +121,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
         files[f"runbooks/{name}.md"] = page
     files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
-    files |= job_files(settings)
+    files |= job_files(settings) | mixin_files(settings.rules)
     for name, targets in target_files(settings.description).items():
         files[name] = json.dumps(targets, indent=2) + "\n"
     return dict(sorted(files.items()))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.sender import RETRY_SECONDS, Sender
 from compose.serve.damaged_state import read_state
 from compose.serve.logins import in_this_process
@@ -18,7 +19,7 @@ from compose.serve.state import RegionFiles
 from compose.serve.threads import repeat_in_thread
 from compose.settings.file import Settings
 from telemetry.alerting.alerts import STANDALONE
-from telemetry.catalogue.verdicts import ALERT_FIRING, DELIVERY_FAILING
+from telemetry.catalogue.verdicts import ALERT_FIRING, ALERT_OVERRULED, DELIVERY_FAILING
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.jobs.jobs import text_of
 from telemetry.metrics.registry import Sampled
@@ -121,9 +122,12 @@ class RegionDelivery:
         for url, sender in self._senders.items():
             yield Sampled(DELIVERY_FAILING, math.ceil(sender.failing_seconds), (url,))
         rules = self._feed.outbox.messages.rules
-        for record in self._feed.region_state.alert_store.records():
-            if record.ended_at or record.alert not in rules:
-                continue
+        alert_store = self._feed.region_state.alert_store
+        reported = [record for record in alert_store.records() if not record.ended_at and record.alert in rules]
+        evaluated = [] if self.is_cut_off else alert_store.evaluated(self._feed.clock.wall())
+        for name, is_overruled in overruled(evaluated, {record.alert for record in reported}).items():
+            yield Sampled(ALERT_OVERRULED, float(is_overruled), (name,))
+        for record in reported:
             rule = rules[record.alert]
             team, severity, _ = record.owner
             labels = (

@@ -7,102 +7,12 @@ _LONG = 900.0
 _DAY = 86_400.0
 
 
-def missing(name: str, series: dict[str, str], **said: object) -> Case:
-    """Return a case of NomadMetricsMissing in a cluster of three in which all is well but for *series*."""
-    usual = {
-        'up{role="server",instance="s1"}': "1x60",
-        "outrider:servers_expected": "3x60",
-        "outrider:servers_quorum": "2x60",
-        "outrider:servers_up": "3x60",
-        "outrider:servers_blind": "0x60",
-        "outrider:voters_healthy": "_x60",
-        "outrider:failure_tolerance": "_x60",
-        "outrider:leader_signals": "3x60",
-    }
-    return Case(alert="NomadMetricsMissing", name=name, series=usual | series, **said)  # type: ignore[arg-type]
-
-
 def shown(what: str, server: str) -> str:
     """Return the selector of what an exporter reads of the certificate of *server*, "cert" or "ca"."""
     return f'outrider_tls_{what}_expiration_seconds{{role="exporter",instance="exporter",server="{server}"}}'
 
 
-MISSING = (
-    missing(
-        "one of three servers tells nothing",
-        {"outrider:servers_blind": "0x5 1x20 0x30"},
-        fires=(fires(75.0, value=2), fires(125.0, value=2)),
-        silent=(55.0, 65.0, 155.0),
-    ),
-    missing("all is well", {"outrider:failure_tolerance": "1x60", "outrider:voters_healthy": "3x60"}, silent=(95.0,)),
-    missing(
-        "no server is a target",
-        {
-            'up{role="server",instance="s1"}': "_x60",
-            'up{role="client",instance="c1"}': "1x60",
-            "outrider:servers_up": "0x60",
-            "outrider:leader_signals": "0x60",
-        },
-        fires=(fires(95.0, value=0),),
-    ),
-    missing(
-        "the leader counts more voters than servers answer",
-        {"outrider:servers_up": "2x60", "outrider:voters_healthy": "3x60", "outrider:failure_tolerance": "0x60"},
-        fires=(fires(95.0, value=2),),
-    ),
-    missing(
-        "the leader counts fewer voters than servers answer",
-        {"outrider:voters_healthy": "2x60", "outrider:failure_tolerance": "0x60"},
-        silent=(95.0,),
-    ),
-    missing(
-        "one of three does not answer, and the leader hears all",
-        {"outrider:servers_up": "2x60", "outrider:voters_healthy": "3x60"},
-        fires=(fires(95.0, value=2),),
-    ),
-    missing(
-        "one of three does not answer, and the leader does not hear it",
-        {"outrider:servers_up": "2x60", "outrider:voters_healthy": "2x60"},
-        silent=(95.0,),
-    ),
-    missing(
-        "no majority answers, and one hears a leader",
-        {"outrider:servers_up": "1x60", "outrider:leader_signals": "1x60"},
-        fires=(fires(95.0, value=1),),
-    ),
-    missing(
-        "just the majority answers, and hears a leader",
-        {"outrider:servers_up": "2x60", "outrider:leader_signals": "2x60"},
-        silent=(95.0,),
-    ),
-    missing(
-        "no majority answers, and none hears a leader",
-        {"outrider:servers_up": "1x60", "outrider:leader_signals": "0x60"},
-        silent=(95.0,),
-    ),
-    missing(
-        "no majority answers, and a leader knows of the loss",
-        {"outrider:servers_up": "1x60", "outrider:leader_signals": "1x60", "outrider:failure_tolerance": "0x60"},
-        silent=(95.0,),
-    ),
-)
-
 CASES = (
-    *MISSING,
-    Case(
-        alert="NomadMetricsMissing",
-        name="the servers' job is removed, which leaves no marker of staleness",
-        series={
-            **{f'up{{role="server",instance="{name}"}}': "1x12 _x60" for name in ("s1", "s2", "s3")},
-            **{
-                f'outrider_server_has_leader{{instance="{name}",server="{name}"}}': "1x12 _x60"
-                for name in ("s1", "s2", "s3")
-            },
-        },
-        # The last scrape is at 60 s. From 75 s on, the window of 22 s has fewer than three.
-        fires=(fires(125.0, value=0), fires(300.0, value=0)),
-        silent=(55.0, 115.0),
-    ),
     Case(
         alert="NomadQuorumLost",
         name="the servers' job is removed",
@@ -126,6 +36,7 @@ CASES = (
             'nomad_runtime_malloc_count{role="server",instance="s2"}': "0+1000x20 20000x11 stale _x100",
             'nomad_runtime_heap_objects{role="server",instance="s1"}': flat(700, _LONG),
             'nomad_runtime_heap_objects{role="server",instance="s2"}': "500+1x20 520x11 stale _x100",
+            'nomad_raft_appliedIndex{instance="s2"}': growing(1, _LONG),
         },
         fires=(fires(230.0, instance="s2", value=1), fires(600.0, instance="s2", value=1)),
         silent=(110.0, 180.0),
@@ -164,7 +75,7 @@ CASES = (
             'scrape_duration_seconds{role="client",instance="c1"}': then((2.5, 12), (3, 30), (0.1, 19)),
         },
         fires=(fires(130.0, instance="s1", value=2.6), fires(130.0, instance="c1", value=3)),
-        silent=(55.0, 110.0, 240.0),
+        silent=(55.0, 110.0, 480.0),
     ),
     Case(
         alert="NomadScrapeSlow",
@@ -187,7 +98,7 @@ CASES = (
             'nomad_agent_tls_ca_expiration_seconds{role="client",instance="c1"}': f"{15 * _DAY:g}x3 {12 * _DAY:g}x80",
         },
         fires=(fires(280.0, instance="s1", value=13 * _DAY), fires(280.0, instance="c1", value=12 * _DAY)),
-        silent=(15.0, 250.0),
+        silent=(15.0, 190.0),
     ),
     Case(
         alert="NomadCertificateExpiring",
@@ -199,7 +110,7 @@ CASES = (
             shown("ca", "s2"): f"{15 * _DAY:g}x3 {12 * _DAY:g}x80",
         },
         fires=(fires(280.0, instance="s1", value=13 * _DAY), fires(280.0, instance="s2", value=12 * _DAY)),
-        silent=(15.0, 250.0),
+        silent=(15.0, 190.0),
     ),
     Case(
         alert="NomadCertificateExpiring",
@@ -224,10 +135,10 @@ CASES = (
             shown("ca", "s4"): f"{_DAY:g}x3 -8x80",
         },
         fires=(
-            fires(50.0, instance="s1", value=_DAY - 10),
-            fires(50.0, instance="s2", value=-5),
-            fires(50.0, instance="s3", value=-7),
-            fires(50.0, instance="s4", value=-8),
+            fires(130.0, instance="s1", value=_DAY - 10),
+            fires(130.0, instance="s2", value=-5),
+            fires(130.0, instance="s3", value=-7),
+            fires(130.0, instance="s4", value=-8),
         ),
         silent=(15.0, 30.0),
     ),

@@ -227,7 +227,7 @@ CASES = (
         name="the disk is full for ten minutes",
         series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x120 stale"},
         fires=(fires(245.0, instance="e1", reason="unwritable"),),
-        silent=(235.0, 675.0),
+        silent=(235.0, 795.0),
     ),
     *(
         Case(

@@ -28,30 +28,8 @@ _AFTER_AN_ELECTION = (
     row("no server is up", 0, servers_up=0, heartbeats_active=None),
 )
 _SLOW = {"seconds": 480, "interval": 10}
-_USED, _FREE, _INODES = (
-    of(f"nomad_client_host_disk_{name}", "c1", disk="d") for name in ("used_percent", "available", "inodes_percent")
-)
-_MEMORY = {of("nomad_client_host_memory_available", "c1"): 6, of("nomad_client_host_memory_total", "c1"): 8}
 
 CASES = (
-    *table(
-        "outrider:disk_filling_percent",
-        {_USED: 70},
-        row("it lost more than a ninth of its free space", 70, {_FREE: until(1_800, 900, then=799)}),
-        row("it lost a ninth", None, {_FREE: until(1_800, 900, then=800)}),
-        seconds=1_800,
-        interval=900,
-        labels={"instance": "c1", "disk": "d"},
-    ),
-    *table(
-        "outrider:client_pressure_percent",
-        _MEMORY | {_FREE: 1},
-        row("memory is scarcer", 25, {_INODES: 10}),
-        row("inodes are scarcer", 40, {_INODES: 40}),
-        row("a disk without free space does not count", 25, {_INODES: 100, _FREE: 0}),
-        seconds=5,
-        labels={"instance": "c1"},
-    ),
     *table(
         "outrider:clients_before",
         given(clients_targeted=7, many_clients_down_fallback=until(400, then=0)),

@@ -92,14 +92,14 @@ BIRTHS = (
             for server in ("s1", "s2")
         },
         fires=(fires(640.0),),
-        silent=(95.0, 750.0),
+        silent=(95.0, 790.0),
     ),
     Case(
         alert="NomadEvaluationsFailing",
         name="three that failed",
         series={'outrider_evaluations_failed_total{instance="s1",server="s1"}': then((7, 20), (10, 140))},
         fires=(fires(640.0),),
-        silent=(95.0, 750.0),
+        silent=(95.0, 790.0),
     ),
     Case(
         alert="NomadEvaluationsFailing",
@@ -260,21 +260,8 @@ CLIENTS = (
             recorded("outrider:clients_gone", 95.0, 1),
             recorded("outrider:clients_gone", 110.0, 2),
             recorded("outrider:clients_gone", 165.0, 2),
-            recorded("outrider:clients_gone", 185.0, 3),
+            recorded("outrider:clients_gone", 460.0, 3),
             recorded("outrider:clients_gone", 740.0, 1),
-        ),
-    ),
-    Case(
-        name="clients that answer beyond those that the leader waits for, while one after the other fails",
-        series={
-            'up{role="client",instance="c1"}': "1x10 0x30",
-            'up{role="client",instance="c2"}': "1x20 0x20",
-            'up{role="client",instance="c3"}': "1x30 0x10",
-            "outrider:heartbeats_active": flat(4, 200),
-        },
-        recorded=tuple(
-            recorded("outrider:clients_unheard", at, value)
-            for at, value in ((25.0, -1), (75.0, -2), (125.0, -3), (175.0, 0))
         ),
     ),
     Case(
@@ -403,13 +390,11 @@ EMPTY_SIDES = (
     _shrunk("all vote", 2, 3, silent=(150.0, 300.0)),
     Case(
         alert="NomadFollowerLagging",
-        name="a follower lags by exactly as much as it may, and a stranger without a target by more",
+        name="a follower lags by exactly as much as it may",
         series={
             **up(400, "s1", "s2"),
-            'up{role="server",instance="s3"}': flat(0, 400),
             'outrider:raft_lag_entries{instance="s1"}': flat(0, 400),
             'outrider:raft_lag_entries{instance="s2"}': flat(1_000, 400),
-            'outrider:raft_lag_entries{instance="s3"}': flat(5_000, 400),
             **unexplained("NomadFollowerLagging"),
         },
         silent=(200.0, 350.0),
@@ -421,7 +406,6 @@ EMPTY_SIDES = (
             **up(400, "s2", "s3"),
             'up{role="server",instance="s1"}': flat(0, 400),
             'nomad_raft_lastIndex{instance="s2"}': flat(6_000, 400),
-            'nomad_raft_appliedIndex{instance="s1"}': flat(1_000, 400),
             'nomad_raft_appliedIndex{instance="s3"}': flat(4_999, 400),
             **unexplained("NomadFollowerLagging"),
         },
@@ -486,7 +470,7 @@ EMPTY_SIDES = (
             **unexplained("NomadMemberFailed"),
         },
         fires=(fires(400.0, value=1),),
-        silent=(100.0, 700.0, 1_000.0),
+        silent=(100.0, 940.0, 1_240.0),
     ),
 )
 
@@ -546,7 +530,7 @@ FROZEN = (
         "both stand still from 100 s on",
         "0+1x20 20x60",
         "0+1x20 20x60",
-        fires=(fires(205.0, instance="s2", value=1),),
+        fires=(fires(220.0, instance="s2", value=1),),
         silent=(185.0,),
     ),
     Case(

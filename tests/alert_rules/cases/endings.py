@@ -1,7 +1,7 @@
 """Cases of how long a series counts after its last sample: 22 s if nothing marked it stale, and not at all otherwise."""
 
 from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import NOT_NEW, firing, flat, growing, next_door, then, unexplained, up
+from tests.alert_rules.case_series import NOT_NEW, firing, flat, next_door, then, unexplained, up
 
 _ALWAYS = flat(1, 600)
 _UNTIL_95, _UNTIL_295 = flat(1, 95), flat(1, 295)
@@ -12,12 +12,8 @@ _OF_THE_LEADER = {
     "outrider:failure_tolerance": flat(1, 200),
     'nomad_nomad_autopilot_healthy{instance="s1"}': flat(1, 200),
     'nomad_nomad_heartbeat_active{instance="s1"}': flat(7, 200),
-    'nomad_raft_commitTime_sum{instance="s1"}': growing(30, 200),
-    'nomad_raft_commitTime_count{instance="s1"}': growing(10, 200),
-    'nomad_raft_leader_lastContact_sum{instance="s1"}': growing(40, 200),
-    'nomad_raft_leader_lastContact_count{instance="s1"}': growing(10, 200),
 }
-_FIGURES = {"autopilot_healthy": 1, "heartbeats_active": 7, "commit_milliseconds": 3, "contact_milliseconds": 4}
+_FIGURES = {"autopilot_healthy": 1, "heartbeats_active": 7}
 
 LEADER = tuple(
     Case(
@@ -111,20 +107,6 @@ CONSENSUS = (
         series={"outrider:quorum_lost_by_metrics": then((0, 20), (1, 1), (0, 20))},
         silent=(100.0, 110.0),
     ),
-    Case(
-        alert="NomadMetricsMissing",
-        name="the wait begins when fewer than three scrapes are recent",
-        series={'up{role="server",instance="s1"}': _UNTIL_95, "outrider:servers_blind": flat(0, 600)},
-        fires=(fires(155.0),),
-        silent=(150.0,),
-    ),
-    Case(
-        alert="NomadMetricsMissing",
-        name="a count of voters that is no longer recorded does not call servers missing",
-        series={**up(600), "outrider:voters_healthy": flat(5, 295), "outrider:servers_blind": flat(0, 600)},
-        fires=(fires(320.0),),
-        silent=(345.0,),
-    ),
 )
 
 _ZONE = {"alert": "NomadZoneDown", "severity": "critical"}
@@ -174,24 +156,6 @@ ZONES = (
     ),
 )
 
-_NOT_READY = {"alert": "NomadClientNotReady"}
-_INITIALIZING = 'nomad_client_allocations_running{instance="c1",node_id="n",node_status="initializing"}'
-
-CLIENTS = (
-    *(
-        Case(
-            **_NOT_READY,
-            name=name,
-            series={**unexplained("NomadClientNotReady"), **series},
-            fires=(fires(last, instance="c1"),),
-            silent=(last + 15,),
-        )
-        for name, series, last in (
-            ("the series of an initializing client ends unmarked", {_INITIALIZING: _UNTIL_295}, 370.0),
-            ("the series of an initializing client is marked stale", {_INITIALIZING: f"{_UNTIL_295} stale"}, 350.0),
-        )
-    ),
-)
 
 _OPEN, _LIMIT = (f'process_{name}_fds{{role="client",instance="c1"}}' for name in ("open", "max"))
 _MALLOCS, _OBJECTS = (
@@ -209,19 +173,19 @@ AGENTS = (
             silent=(quiet,),
         )
         for name, opened, limit, loud, quiet in (
-            ("a client's count of open files ends", flat(900, 295), flat(1_000, 600), 310.0, 325.0),
-            ("a client's limit ends", flat(900, 600), flat(1_000, 295), 310.0, 325.0),
-            ("a client closes files", then((900, 60), (100, 60)), flat(1_000, 600), 295.0, 305.0),
+            ("a client's count of open files ends", flat(900, 295), flat(1_000, 600), 310.0, 575.0),
+            ("a client's limit ends", flat(900, 600), flat(1_000, 295), 310.0, 575.0),
+            ("a client closes files", then((900, 60), (100, 60)), flat(1_000, 600), 295.0, 545.0),
             ("a client's limit is lowered", flat(900, 600), then((2_000, 20), (1_000, 100)), 160.0, 155.0),
         )
     ),
     *(
         Case(
             alert="NomadMetricsFrozen",
-            name=f"the wait begins when {last.partition('{')[0]} has stood still for four scrapes too",
+            name=f"the wait begins when {last.partition('{')[0]} has stood still for 30 s too",
             series={**_ANSWERS, first: flat(7, 600), last: "0+5x19 95x100"},
-            fires=(fires(195.0, instance="s1"),),
-            silent=(190.0,),
+            fires=(fires(215.0, instance="s1"),),
+            silent=(200.0,),
         )
         for first, last in ((_MALLOCS, _OBJECTS), (_OBJECTS, _MALLOCS))
     ),
@@ -229,7 +193,7 @@ AGENTS = (
         alert="NomadMetricsFrozen",
         name="a series that has vanished is missed for an hour",
         interval=60.0,
-        series={**_ANSWERS, _MALLOCS: "0+5x4 stale"},
+        series={**_ANSWERS, _MALLOCS: "0+5x4 stale", 'nomad_raft_appliedIndex{instance="s1"}': "7x120"},
         fires=(fires(3_000.0, instance="s1"),),
         silent=(4_200.0,),
     ),
@@ -240,8 +204,8 @@ AGENTS = (
             'nomad_nomad_broker_total_ready{instance="s1"}': flat(5, 300),
             'nomad_nomad_broker_total_unacked{instance="s1"}': then((1, 20), (0, 41)),
         },
-        fires=(fires(170.0, value=5),),
-        silent=(165.0,),
+        fires=(fires(180.0, value=5),),
+        silent=(170.0,),
     ),
     Case(
         alert="NomadEvaluationsBlocked",
@@ -252,4 +216,4 @@ AGENTS = (
     ),
 )
 
-CASES = (*LEADER, *CONSENSUS, *ZONES, *CLIENTS, *AGENTS)
+CASES = (*LEADER, *CONSENSUS, *ZONES, *AGENTS)

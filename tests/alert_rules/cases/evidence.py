@@ -1,7 +1,7 @@
 """Cases of samples that nothing marked stale, as after a restart of Prometheus, and of series that a filter drops."""
 
 from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import NOT_NEW, flat, growing, unexplained, up
+from tests.alert_rules.case_series import NOT_NEW, flat, unexplained, up
 
 CONTACTS = "nomad_raft_leader_lastContact_count"
 DEQUEUED = "nomad_nomad_eval_dequeue_count"
@@ -11,7 +11,6 @@ TOLERANCE = "nomad_nomad_autopilot_failure_tolerance"
 S1, S2, S3 = (f'{{instance="s{number}"}}' for number in (1, 2, 3))
 ENDS = "1x12"
 """The last sample is at 60 s. The window of 22 s has it until 80 s."""
-_GAUGES = {**up(300), **{f"nomad_raft_appliedIndex{each}": flat(7, 300) for each in (S1, S2, S3)}}
 
 
 def _ends(name: str, record: str, series: dict[str, str], before: float | None, after: float | None) -> Case:
@@ -66,7 +65,7 @@ OLD_SAMPLES = (
         name="a client that was down is no target any more",
         series={'up{role="client",instance="c1"}': "0x12", **unexplained("NomadClientDown")},
         fires=(fires(90.0),),
-        silent=(100.0,),
+        silent=(110.0,),
     ),
     *(
         Case(
@@ -131,24 +130,6 @@ OLD_SAMPLES = (
 )
 
 DROPPED = (
-    *(
-        Case(
-            alert="NomadMetricsMissing",
-            name=f"the leader has {gauge} and none of its counters",
-            series=_GAUGES | {gauge + S1: flat(1, 300)},
-            fires=(fires(60.0, value=2), fires(290.0, value=2)),
-        )
-        for gauge in (HEALTHY, TOLERANCE)
-    ),
-    *(
-        Case(
-            alert="NomadMetricsMissing",
-            name=f"the leader has its gauges and {sign}",
-            series=_GAUGES | {HEALTHY + S1: flat(1, 300), sign + S1: growing(1, 300, start=1)},
-            silent=(60.0, 290.0),
-        )
-        for sign in (CONTACTS, DEQUEUED, "outrider_server_has_leader")
-    ),
     _no_leader("the leader's counters are dropped", {HEALTHY + S1: flat(1, 300)}, begins=None),
     *(
         _no_leader(f"the counters are dropped, and {gauge} expires", {gauge + S1: ENDS}, begins=90.0)

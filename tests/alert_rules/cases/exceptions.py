@@ -1,10 +1,9 @@
 """What keeps a warning silent, and for how long."""
 
-from tests.alert_rules.case_table import GAP, given, of, row, since, table, until, window
+from tests.alert_rules.case_table import GAP, given, of, row, table, until, window
 
 _LISTED = of("outrider_verdict_client_down", "e", node_id="n1")
 _STARTING = of("nomad_client_allocations_running", "c1", node_id="n1", node_status="initializing")
-_KEYRING, _KEYRING_PAGE = of("outrider_keyring_broken"), of("outrider_alert", "e", alert="NomadKeyringBroken")
 _SERVE, _JOBS = of("up", "e", role="exporter"), of("outrider_jobs_left_out", "e")
 _JUDGED = of("outrider_alert_judged_seconds", "e", alert="NomadJobDown")
 _INODES, _USED = (of(f"nomad_client_host_disk_{name}_percent", "c1", disk="d") for name in ("inodes", "used"))
@@ -16,10 +15,9 @@ _LEFT, _LIFETIME = (
 CASES = (
     *table(
         "NomadClientNotReady",
-        given({_STARTING: 0, _KEYRING: 0, _LISTED.replace("n1", "n2"): 1}, no_leader_by_metrics=0),
+        given({_STARTING: 0, _LISTED.replace("n1", "n2"): 1}, leader_signals=3),
         row("the client has two series", 1, {_STARTING.replace("n1", "n3"): 0}),
-        row("there is no leader", False, no_leader_by_metrics=1),
-        row("the keyring is broken", False, {_KEYRING: 1}),
+        row("there is no leader", False, leader_signals=0),
         row("it was listed as down lately", False, {_LISTED: until(780)}),
         row("it was listed as down long ago", 1, {_LISTED: until(1_140)}),
         row("it is no longer listed as down", 1, {_LISTED: until(300, then=0)}),
@@ -27,35 +25,18 @@ CASES = (
         interval=60,
     ),
     *table(
-        "NomadEvaluationsFailing",
-        {of("outrider_evaluations_failed_total"): "100+1x20", of("outrider_alert", "e", alert="Other"): 1},
-        row("the keyring was broken lately", False, {_KEYRING_PAGE: until(480)}),
-        row("the keyring was broken long ago", 10, {_KEYRING_PAGE: until(780)}),
-        seconds=1_200,
-        interval=60,
-    ),
-    *table(
         "NomadAclReplicationStalled",
-        given({_AGE: 100}, servers_up=3, no_leader_by_metrics=0, region_cut_off=None),
+        given({_AGE: 100}, leader_signals=3, region_cut_off=None),
         row("every region has a leader", 100),
         seconds=180,
         interval=60,
     ),
     *table(
-        "NomadAclReplicationStalled",
-        given(servers_up=3, no_leader_by_metrics=since(2_400, before=0), region_cut_off=None),
-        row("it had fired before a region lost its leader", 211, {_AGE: 211}),
-        row("it had not fired yet", False, {_AGE: 210}),
-        row("it had fired over an hour ago", False, {_AGE: until(4_200, 211, then=100)}),
-        seconds=4_500,
-        interval=60,
-    ),
-    *table(
         "OutriderExporterDown",
         {},
-        row("its last sample is recent", False, {_SERVE: until(75, then=GAP)}),
-        row("its last sample is old", 0, {_SERVE: until(90, then=GAP)}),
-        seconds=100,
+        row("its last sample is recent", False, {_SERVE: until(85, then=GAP)}),
+        row("its last sample is old", 0, {_SERVE: until(95, then=GAP)}),
+        seconds=105,
     ),
     *table(
         "OutriderBlind",

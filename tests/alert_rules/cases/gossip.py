@@ -214,7 +214,7 @@ CASES = (
             **_born("nomad_serf_member_failed", "s3", ((20, 1), (25, 2))),
         },
         fires=(fires(300.0, value=2), fires(600.0, value=2)),
-        silent=(110.0, 230.0, 850.0),
+        silent=(110.0, 230.0, 1_090.0),
     ),
     Case(
         alert="NomadMemberFailed",

@@ -1,7 +1,7 @@
 """Cases of what another region, another cluster or a second exporter says at the same time."""
 
 from tests.alert_rules.case import Case, fires
-from tests.alert_rules.case_series import flat, growing, next_door, then, unexplained
+from tests.alert_rules.case_series import flat, growing, next_door, then, unexplained, with_servers
 
 _LONG = 1_100
 _ONE, _ZERO, _THREE = flat(1, _LONG), flat(0, _LONG), flat(3, _LONG)
@@ -19,7 +19,7 @@ def _drop(before: int, after: int, at: int = 100) -> str:
 
 
 def _case(alert: str, name: str, series: dict[str, str], loud: tuple[float, ...], quiet: tuple[float, ...]) -> Case:
-    return Case(alert=alert, name=name, series=series, fires=tuple(map(fires, loud)), silent=quiet)
+    return Case(alert=alert, name=name, series=with_servers(series), fires=tuple(map(fires, loud)), silent=quiet)
 
 
 _FAR_LEADER = f"outrider:leader_signals{{{_FAR}}}"
@@ -38,7 +38,7 @@ _CUT_OFF = {
 CUT_OFF = tuple(
     _case("NomadRegionCutOff", name, {**_CUT_OFF, **series}, loud, quiet)
     for name, series, loud, quiet in (
-        ("the lists of members end", {_members("s1"): "4x19 3x39", _members("s2"): "3x59"}, (255.0, 450.0), (520.0,)),
+        ("the lists of members end", {_members("s1"): "4x19 3x39", _members("s2"): "3x59"}, (255.0, 450.0), (600.0,)),
         ("one server still reaches the other region", {_members("s2"): flat(4, _LONG)}, (), (400.0,)),
         ("the other region gets a leader in time for the wait", {_FAR_LEADER: _drop(0, 1, 500)}, (660.0,), (650.0,)),
         ("the lost member is remembered during the wait", {_FAR_LEADER: _drop(0, 1, 600), _FAILED: _ONE}, (800.0,), ()),
@@ -102,7 +102,7 @@ _MEMBER_FAILED = {
 MEMBER_FAILED = tuple(
     _case("NomadMemberFailed", name, {**_MEMBER_FAILED, **series}, loud, quiet)
     for name, series, loud, quiet in (
-        ("the lists of members end", {_members("s1"): "3x19 2x39", _members("s2"): "3x19 2x39"}, (450.0,), (520.0,)),
+        ("the lists of members end", {_members("s1"): "3x19 2x39", _members("s2"): "3x19 2x39"}, (450.0,), (750.0,)),
         ("another region of the cluster is cut off", {f"outrider:region_cut_off{{{_FAR}}}": _ONE}, (), (400.0,)),
         ("only one server has lost a member", {_members("s2"): flat(2, _LONG)}, (), (400.0,)),
         (
@@ -122,8 +122,8 @@ MEMBER_FAILED = tuple(
 
 _AGE = 'outrider_acl_replication_age_seconds{instance="e"}'
 _STALLED = {
-    "outrider:servers_up": _THREE,
-    **next_door("outrider:servers_up", _THREE),
+    "outrider:leader_signals": _THREE,
+    **next_door("outrider:leader_signals", _THREE),
     _AGE: growing(5, _LONG, 100),
 }
 
@@ -133,45 +133,16 @@ REPLICATION = tuple(
         ("two exporters see the limit", {_AGE: flat(30, 400), _AGE.replace('"e"', '"f"'): flat(30, 400)}, (), (300.0,)),
         (
             "another region loses its leader during the wait",
-            {f"outrider:no_leader_by_metrics{{{_FAR}}}": "_x20 1x99"},
+            {_FAR_LEADER: _drop(3, 0)},
             (),
             (300.0,),
         ),
         ("another region is cut off", {f"outrider:region_cut_off{{{_FAR}}}": _ONE}, (), (300.0,)),
-        ("another cluster has no quorum", {f"outrider:no_leader_by_metrics{{{_OTHER}}}": _ONE}, (300.0,), ()),
-        ("it stays open when a cause follows", {f"outrider:no_leader_by_metrics{{{_FAR}}}": "_x50 1x99"}, (500.0,), ()),
+        ("another cluster has no quorum", {f"outrider:leader_signals{{{_OTHER}}}": _ZERO}, (300.0,), ()),
+        ("it stays open until a later cause is reported", {_FAR_LEADER: _drop(3, 0, 250)}, (420.0,), (450.0,)),
     )
 )
 
-_MISSED = {
-    "outrider:heartbeats_missed": _ONE,
-    "outrider:clients_gone": _ZERO,
-    "outrider:clients_unheard": _ZERO,
-}
-
-HEARTBEATS = tuple(
-    _case("NomadHeartbeatsMissed", name, {**_MISSED, **series}, loud, quiet)
-    for name, series, loud, quiet in (
-        (
-            "a client that is gone explains them for 5 minutes",
-            {"outrider:clients_gone": _drop(1, 0)},
-            (410.0,),
-            (380.0,),
-        ),
-        ("many clients are reported as down", {'outrider_alert{alert="NomadManyClientsDown"}': _ONE}, (), (100.0,)),
-        ("a zone is reported as down", {'outrider_alert{alert="NomadZoneDown"}': _ONE}, (), (100.0,)),
-        ("only other keyrings are broken", next_door("outrider_keyring_broken", _ONE, 'instance="e"'), (100.0,), ()),
-        (
-            "a running client is unheard while another one is gone",
-            {
-                "outrider:clients_gone": _ONE,
-                "outrider:clients_unheard": _ONE,
-            },
-            (100.0,),
-            (),
-        ),
-    )
-)
 
 _YEAR = 31_536_000
 
@@ -221,4 +192,4 @@ OTHERS = (
     ),
 )
 
-CASES = (*CUT_OFF, *MEMBER_FAILED, *REPLICATION, *HEARTBEATS, *OTHERS)
+CASES = (*CUT_OFF, *MEMBER_FAILED, *REPLICATION, *OTHERS)

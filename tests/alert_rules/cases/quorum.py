@@ -265,21 +265,6 @@ CASES = (
         silent=(25.0,),
     ),
     Case(
-        alert="NomadMetricsMissing",
-        name="no server answers, and clients are connected to them",
-        series={
-            **{f'up{{role="server",instance="{name}"}}': then((1, 6), (0, 30)) for name in ("s1", "s2", "s3")},
-            'up{role="client",instance="c1"}': flat(1, 180),
-            'outrider_client_servers_connected{instance="c1",node="c1"}': flat(1, 180),
-            **{
-                f'outrider_server_has_leader{{instance="{name}",server="{name}"}}': "1x5 stale"
-                for name in ("s1", "s2", "s3")
-            },
-        },
-        fires=(fires(110.0, value=0),),
-        silent=(25.0, 65.0),
-    ),
-    Case(
         alert="NomadQuorumLost",
         name="no server answers, and an exporter hears of their leader",
         severity="critical",
@@ -292,13 +277,6 @@ CASES = (
         severity="critical",
         series=_exported("1x35", "1x35"),
         silent=(45.0, 60.0, 150.0),
-    ),
-    Case(
-        alert="NomadMetricsMissing",
-        name="no server answers, and an exporter hears of their leader",
-        series=_exported("1x35", "1x35"),
-        fires=(fires(110.0, value=0), fires(170.0, value=0)),
-        silent=(25.0, 65.0),
     ),
     Case(
         alert="NomadQuorumLost",

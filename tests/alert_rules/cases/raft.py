@@ -141,7 +141,7 @@ CASES = (
             'outrider_raft_log_entries{instance="s2",server="s2"}': flat(9_000, 300),
         },
         fires=(fires(140.0, value=40_001, instance="s1"),),
-        silent=(55.0, 110.0, 240.0),
+        silent=(55.0, 110.0, 470.0),
     ),
     Case(
         alert="NomadRaftLogGrowing",
@@ -187,7 +187,7 @@ CASES = (
             'up{role="server",instance="s1"}': "1x120",
             'nomad_raft_lastIndex{instance="s1"}': "1000000+600x120",
             'nomad_raft_lastIndex{instance="s2"}': "1000000+800x120",
-            'outrider_server_has_leader{instance="s2",server="s2"}': "1x120",
+            'outrider_raft_log_entries{instance="s2",server="s2"}': "100x120",
         },
         silent=(3_900.0, 6_000.0),
     ),
@@ -215,18 +215,6 @@ CASES = (
             'nomad_raft_appliedIndex{instance="s2"}': growing(1_500, _LONG, 500),
         },
         silent=(110.0, 340.0, 800.0),
-    ),
-    Case(
-        alert="NomadFollowerLagging",
-        name="a server that does not answer lags by what it said last",
-        series={
-            'up{role="server",instance="s1"}': flat(1, _LONG),
-            'up{role="server",instance="s2"}': flat(0, _LONG),
-            'nomad_raft_lastIndex{instance="s1"}': growing(100, _LONG, 50_000),
-            'nomad_raft_appliedIndex{instance="s1"}': growing(100, _LONG, 50_000),
-            'nomad_raft_appliedIndex{instance="s2"}': flat(5_000, _LONG),
-        },
-        silent=(340.0, 800.0),
     ),
     Case(
         alert="NomadRaftSaturated",

@@ -408,7 +408,7 @@ ELECTIONS = (
     ),
     Case(
         name="a server that started again and leads again within a few scrapes was elected twice",
-        series={f"nomad_raft_state_leader{{{S1}}}": "1x9 stale _x2 1x20"},
+        series={f"nomad_raft_state_leader{{{S1}}}": "1x9 stale _x3 1x19"},
         recorded=(recorded("outrider:elections", 60.0, 1), recorded("outrider:elections", 100.0, 2)),
     ),
     Case(

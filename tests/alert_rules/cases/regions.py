@@ -1,7 +1,7 @@
 """Cases of the alerts about zones, regions and Consul."""
 
 from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import born, flat, growing, then, unexplained
+from tests.alert_rules.case_series import born, flat, growing, then, unexplained, with_servers
 
 _DOWN, _UP = then((1, 12), (0, 49)), flat(1, 300)
 
@@ -17,7 +17,7 @@ def _zones(**courses: str) -> dict[str, str]:
 
 
 def _federated(alive: str, *, far_leads: str = "3x240", failed: bool = True, own: str = "3x240") -> dict[str, str]:
-    return {
+    series = {
         'nomad_memberlist_node_instances{instance="s1",node_state="alive"}': alive,
         'nomad_memberlist_node_instances{instance="s2",node_state="alive"}': alive,
         "outrider:servers_up": own,
@@ -26,14 +26,15 @@ def _federated(alive: str, *, far_leads: str = "3x240", failed: bool = True, own
         **(born('nomad_serf_member_failed{instance="s1"}', 1200, (20, 3)) if failed else {}),
         **unexplained("NomadRegionCutOff"),
     }
+    return with_servers(series)
 
 
-def _replicating(age: str, far_lost: str = "_x1") -> dict[str, str]:
+def _replicating(age: str, far_leads: str = "3x100") -> dict[str, str]:
     return {
         'outrider_acl_replication_age_seconds{instance="s1"}': age,
         'outrider_acl_replication_age_seconds{instance="s2"}': flat(0, 500),
-        "outrider:servers_up": flat(3, 500),
-        'outrider:no_leader_by_metrics{region="far"}': far_lost,
+        "outrider:leader_signals": flat(3, 500),
+        'outrider:leader_signals{region="far"}': far_leads,
     }
 
 
@@ -77,7 +78,7 @@ CASES = (
         name="the link fails for longer than events are remembered, and returns",
         series=_federated(then((6, 20), (3, 180), (6, 41))),
         fires=(fires(270.0, value=3, cluster="demo"), fires(950.0, value=3, cluster="demo")),
-        silent=(90.0, 250.0, 1050.0),
+        silent=(90.0, 250.0, 1_100.0),
         recorded=(recorded(_CUT_OFF, 105.0, 3), recorded(_CUT_OFF, 950.0, 3)),
         alone=True,
     ),
@@ -102,7 +103,7 @@ CASES = (
     Case(
         alert="NomadAclReplicationStalled",
         name="the token is refused, and later the other region dies",
-        series=_replicating(growing(5, 500), "_x60 1x40"),
+        series=_replicating(growing(5, 500), "3x59 0x40"),
         fires=(fires(225.0, value=225, cluster="demo"), fires(450.0, value=450, cluster="demo")),
         silent=(25.0, 205.0),
         alone=True,
@@ -110,7 +111,7 @@ CASES = (
     Case(
         alert="NomadAclReplicationStalled",
         name="the authoritative region is dead",
-        series=_replicating(growing(5, 500), "_x4 1x96"),
+        series=_replicating(growing(5, 500), "3x3 0x96"),
         silent=(225.0, 450.0),
         alone=True,
     ),

@@ -81,7 +81,7 @@ CASES = (
         name="eleven plans wait for minutes",
         series=_gauge("nomad_nomad_plan_queue_depth", then((10, 12), (11, 100), (0, 69))),
         fires=(fires(260.0, value=11), fires(550.0, value=11)),
-        silent=(55.0, 240.0, 600.0),
+        silent=(55.0, 240.0, 660.0),
     ),
     Case(
         alert="NomadPlanQueueBacklog",
@@ -94,7 +94,7 @@ CASES = (
         name="more than a hundred evaluations wait for minutes",
         series=_gauge("nomad_nomad_broker_total_ready", then((100, 12), (101, 100), (0, 69))),
         fires=(fires(270.0, value=101), fires(550.0, value=101)),
-        silent=(55.0, 250.0, 600.0),
+        silent=(55.0, 250.0, 640.0),
     ),
     Case(
         alert="NomadEvaluationBacklog",
@@ -133,20 +133,8 @@ CASES = (
         silent=(915.0, 1_020.0, 1_485.0),
         recorded=(
             recorded("outrider:job_waiting", 1_020.0, 1, exported_job="b"),
-            recorded("outrider:job_waiting_since_seconds", 1_020.0, 600, exported_job="b"),
-            recorded("outrider:job_waiting_since_seconds", 1_020.0, None, exported_job="a"),
-            recorded("outrider:job_waited_seconds", 750.0, 750),
+            recorded("outrider:job_waiting", 1_020.0, None, exported_job="a"),
         ),
-    ),
-    Case(
-        alert="NomadEvaluationsBlocked",
-        name="five minutes without a leader do not restart the wait",
-        interval=15.0,
-        series={
-            'nomad_nomad_job_summary_queued{instance="s1",namespace="n",exported_job="a"}': "1x69 stale _x19 1x40",
-            'outrider:leader{instance="s1"}': "1x69 stale _x19 1x40",
-        },
-        fires=(fires(1_020.0), fires(1_320.0), fires(1_800.0)),
     ),
     *(
         Case(

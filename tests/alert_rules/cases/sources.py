@@ -171,7 +171,8 @@ CASES = (
     ),
     *table(
         "outrider:federated_members",
-        given({_ALIVE: 6, of("nomad_serf_member_failed"): 1}, servers_up=3),
+        {_ALIVE: 6, of("nomad_serf_member_failed"): 1}
+        | {of("up", name, role="server"): 1 for name in ("s1", "s2", "s3")},
         *window("six members", _ALIVE, 600, (3, 0), value=6, then=3),
         *window("a member failed", of("nomad_serf_member_failed"), 600, (3, None)),
         seconds=900,

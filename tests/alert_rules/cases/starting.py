@@ -3,7 +3,6 @@
 from tests.alert_rules.case import Case, fires
 
 _GIB = 2**30
-_KEY = 'outrider_keyring_broken{instance="e",server="s1"}'
 _READY = 'nomad_nomad_broker_total_ready{instance="s1"}'
 _UNACKED = 'nomad_nomad_broker_total_unacked{instance="s1"}'
 _STEP = 'outrider_test_job_failed_step{instance="e"}'
@@ -28,13 +27,6 @@ CASES = (
         "a server is unreachable, and its last sample has no staleness marker",
         {_UP: "1x9 0x70", _MEMORY: "100000000x9"},
         silent=(200.0, 300.0),
-    ),
-    _case(
-        "NomadHeartbeatsMissed",
-        "the leader had no root key until lately",
-        {_KEY: "1x20 0x100", "outrider:heartbeats_missed": "2x120", "outrider:clients_gone": "0x120"},
-        fires(500.0),
-        silent=(50.0, 300.0),
     ),
     _case(
         "NomadNoSchedulerWorkers",
@@ -62,7 +54,7 @@ CASES = (
         {_STEP: "0x9 1x11 3x27 0x30"},
         fires(200.0, value=3),
         fires(300.0),
-        silent=(195.0, 330.0),
+        silent=(195.0, 390.0),
     ),
     _case("NomadTestJobFailing", "two runs fail", {_STEP: "0x9 4x23 0x30"}, silent=(165.0, 210.0)),
     _case(
@@ -81,7 +73,7 @@ CASES = (
         },
         fires(140.0, value=1, namespace="test"),
         fires(250.0, namespace="test"),
-        silent=(135.0, 280.0),
+        silent=(135.0, 340.0),
     ),
     _case(
         "OutriderTestJobDenied",
@@ -95,7 +87,7 @@ CASES = (
         {_UP: "1x80", _MEMORY: f"{7 * _GIB}x9 {7.5 * _GIB}x39 {_GIB}x30", _LIMIT: "9223372036854775807x80"},
         fires(170.0, value=0.9375, instance="s1"),
         fires(300.0, instance="s1"),
-        silent=(165.0, 330.0),
+        silent=(165.0, 510.0),
     ),
     _case(
         "NomadServerMemoryLow",

@@ -1,14 +1,11 @@
 """Each branch of the alerts that combine Nomad's metrics with what `serve` sees."""
 
-from tests.alert_rules.case_table import GAP, given, of, row, since, table, until, window
+from tests.alert_rules.case_table import GAP, of, row, since, table, until, window
 from tests.alert_rules.cases.server_conditions import C1, S1, S2, S3
 
 DAY = 86_400
 _SERVE, _JOBS = of("up", "e", role="exporter"), of("outrider_jobs_left_out", "e")
 _DENIED = of("outrider_exporter_source_denied", "e", source="workload")
-_VOTERS = of("outrider_raft_voters_healthy", "e", role="exporter")
-_DEAD, _LISTED = of("outrider:client_target_down", "c1"), of("outrider_verdict_client_down", "e", client="c1")
-_CLIENTS, _DOWN = of("outrider_verdict_clients", "e"), of("outrider_verdict_clients_down", "e")
 _LEADERLESS = ("NomadQuorumLost", "NomadNoLeader")
 
 
@@ -57,9 +54,6 @@ def _certificates(alert, limit, share, **options):
 
 _UNREACHABLE = {_blind("unreachable"): 1, S1: 0, S2: 1}
 _CUT_OFF = _UNREACHABLE | {_judged("NomadQuorumLost"): 1}
-_UNSCRAPED_CLIENT = given({_DEAD: 0, _CLIENTS: 4, _DOWN: 1, _LISTED: 0}, clients_down=1)
-_UNSCRAPED_SERVERS = given({_judged("NomadQuorumLost"): 1}, servers_up=0)
-_STARTING = of("nomad_client_allocations_running", "c1", node_status="initializing")
 
 _LEFT = of("nomad_agent_tls_cert_expiration_seconds", "c1")
 _OF_SERVER, _OWN = (of("outrider_tls_cert_lifetime_seconds", "e", server=name) for name in ("s1", "c1"))
@@ -73,13 +67,12 @@ CASES = (
         row("unless more is left of it", 51 + 35 * DAY, {_LEFT: 51}),
         row("a renewal shows the lifetime", 70, _RENEWED),
         row("a second renewal shows a shorter one", 60, {_LEFT: lambda ago: {900: 70, 450: 60}.get(ago, 10)}),
-        row("the client is no target any more", 70 + 35 * DAY, _RENEWED, {of("up", "c1"): until(150)}),
         row("serve has read the certificate", 90, {_LEFT: since(0, 70, 10), _OWN: 90}, _second({_OWN: 80})),
         seconds=1_200,
         interval=150,
         labels={"instance": "c1"},
     ),
-    *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=20, interval=20),
+    *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=60, interval=60),
     *_certificates("NomadCertificateExpiring", 14 * DAY, 0.04, seconds=240, interval=120),
     *table(
         "outrider:denied_sources",
@@ -119,83 +112,5 @@ CASES = (
         *(row(f"{each} is open", None, _CUT_OFF, {_open(each): 1}) for each in _LEADERLESS),
         seconds=80,
         labels={"instance": "e"},
-    ),
-    *table(
-        "NomadMetricsMissing",
-        given({_open("NomadQuorumLost"): 1}, servers_up=0, servers_blind=0),
-        row("the scrapers have been dead for 50 minutes", False, {S1: until(3_000)}),
-        row("the scrapers have been dead for 65 minutes", 0, {S1: until(3_900)}),
-        seconds=4_200,
-        interval=300,
-    ),
-    *table(
-        "NomadMetricsMissing",
-        given({S1: 1, C1: 1}, servers_up=3, servers_blind=0, servers_quorum=2, leader_signals=0, clients_connected=0)
-        | given(clients_targeted=3, clients_down=0, servers_gone=0, elections=0),
-        row("all is well", False, {_VOTERS: 3}, _second({_VOTERS: 3}), voters_healthy=3, clients_connected=1),
-        row("the servers are no targets", 3, {S1: until(60)}),
-        row("that has not lasted", False, {S1: until(55)}),
-        row("the scrapers died with the servers", False, {S1: until(60), _open("NomadQuorumLost"): 1}),
-        row("another alert does not explain that", 3, {S1: until(60), _open("Other"): 1}),
-        row("the lost servers were never targets", 3, {S1: None, _open("NomadQuorumLost"): 1}),
-        row("only clients reach the servers", 0, servers_up=0, clients_connected=1),
-        row("nobody reaches them", False, {_judged("Other"): 1}, servers_up=0),
-        row("a server exports nothing", 2, servers_blind=1),
-        row("serve counts more voters", 2, {_VOTERS: until(15, 3, GAP)}, _second({_VOTERS: 2}), servers_up=2),
-        row("its count is old", False, {_VOTERS: until(45, 3, GAP)}, servers_up=2),
-        row("a server died lately", False, {_VOTERS: 3}, servers_up=until(90, 3, then=2)),
-        row("it is unscraped for long", 2, {_VOTERS: 3}, servers_up=until(115, 3, then=2)),
-        row("serve sees a quorum", 0, _UNSCRAPED_SERVERS, {_judged("NomadQuorumLost"): until(15), _open("Other"): 1}),
-        row("serve is gone", False, _UNSCRAPED_SERVERS, {_judged("NomadQuorumLost"): until(45)}),
-        row("serve and Prometheus see a quorum", False, _UNSCRAPED_SERVERS, servers_up=3),
-        *(row(f"{each} is open", False, _UNSCRAPED_SERVERS, {_open(each): 1}) for each in _LEADERLESS),
-        row("a ready client is unscraped", 3, _UNSCRAPED_CLIENT, {_LISTED.replace("c1", "c2"): 1}, servers_gone=1),
-        row("the same after an election", 3, _UNSCRAPED_CLIENT, elections=1),
-        row("the same after the leader died", False, _UNSCRAPED_CLIENT, elections=1, servers_gone=1),
-        row("one process counts it as down", False, _UNSCRAPED_CLIENT, _second({_CLIENTS: 4, _DOWN: 2})),
-        row("one process names it as down", False, _UNSCRAPED_CLIENT, _second({_LISTED: 1})),
-        row("both name it as down", False, _UNSCRAPED_CLIENT, {_LISTED: 1}, _second({_LISTED: 1})),
-        row("it failed lately", False, _UNSCRAPED_CLIENT, {_DEAD: since(90, 0)}),
-        row("it is back", False, _UNSCRAPED_CLIENT, {_DEAD: until(40, 0)}),
-        row("it was drained", False, _UNSCRAPED_CLIENT, clients_down=0, clients_targeted=2),
-        row("the leader counts more voters", 2, servers_up=2, voters_healthy=until(15, 3, GAP)),
-        row("the leader's count is old", False, servers_up=2, voters_healthy=until(45, 3, GAP)),
-        row("the leader is unscraped", 1, servers_up=1, leader_signals=1),
-        row("the leader is scraped", False, servers_up=1, leader_signals=1, failure_tolerance=0),
-        row("a quorum is scraped", False, servers_up=2, leader_signals=1),
-        seconds=120,
-    ),
-    *table(
-        "NomadHeartbeatsMissed",
-        given({_STARTING.replace("initializing", "ready"): 1}, heartbeats_missed=1, clients_gone=0, clients_unheard=0),
-        row("a heartbeat is missed", 1, {_open("Other"): 1, of("outrider_keyring_broken"): 0}),
-        row("none is missed", False, heartbeats_missed=0),
-        row("a client went lately", False, clients_gone=until(200, then=0)),
-        row("a client went long ago", 1, clients_gone=until(400, then=0)),
-        row("another is unheard", 1, clients_gone=1, clients_unheard=since(40, before=0)),
-        row("that has not lasted", False, clients_gone=1, clients_unheard=since(0, before=0)),
-        row("the unheard client is starting", False, {_STARTING: 1}, clients_gone=1, clients_unheard=1),
-        row("the keyring was broken lately", False, {of("outrider_keyring_broken"): until(200, then=0)}),
-        row("the keyring was broken long ago", 1, {of("outrider_keyring_broken"): until(400, then=0)}),
-        *(
-            row(f"{each} was open", False, {_open(f"Nomad{each}"): until(400)})
-            for each in ("ClientDown", "ManyClientsDown", "ZoneDown")
-        ),
-        row("ClientDown was open long ago", 1, {_open("NomadClientDown"): until(640)}),
-        row(
-            "serve may still report it",
-            False,
-            {_judged("NomadClientDown"): until(60)},
-            heartbeats_missed=since(40, before=0),
-        ),
-        row("serve did not report it", 1, {_judged("NomadClientDown"): 1}, heartbeats_missed=since(60, before=0)),
-        row(
-            "serve is gone",
-            1,
-            {_judged("NomadClientDown"): until(100), _judged("Other"): 1},
-            heartbeats_missed=since(0),
-        ),
-        seconds=660,
-        interval=20,
     ),
 )

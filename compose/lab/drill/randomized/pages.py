@@ -130,7 +130,7 @@ class Reader:
         title = _TITLE.match(message.title)
         if title is None:
             return
-        is_firing, alert = title[1] != "RESOLVED", title[2]
+        is_firing, alert = title[1] not in {"RESOLVED", "ENDED"}, title[2]
         if incident := incident_of(message):
             self._read_list(self.threads.setdefault(incident, Thread(message)), message, is_firing=is_firing)
             return

@@ -3,7 +3,8 @@
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
-from alert_rules.recording.evidence import OF_THE_LEADER, current, lesser
+from alert_rules.recording.phrases import lesser
+from alert_rules.relay.evidence import OF_THE_LEADER, current
 
 VOTER_RULES: list[Recorded] = [
     Recorded(

@@ -4,6 +4,8 @@ Prometheus marks a series stale when a scrape or a rule stops returning it. A re
 series existed before, so it cannot mark them stale. Queries then return their last samples for five more minutes.
 """
 
+from alert_rules.recording.phrases import lesser
+
 
 def current(series: str, age: str = "$window") -> str:
     """Return PromQL for *series* without the samples that are older than *age*, by default four scrapes."""
@@ -24,9 +26,6 @@ SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
 Once one server has three scrapes, every other server has the two scrapes that `irate()` needs.
 """
 
-LEADERLESS = "outrider:no_leader_by_metrics == 1"
-"""Regions without a leader. Alerts that an outage would trigger exclude them, so `for` starts after the outage."""
-
 UNCOUNTED_LEADER = """(
   present_over_time(nomad_nomad_autopilot_healthy[$window])
   or present_over_time(nomad_nomad_autopilot_failure_tolerance[$window])
@@ -35,12 +34,6 @@ unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastCo
 unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count[$window])
 unless on (cluster, region, instance) present_over_time(outrider:own_has_leader[$window])"""
 """Servers with a leader's gauges but not its counters. Both expire together, so a filter dropped the counters."""
-
-
-def lesser(one: str, other: str) -> str:
-    """Return PromQL for the lesser of two values per region. If one is missing, the other is used."""
-    # The label keeps `or` from dropping the second value.
-    return f'min by (cluster, region) (label_replace({one}, "count", "first", "", "") or ({other}))'
 
 
 def greater(one: str, other: str) -> str:

@@ -1,0 +1,166 @@
+"""The rules for a Prometheus without `outrider serve` and without an installation.
+
+They are the plain rules of direct delivery, without the operands that read Outrider's own metrics. Their ranges and waits
+are those for the slowest scrapes, so one file works at every interval.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+from alert_rules.alerts import BY_NAME, clients, quorum, raft, scheduler, starting
+from alert_rules.alerts.agents import MISSING
+from alert_rules.choices.backend import SLOWEST_SECONDS
+from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Times, Windows
+from alert_rules.model import budget
+from alert_rules.model.groups import Group
+from alert_rules.model.rule_types import AlertRule, RecordingRule
+from alert_rules.model.spec import windows
+from alert_rules.queries import series
+from alert_rules.queries.matchers import equal, one_of
+from alert_rules.queries.parsing import parse
+from alert_rules.queries.promql import resolve
+from alert_rules.queries.rewriting import without
+from alert_rules.queries.tree import selectors
+from alert_rules.rule_set import RuleGroup, RuleSet, comments_of, group_documents, rule_groups, rule_set
+
+_SPECS = (
+    *(spec for spec in quorum.ALERTS if spec.fallback),
+    *raft.ALERTS,
+    *(clients.MANY_DOWN, clients.CLIENT_DOWN, clients.HEARTBEATS_MISSED, clients.HEARTBEATS_STRETCHED),
+    starting.NO_WORKERS,
+    *scheduler.ALERTS,
+    MISSING,
+)
+ALERTS = frozenset(spec.alert for spec in _SPECS)
+
+_ONLY_IN_DASHBOARDS = (
+    *(series.VOTERS_QUORUM, series.COMMIT_MILLISECONDS, series.CONTACT_MILLISECONDS, series.RAFT_BUSY_RATIO),
+    *(series.HEARTBEATS_MISSED, series.EVALUATIONS_READY, series.EVALUATIONS_UNACKED),
+    *(series.PLAN_QUEUE, series.SCHEDULING_MILLISECONDS),
+)
+
+_TIMES = Times(scrape_interval_seconds=SLOWEST_SECONDS, evaluation_interval_seconds=15.0)
+
+_TARGETS = RecordingRule(
+    record=replace(series.SERVERS_EXPECTED, meaning="The servers that Prometheus has as targets."),
+    group=Group.EXPECTED,
+    expr='count by (cluster, region) (up{role="server"})',
+    why="A dead server must stay a target. If your service discovery drops it, write the number here instead.",
+)
+
+_REWORDED = {
+    "lower `expected_servers` instead": "remove the targets from Prometheus instead",
+    "Run `outrider check`.": "Open the list of targets in Prometheus.",
+    ", but Outrider cannot see whether the jobs still run": "",
+}
+"""Replaces the advice that needs an installation."""
+
+
+def mixin_settings(chosen: RuleSettings) -> RuleSettings:
+    """Return the settings of the mixin. It has the labels and thresholds of *chosen*, and its own waits."""
+    least = budget.range_seconds(_TIMES)
+    return RuleSettings(
+        cluster=chosen.cluster,
+        regions=(ExpectedRegion(name=chosen.regions[0].name, expected_servers=3),),
+        times=_TIMES,
+        windows=Windows(
+            mean_seconds=max(chosen.windows.mean_seconds, least),
+            recent_seconds=max(chosen.windows.recent_seconds, least),
+            events_seconds=max(chosen.windows.events_seconds, least),
+        ),
+        links=Links(dashboard_url=""),
+        choices={alert: replace(choice, hold_seconds=None) for alert, choice in chosen.choices.items()},
+        alert_labels=chosen.alert_labels,
+        label_names=chosen.label_names,
+        selectors=chosen.selectors,
+        delivery=Delivery.DIRECT,
+    )
+
+
+def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the content of the rule file, and the comment above each group and rule by its name."""
+    settings = mixin_settings(chosen)
+    groups = _groups(settings)
+    content = group_documents(groups, settings, replace(settings.dialect, clusters=()))
+    for rule in (rule for group in content["groups"] for rule in group["rules"] if "alert" in rule):
+        del rule["annotations"]["runbook_url"]
+    comments = comments_of(groups)
+    for name, duration in windows(settings).items():
+        comments = {rule: text.replace(f"`windows.{name}`", duration) for rule, text in comments.items()}
+    return content, comments
+
+
+def inhibit_rules(chosen: RuleSettings) -> list[dict[str, Any]]:
+    """Return the `inhibit_rules` that leave one notification for one fault."""
+    inhibited: dict[str, list[str]] = {}
+    for spec in _SPECS:
+        pages = (page.name for page in spec.fallback.inhibited_by) if spec.fallback else ()
+        for cause in ALERTS.intersection((*spec.silenced_by, *pages)):
+            inhibited.setdefault(cause, []).append(spec.alert)
+    return [
+        {
+            "source_matchers": [equal("alertname", spec.alert)],
+            "target_matchers": [one_of("alertname", inhibited[spec.alert])],
+            "equal": chosen.dialect.grouping(("cluster", "region")),
+        }
+        for spec in _SPECS
+        if spec.alert in inhibited
+    ]
+
+
+def _groups(settings: RuleSettings) -> list[RuleGroup]:
+    direct = rule_set(settings)
+    measured = [rule for rule in direct.recording if rule.record is not series.SERVERS_EXPECTED]
+    recording = [_TARGETS]
+    for rule in measured:
+        if expr := _on_nomad(rule.expr, recording):
+            recording.append(replace(rule, expr=expr))
+    alerts = [_alone(rule, recording) for rule in direct.alerts if rule.alert in ALERTS]
+    return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
+
+
+def _on_nomad(expr: str, recording: Sequence[RecordingRule]) -> str:
+    """Return what is left of *expr* with only Nomad's metrics and those in *recording*; "" if it is always empty."""
+    recorded = {rule.record.name for rule in recording}
+    return str(without(parse(expr), lambda name: name.startswith("outrider") and name not in recorded) or "")
+
+
+def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
+    """Return *rule* as an ordinary alert that no `serve` decides or overrules."""
+    description = " ".join(rule.description.removesuffix(BY_NAME[rule.alert].closing).split())
+    for ours, plain in _REWORDED.items():
+        description = description.replace(ours, plain)
+    expr = _on_nomad(rule.expr, recording)
+    parts = (replace(part, expr=_on_nomad(part.expr, recording)) for part in rule.parts)
+    rule = replace(
+        rule,
+        expr=expr,
+        condition="",
+        parts=tuple(part for part in parts if part.expr),
+        description=description,
+        hold_seconds=budget.rounded(rule.fallback_hold_seconds if rule.is_judged else rule.hold_seconds),
+        keep_firing_seconds=budget.rounded(rule.fallback_keep_seconds if rule.is_judged else rule.keep_firing_seconds),
+        unit=resolve(expr).shape.unit or rule.unit,
+        is_judged=False,
+        is_direct=False,
+    )
+    if rule.alert != MISSING.alert:
+        return rule
+    # Without any target, no series has the labels of a cluster.
+    return replace(
+        rule,
+        expr=f'{expr} or absent(up{{role="server"}})',
+        summary="Prometheus is missing metrics of Nomad.",
+        why=f"{rule.why} Or no target has the label of a server.",
+    )
+
+
+def _needed(recording: Sequence[RecordingRule], alerts: Sequence[AlertRule]) -> Iterator[RecordingRule]:
+    """Yield the rules that *alerts* or the dashboards read, the last one first."""
+    read = {each.name for each in _ONLY_IN_DASHBOARDS}
+    read.update(each.name for rule in alerts for each in selectors(parse(rule.expr)))
+    for rule in reversed(recording):
+        if rule.record.name in read:
+            read.update(each.name for each in selectors(parse(rule.expr)))
+            yield rule

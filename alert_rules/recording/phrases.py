@@ -1,0 +1,94 @@
+"""Pieces of PromQL that several rules share."""
+
+OF_THE_LEADER = "and on (cluster, region, instance) outrider:leader"
+"""Keeps only the leader's series. A former leader goes on exporting its gauges for a minute."""
+
+UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
+      last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$recent])"""
+"""Excludes clients that were ineligible when they stopped. They were drained, so no work is lost."""
+
+SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
+
+ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
+
+
+def growing(counter: str) -> str:
+    """Return PromQL for the series of *counter* that grew between the last two scrapes, and still exist."""
+    return f"(irate({counter}[$range]) > 0 and {counter})"
+
+
+def mean(summary: str) -> str:
+    """Return PromQL for the mean of a *summary* on each server that has new observations."""
+    return f"rate({summary}_sum[$mean]) / (rate({summary}_count[$mean]) > 0)"
+
+
+def counted(counter: str, over: str, *, as_moments: bool = False) -> str:
+    """Return PromQL for the events of each series of a short-lived *counter* within the range *over*.
+
+    `increase()` misses most of them, because the series first appears at 1 and expires after 60 s. A series that
+    returns within 15 s has only missed a scrape. *as_moments* counts simultaneous events once.
+    """
+    growth = f"{counter} - ({counter} offset $scrape or last_over_time({counter}[15s] offset $scrape) or 0 * {counter})"
+    clamped = f"clamp({growth}, 0, 1)" if as_moments else f"clamp_min({growth}, 0)"
+    return f"sum_over_time({clamped}[{over}:$scrape])"
+
+
+def events(
+    series: str,
+    over: str,
+    labels: str = "cluster, region",
+    aggregate: str = "sum",
+    step: str = "$scrape",
+    bridge: str = "$bridge",
+    *,
+    as_moments: bool = False,
+) -> str:
+    """Return PromQL that counts, by *labels*, the events of a short-lived counter within the range *over*.
+
+    Unlike `counted`, it takes a step that is finer or coarser than a scrape. Each subquery step looks back exactly one *step*, so each
+    appearance and each increase counts once. The newest step is up to *step* old.
+
+    *bridge* spans one failed scrape, so a series that returns after it is not counted again. After a longer absence it
+    counts as new, because a restarted server may soon be elected again. A sample older than *bridge* is not recounted
+    at each step of a gap.
+
+    *aggregate* combines the servers' counts. *as_moments* counts the steps with any event, so simultaneous events count
+    once.
+    """
+    bounds, clamp = ("0, 1", "clamp") if as_moments else ("0", "clamp_min")
+    # With a step longer than a scrape, a series can begin and end between two steps.
+    new = series if step in {"$scrape", "$fine"} else f"last_over_time({series}[{bridge}])"
+    return f"""
+    {aggregate} by ({labels}) (
+      sum_over_time(
+        {clamp}(
+          last_over_time({series}[{bridge}])
+          - (last_over_time({series}[{bridge}] offset {step}) or 0 * {new}),
+          {bounds}
+        )[{over}:{step}]
+      )
+    )
+    """
+
+
+def own(series: str) -> str:
+    """Return PromQL that merges *series* from our agent and our exporter into one series per server.
+
+    One exporter target reports on several servers, so the `server` label becomes `instance`. An unreachable server has
+    no series from the exporter, just as a dead agent has none. If both report, the greater value wins; the exporter's
+    value is up to one poll older.
+    """
+    return f"""
+    max by (cluster, region, instance) (
+      label_replace(
+        max by (cluster, region, server) ({series}),
+        "instance", "$1", "server", "(.+)"
+      )
+    )
+    """
+
+
+def lesser(one: str, other: str) -> str:
+    """Return PromQL for the lesser of two values per region. If one is missing, the other is used."""
+    # The label keeps `or` from dropping the second value.
+    return f'min by (cluster, region) (label_replace({one}, "count", "first", "", "") or ({other}))'
