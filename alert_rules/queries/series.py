@@ -351,6 +351,11 @@ CERTIFICATE_LEFT = _of_certificate(
 CERTIFICATE_RENEWED = _of_certificate(
     "outrider:certificate_renewed_seconds", "Time until a certificate expires, in the five minutes after its renewal."
 )
+SERVER_CERTIFICATE_LIFETIME = _of_certificate(
+    "outrider:server_certificate_lifetime_seconds",
+    "The longest lifetime among the servers' certificates; absent without `serve`.",
+    labels=_REGION,
+)
 CERTIFICATE_LIFETIME = _of_certificate(
     "outrider:certificate_lifetime_seconds",
     "The lifetime of an agent's certificate, as far as it is known. Recorded once a minute.",

@@ -99,7 +99,7 @@ _HOSTS: list[Recorded] = [
 
 _LEFT = "nomad_agent_tls_cert_expiration_seconds"
 _OF_AGENT = 'outrider:certificate_left_seconds{of="agent"}'
-_OF_SERVERS = "on (cluster, region) group_left () max by (cluster, region) (outrider_tls_cert_lifetime_seconds)"
+_OF_SERVERS = "on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds"
 
 
 def _least_left(of: str, in_nomad: str, in_serve: str) -> str:
@@ -118,6 +118,11 @@ _CERTIFICATES: list[Recorded] = [
     ),
     Recorded(
         recorded.CERTIFICATE_RENEWED, Group.USAGE, f"max by (cluster, region, instance) ({_LEFT} > {_LEFT} offset 5m)"
+    ),
+    Recorded(
+        recorded.SERVER_CERTIFICATE_LIFETIME,
+        Group.USAGE,
+        "max by (cluster, region) (outrider_tls_cert_lifetime_seconds)",
     ),
     Recorded(
         recorded.CERTIFICATE_LIFETIME,

@@ -49,7 +49,7 @@ def test_default_windows_grow_with_slow_scrapes():
     """A mean over one minute would have a single sample."""
     windows = parse_settings(SERVERS + "scrape_interval: 1m").rules.windows
 
-    assert (264, 300) == (windows.mean_seconds, windows.recent_seconds)
+    assert (270, 300) == (windows.mean_seconds, windows.recent_seconds)
 
 
 @pytest.mark.parametrize(

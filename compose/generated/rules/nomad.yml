@@ -2066,6 +2066,10 @@ groups:
         > nomad_agent_tls_cert_expiration_seconds{cluster="demo"} offset 5m
       )
 
+  # The longest lifetime among the servers' certificates; absent without `serve`.
+  - record: outrider:server_certificate_lifetime_seconds
+    expr: max by (cluster, region) (outrider_tls_cert_lifetime_seconds{cluster="demo"})
+
   # The lifetime of an agent's certificate, as far as it is known. Recorded once a minute. `serve` reads it from the
   # servers. For a client, it is what was left after the last renewal. Before that, it is the servers' lifetime, or
   # counts as long if more than that was left within a day.
@@ -2081,14 +2085,10 @@ groups:
       or max by (cluster, region, instance) (
         (
           max_over_time(outrider:certificate_left_seconds{cluster="demo", of="agent"}[1d])
-          > on (cluster, region) group_left () max by (cluster, region) (
-            outrider_tls_cert_lifetime_seconds{cluster="demo"}
-          )
+          > on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
         ) + 3024000
         or 0 * outrider:certificate_left_seconds{cluster="demo", of="agent"}
-          + on (cluster, region) group_left () max by (cluster, region) (
-            outrider_tls_cert_lifetime_seconds{cluster="demo"}
-          )
+          + on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
       )
 
   # The same condition as NomadCertificateExpiring, with a shorter limit.

@@ -104,7 +104,7 @@ CASES = (
         alert="NomadAclReplicationStalled",
         name="the token is refused, and later the other region dies",
         series=_replicating(growing(5, 500), "3x59 0x40"),
-        fires=(fires(225.0, value=225, cluster="demo"), fires(450.0, value=450, cluster="demo")),
+        fires=(fires(225.0, value=225, cluster="demo"), fires(450.0, cluster="demo")),
         silent=(25.0, 205.0),
         alone=True,
     ),

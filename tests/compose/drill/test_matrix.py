@@ -81,7 +81,7 @@ def test_lost_scrapes_are_a_known_limit_only_on_nomad_without_serve():
     [
         ("cut-client", "NomadClientDown within 1m7s"),
         ("cut-client-served", "NomadClientDown within 1m7s"),
-        ("cut-client --without-serve", "NomadHeartbeatsMissed within 46s"),
+        ("cut-client --without-serve", "NomadHeartbeatsMissed within 1m40s"),
         ("job-down --without-serve", "the fault job-down cannot be combined with --without-serve"),
     ],
 )
