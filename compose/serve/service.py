@@ -193,7 +193,7 @@ class WatchedRegion:
                 snapshots,
                 keeps_logs=self._snapshot_collector.keeps_logs,
                 server_logs=self._log_collector.hand_over(),
-                leader=status.leader or ("" if status.quorum.is_leaderless else None),
+                leader=status.sole_leader,
             )
         except NotWritten as error:
             if not was_unsaved:

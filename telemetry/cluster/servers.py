@@ -76,6 +76,8 @@ class KnownServer(msgspec.Struct, frozen=True):
     has_left: bool = False
     raft_id: str = ""
     address: str = ""
+    was_leader: bool = False
+    """Whether it led when its Raft state was last read."""
 
 
 class ServerEvaluator:
@@ -106,7 +108,9 @@ class ServerEvaluator:
 
     def viewed(self, name: str, own: OwnView) -> None:
         """Record a server's Raft state. With a full disk it stops applying entries, yet autopilot reports it healthy."""
-        self.known[name] = KnownServer(own.member, own.datacenter, raft_id=own.raft_id, address=own.address)
+        self.known[name] = KnownServer(
+            own.member, own.datacenter, raft_id=own.raft_id, address=own.address, was_leader=own.leads
+        )
         self._views[name] = own
         (self._empty.discard if own.term else self._empty.add)(name)
         if own.leads:
@@ -263,7 +267,9 @@ class ServerEvaluator:
         # A server may be healthy although it does not respond to our probes: only this process may be cut off from it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > quorum.size - len(quorum.gone)
         disputed = {name for name in quorum.having(*UNREACHED) if is_disputed and not quorum.servers[name].is_unheard}
-        problems = "".join(f"Server {name} {problem}. " for name, problem in self._problems(pilot).items())
+        problems = "".join(
+            f"Server {name} {problem}.{self._leader_note(name)} " for name, problem in self._problems(pilot).items()
+        )
         cause = f"{problems}Failures tolerated: {self.tolerated}."
         is_short = not quorum.gone and self.tolerated < (quorum.expected - 1) // 2
         is_unhealthy = quorum.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
@@ -355,7 +361,7 @@ class ServerEvaluator:
         found = [
             Finding(
                 (name,),
-                f"The server {texts.state(self.quorum.servers[name], seen[name])}.",
+                f"The server {texts.state(self.quorum.servers[name], seen[name])}.{self._leader_note(name)}",
                 f"Server {name} is down",
                 may_open=name in down,
                 zone=zones.get(name, ""),
@@ -364,6 +370,12 @@ class ServerEvaluator:
             if name not in self.known or not self.known[name].has_left
         ]
         return [*(Clear((name,), ending) for name, ending in ends.items()), *found]
+
+    def _leader_note(self, name: str) -> str:
+        """Return the sentence to add about a server that stopped answering while it led."""
+        known = self.known.get(name)
+        was_leader = known is not None and known.was_leader
+        return " It was the leader." if was_leader and name in self.quorum.gone else ""
 
     def _problems(self, pilot: Autopilot | None) -> dict[str, str]:
         """Return what is wrong with each server that is in trouble."""

@@ -14,6 +14,7 @@ from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.stored import former_details, packed, unpacked
+from telemetry.cluster.leadership import Sighting, with_sighting
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
 
@@ -22,7 +23,6 @@ KEPT_MAX = 10_000
 """The maximum number of resolved alerts, and of job submissions, to keep."""
 BEFORE_SECONDS = 900.0
 """How long before an alert a submission counts as "just before"."""
-LEADERS_MAX = 20
 SERVER_LOGS_MAX = 500
 """The file is written whole. The server logs of one alert have up to 1 kB."""
 
@@ -35,7 +35,7 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     snapshots: list[JobSnapshot] = []
     unreachable: AlertRecord | None = None
     server_logs: list[ServerLogs] = []
-    leaders: list[tuple[float, str]] = []
+    leaders: list[Sighting] = []
 
 
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
@@ -91,9 +91,6 @@ class IncidentHistory:
 
         *leader* is "" if the region has none, and None if that is unknown. Raises NotWritten.
         """
-        leaders = self._stored.leaders
-        if leader is not None and leader != (leaders[-1][1] if leaders else ""):
-            leaders = [*leaders, (now, leader)][-LEADERS_MAX:]
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
 
@@ -108,7 +105,7 @@ class IncidentHistory:
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
             next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
             [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings][-SERVER_LOGS_MAX:],
-            leaders,
+            with_sighting(self._stored.leaders, leader, now),
         )
         if self._stored != self._written:
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -142,8 +139,8 @@ class IncidentHistory:
         return self._stored.server_logs
 
     @property
-    def leaders(self) -> list[tuple[float, str]]:
-        """When each leader was first seen, the oldest first. "" stands for a time without one."""
+    def leaders(self) -> list[Sighting]:
+        """The leaders that the region has had, the oldest first."""
         return self._stored.leaders
 
     @property

@@ -12,7 +12,6 @@ from alert_rules.alerts import BY_NAME
 from compose.inspection.report import Report
 from compose.inspection.report_formats import tables_of
 from compose.serve.callers import Refused, in_parallel
-from compose.serve.evidence.incidents import LEADERS_MAX
 from compose.serve.notify.answers import IncidentState
 from compose.serve.notify.links import SIGNATURE
 from compose.serve.plan import Key, chosen_by
@@ -53,7 +52,6 @@ _TEMPLATES.globals.update(
     home=home,
     tables_of=tables_of,
     hours=forms.HOURS,
-    leaders_max=LEADERS_MAX,
     duration=short_duration,
     rows=ROWS_MAX,
     first_rows=FIRST_ROWS,

@@ -365,7 +365,7 @@ class RegionState:
             )
             leaders = quorum.having(Answer.LEADER).intersection(self._evidence(now).leaders)
             clients = unhealthy_clients(nodes, self._client_evaluator) if nodes and tolerated is not None else None
-            return RegionStatus(", ".join(sorted(leaders)), quorum, self._server_evaluator.seen(), clients)
+            return RegionStatus(tuple(sorted(leaders)), quorum, self._server_evaluator.seen(), clients)
 
     def saved_state(self) -> SavedState:
         """Return the state to keep across a restart."""

@@ -12,10 +12,22 @@ from telemetry.nomad.bodies import NodeCounts
 class RegionStatus(NamedTuple):
     """*clients* lists (name, state) of problem clients, or is None if unknown."""
 
-    leader: str
+    leaders: tuple[str, ...]
     quorum: Quorum
     seen: Mapping[str, LastSeen]
     clients: list[tuple[str, str]] | None
+
+    @property
+    def leader(self) -> str:
+        """The names of the servers that act as leader."""
+        return ", ".join(self.leaders)
+
+    @property
+    def sole_leader(self) -> str | None:
+        """The leader, or "" without one. None if that is unknown, as while a deposed leader still claims to lead."""
+        if len(self.leaders) == 1:
+            return self.leaders[0]
+        return "" if self.quorum.is_leaderless else None
 
 
 def unhealthy_clients(nodes: NodeCounts, evaluator: ClientEvaluator) -> list[tuple[str, str]]:
