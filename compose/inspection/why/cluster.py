@@ -9,11 +9,12 @@ from itertools import pairwise
 from alert_rules.alerts import BY_NAME
 from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.firing import AlertSources, Firing
-from compose.inspection.servers.survey import survey
+from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
-from compose.inspection.why.open_alerts import OpenAlerts
+from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cluster.quorum import GONE, Quorum
@@ -25,13 +26,14 @@ from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import RESTARTED, is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE
 from telemetry.shared.commands import Place, command
+from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
 JOBS_MAX = 4
 """The maximum number of jobs to explain."""
 LINES_MAX = 8
 NAMES_MAX = 5
-RECENT_SECONDS = 3_600.0
+CHANGES_MAX = 3
 OLDER_SECONDS = 300.0
 """An alert that began this long before the newest incident of its severity is not considered its cause."""
 LIST_SECONDS = 45.0
@@ -67,71 +69,108 @@ class Problem:
         return self.answer is not None and self.answer.is_down
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _RegionEvidence:
+    """What was read about a region. None stands for a source that was not read."""
+
+    leader: str | None
+    """The leader's address; "" if there is none."""
+    servers: Survey
+    gossip: Gossip | None
+    nodes: list[Node] | None
+    stubs: list[JobStub] | None
+    firing: list[Firing] | None
+    """The alerts of Alertmanager or Prometheus."""
+    served: OpenAlerts | None
+
+    @property
+    def has_alerts(self) -> bool:
+        """Whether a source has answered with its alerts."""
+        has_served = self.served is not None and (self.served.is_complete or bool(self.served.alerts))
+        return self.firing is not None or has_served
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether enough was read to say that the region has no problem."""
+        has_lists = None not in (self.gossip, self.nodes, self.stubs)
+        lacks_alerts = self.served is not None and not self.served.is_complete and self.firing is None
+        return self.leader is not None and (self.has_alerts or has_lists) and not lacks_alerts
+
+
 def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags: Sequence[str] = ()) -> Answer:
     """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read.
 
     *flags* are added to the `outrider why` command that the answer suggests.
     """
     notes: list[str] = []
+    evidence = _read_region(reader, sources, place.region, notes)
+    alerts = _worst_first(_merged(evidence.firing or [], evidence.served))
+
+    suspects = _jobs_in_trouble(alerts, evidence)
+    chosen = suspects[:JOBS_MAX] if evidence.leader is not None else []
+    jobs = _explain_jobs(reader, chosen, place, flags, notes)
+    unexplained = suspects[len(chosen) :]
+
+    problems = _problems(evidence, alerts, jobs, place, flags)
+    is_whole = evidence.is_whole and not unexplained
+    answer = _answer(problems, place.region, reader.now(), is_whole=is_whole, has_alerts=evidence.has_alerts)
+
+    notes += _notes_on_gaps(evidence, sources, unexplained)
+    if len(suspects) > 1 and not evidence.has_alerts and not reader.has_history:
+        notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
+    job_changes = answer.changed or _submitted(evidence.stubs or [], reader.now())
+    return replace(
+        answer,
+        changed=(*_leader_changes(evidence.served, reader.now()), *job_changes),
+        server_logs=_server_logs(evidence.served),
+        notes=tuple(dict.fromkeys((*answer.notes, *notes))),
+    )
+
+
+def _read_region(reader: Gatherer, sources: AlertSources, region: str, notes: list[str]) -> _RegionEvidence:
+    """Ask all sources at once, and add their failures to *notes*. Raises CannotExplain if none answers."""
+    leader = _read_leader(reader.nomad, notes)
+    addresses = {reader.nomad.api.address: ""} if leader is not None else {}
+    with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
+        firing = threads.submit(
+            sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
+        )
+        served = threads.submit(reader.open_alerts, region)
+        servers = threads.submit(survey, reader.nomad.api, addresses)
+        gossip, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
+    evidence = _RegionEvidence(
+        leader=leader,
+        servers=servers.result(),
+        gossip=gossip,
+        nodes=nodes,
+        stubs=stubs,
+        firing=firing.result(),
+        served=served.result(),
+    )
+    if evidence.served is not None:
+        notes += evidence.served.notes
+    if leader is None and not evidence.has_alerts:
+        raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
+    return evidence
+
+
+def _read_leader(nomad: Reader, notes: list[str]) -> str | None:
     try:
-        leader = reader.nomad.leader()
+        return nomad.leader()
     except ApiFailure as error:
-        leader = None
         notes.append(
             f"Cannot read Nomad: {error}. Check that Nomad runs there, or name a running agent with --address URL."
         )
-    region = place.region
-    with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
-        asked = threads.submit(
-            sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
-        )
-        asked_serve = threads.submit(reader.open_alerts, region)
-        surveyed = threads.submit(
-            survey, reader.nomad.api, {reader.nomad.api.address: ""} if leader is not None else {}
-        )
-        members, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
-        served = asked_serve.result()
-        notes += served.notes if served else ()
-        alerts = _merged(asked.result(), served)
-        if leader is None and alerts is None:
-            raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
-        ordered = _worst_first([each for each in alerts or () if each.name.startswith(_OURS)])
-        keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
-        chosen = keys[:JOBS_MAX] if leader is not None else []
-        answers = threads.map(lambda key: _job(reader, key, place, flags, notes), chosen)
-        jobs = dict(zip(chosen, answers, strict=True))
-    if leader == "" and any(is_refusal(each.error) for each in surveyed.result().replies if each.error):
-        notes.append(RESTARTED)
-    seen = [*_of_servers(leader, surveyed.result().quorum(), place, flags), *_of_clients(nodes or [], place)]
-    problems = _ranked(ordered, seen, jobs, place, flags)
-    if len(keys) > len(chosen):
-        notes.append(
-            f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
-        )
-    if alerts is None and (sources.alertmanagers or sources.prometheuses):
-        notes.append(_NOT_WATCHED)
-    elif alerts is None:
-        notes.append(f"{_NOT_WATCHED} {_WHERE_ALERTS_ARE}")
-    if len(keys) > 1 and alerts is None and not reader.has_history:
-        notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
-    is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
-    lacks_alerts = served is not None and not served.is_complete and asked.result() is None
-    is_whole = is_whole and not lacks_alerts and len(keys) == len(chosen)
-    answer = _answer(problems, region, reader.now(), is_whole=is_whole, has_alerts=alerts is not None)
-    changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
-    notes = list(dict.fromkeys((*answer.notes, *notes)))
-    return replace(answer, changed=changed, server_logs=_server_logs(served), notes=tuple(notes))
+        return None
 
 
-def _merged(firing: list[Firing] | None, served: OpenAlerts | None) -> list[Firing] | None:
-    """Return the alerts of both sources, or None if neither was read. Only *firing* knows which are inhibited."""
-    if served is None or not (served.is_complete or served.alerts):
-        return firing
-    causes = {(alert.name, alert.about): alert.cause for alert in served.alerts}
-    merged = [replace(alert, cause=causes.get((alert.name, alert.about), "")) for alert in firing or ()]
+def _merged(firing: list[Firing], served: OpenAlerts | None) -> list[Firing]:
+    """Return Outrider's alerts from both sources. Only *firing* knows which are inhibited."""
+    records = served.alerts if served else []
+    merged = [_with_record(alert, served) for alert in firing if alert.name.startswith(_OURS)]
     known = {(alert.name, alert.job) for alert in merged}
     titles = dict(alert.incident for alert in merged if alert.incident)
-    for alert in served.alerts:
+    for alert in records:
         if (alert.name, alert.job) in known:
             continue
         incident = alert.incident
@@ -150,6 +189,96 @@ def _merged(firing: list[Firing] | None, served: OpenAlerts | None) -> list[Firi
             )
         )
     return merged
+
+
+def _with_record(alert: Firing, served: OpenAlerts | None) -> Firing:
+    """Add what only `serve` knows: the cause, and when the trouble began. An alert fires only after its `for`."""
+    namesakes = _records_of(alert, served)
+    own = [record for record in namesakes if record.about == alert.about]
+    # The two sources can name a zone or an agent differently.
+    starts = [record.since for record in own or namesakes]
+    if alert.since:
+        starts.append(alert.since)
+    return replace(alert, cause=own[-1].cause if own else "", since=min(starts, default=0.0))
+
+
+def _jobs_in_trouble(alerts: Sequence[Firing], evidence: _RegionEvidence) -> list[_Key]:
+    """Return the jobs that have an alert, and then those that Nomad's list shows in trouble."""
+    alerted = (alert.job for alert in alerts if alert.job and not _is_flapping_and_up(alert, evidence.served))
+    return list(dict.fromkeys((*alerted, *_suspects(evidence.stubs or []))))
+
+
+def _explain_jobs(
+    reader: Gatherer, keys: Sequence[_Key], place: Place, flags: Sequence[str], notes: list[str]
+) -> dict[_Key, Answer | None]:
+    with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
+        answers = threads.map(lambda key: _job(reader, key, place, flags, notes), keys)
+        return dict(zip(keys, answers, strict=True))
+
+
+def _problems(
+    evidence: _RegionEvidence,
+    alerts: Sequence[Firing],
+    jobs: dict[_Key, Answer | None],
+    place: Place,
+    flags: Sequence[str],
+) -> list[Problem]:
+    """Return all problems, the worst first. A page whose job works again is the last."""
+    active = []
+    recovered: dict[_Key, Problem] = {}
+    for alert in alerts:
+        if alert.job and (text := _recovery(alert, evidence.served, jobs.get(alert.job))):
+            step = why_about(place, flags, alert.job)
+            recovered[alert.job] = Problem(kind="open alert", text=text, next=(step,), since=alert.since)
+        else:
+            active.append(alert)
+    of_servers = _of_servers(evidence.leader, evidence.servers.quorum(), place, flags)
+    seen = [*of_servers, *_of_clients(evidence.nodes or [], place)]
+    return [*_ranked(active, seen, jobs, place, flags), *recovered.values()]
+
+
+def _recovery(alert: Firing, served: OpenAlerts | None, answer: Answer | None) -> str:
+    """Return what to say instead of "down" if the job of a page works again; otherwise "". `serve` knows best."""
+    if _is_flapping_and_up(alert, served):
+        return f"{alert.about:.200} works again. It has been flapping, so {alert.name} ends only after steady health."
+    if alert.name == JOB_DOWN.name and not _records_of(alert, served) and answer is not None and answer.is_well:
+        return f"{answer.state} {alert.name} still fires."
+    return ""
+
+
+def _is_flapping_and_up(alert: Firing, served: OpenAlerts | None) -> bool:
+    records = _records_of(alert, served)
+    return bool(records) and all(record.works_again for record in records)
+
+
+def _records_of(alert: Firing, served: OpenAlerts | None) -> list[OpenAlert]:
+    """Return the records of `serve` that have the name and the job of *alert*."""
+    records = served.alerts if served else []
+    return [record for record in records if (record.name, record.job) == (alert.name, alert.job)]
+
+
+def _notes_on_gaps(evidence: _RegionEvidence, sources: AlertSources, unexplained: Sequence[_Key]) -> Iterator[str]:
+    if evidence.leader == "" and any(is_refusal(reply.error) for reply in evidence.servers.replies if reply.error):
+        yield RESTARTED
+    if unexplained:
+        yield f"Other jobs that may be in trouble: {_some(['/'.join(key) for key in unexplained])}."
+    if not evidence.has_alerts:
+        has_source = sources.alertmanagers or sources.prometheuses
+        yield _NOT_WATCHED if has_source else f"{_NOT_WATCHED} {_WHERE_ALERTS_ARE}"
+
+
+def _leader_changes(served: OpenAlerts | None, now: float) -> Iterator[str]:
+    changes = served.leader_changes if served else ()
+    for change in changes[:CHANGES_MAX]:
+        what = (
+            "was elected again" if change.leader == change.previous else f"took over from {change.previous} as leader"
+        )
+        gap = (
+            f", after {short_duration(change.leaderless_seconds)} without a leader" if change.leaderless_seconds else ""
+        )
+        yield f"Server {change.leader} {what} at {moment(change.at, now)}{gap}."
+    if len(changes) > CHANGES_MAX:
+        yield f"The leader changed {len(changes)} times within the last hour."
 
 
 def _server_logs(served: OpenAlerts | None) -> tuple[str, ...]:
@@ -228,7 +357,8 @@ def _of_servers(leader: str | None, quorum: Quorum, place: Place, flags: Sequenc
     down = [each for each in quorum.servers.values() if each.answer in GONE and (is_short or not each.is_removed)]
     if leader == "":
         text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {outage(quorum, {})}"
-        text += f" Servers with a new address: {_some(_moved(quorum))}." * bool(_moved(quorum))
+        if moved := _moved(quorum):
+            text += f" Servers with a new address: {_some(moved)}."
         yield Problem(kind="no leader", text=text.strip(), next=outage_commands(quorum, place, _file_option(flags)))
     elif down:
         text = " ".join(f"Server {each.name} {state(each, LastSeen())}." for each in down[:NAMES_MAX])
@@ -377,9 +507,10 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool,
         cause = "Outrider found no problem, but could not read all data. The notes list what is missing."
         return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
     first, *others = problems
-    since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"
     older = [each for each in others if 0 < each.since < first.since - CAUSE_SECONDS]
-    also = _lines([each for each in others if each not in older])
+    also = [each for each in others if each not in older]
+    began_at = min([first.since, *(each.since for each in also if each.since)])
+    since = f"has been in trouble since {moment(began_at, now)}" if began_at else "is in trouble"
     details = first.answer or Answer(state="", is_well=False)
     text = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
     return replace(
@@ -387,10 +518,10 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool,
         state=text,
         kind=first.kind,
         cause=first.text,
-        also=also,
+        also=_lines(also),
         older=_lines(older),
         next=first.next,
-        since=first.since,
+        since=began_at,
     )
 
 
@@ -401,7 +532,7 @@ def _lines(problems: list[Problem]) -> tuple[str, ...]:
 
 def _submitted(stubs: Sequence[JobStub], now: float) -> Iterator[str]:
     recent = [each for each in stubs if not each.ParentID and now - each.SubmitTime / NANOSECONDS < RECENT_SECONDS]
-    for each in sorted(recent, key=lambda stub: -stub.SubmitTime)[:3]:
+    for each in sorted(recent, key=lambda stub: -stub.SubmitTime)[:CHANGES_MAX]:
         verb = "stopped" if each.Stop else "submitted"
         yield f"Job {each.Namespace}/{each.ID} was {verb} at {moment(each.SubmitTime / NANOSECONDS, now)}."
 

@@ -2,6 +2,11 @@
 
 import msgspec
 
+from telemetry.cluster.leadership import LeaderChange
+
+RECENT_SECONDS = 3_600.0
+"""For how long `outrider why` lists a change."""
+
 
 class OpenAlert(msgspec.Struct, frozen=True, kw_only=True):
     """One open record. *effect* and *cause* are the title and the first line of its message."""
@@ -17,6 +22,8 @@ class OpenAlert(msgspec.Struct, frozen=True, kw_only=True):
     incident: tuple[str, str] | None = None
     """The number and the title of its shared incident."""
     server_logs: tuple[str, ...] = ()
+    works_again: bool = False
+    """Whether it is open only because its job has been flapping."""
 
 
 class OpenAlerts(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,6 +32,8 @@ class OpenAlerts(msgspec.Struct, frozen=True, kw_only=True):
     alerts: list[OpenAlert]
     is_complete: bool = True
     notes: tuple[str, ...] = ()
+    leader_changes: tuple[LeaderChange, ...] = ()
+    """The recent ones, the newest first."""
 
 
 def unread(*notes: str) -> OpenAlerts:

@@ -5,7 +5,7 @@ from http import HTTPStatus
 
 import msgspec
 
-from compose.inspection.why.open_alerts import OpenAlert, OpenAlerts
+from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
 from compose.serve.callers import Refused
 from compose.serve.evidence.incidents import Incident
 from compose.serve.history import region_of_caller
@@ -14,6 +14,7 @@ from compose.serve.service import WatchedRegions
 from compose.serve.web.views import RegionView
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.tokens import can_be_sent
+from telemetry.cluster.leadership import leader_changes
 from telemetry.shared.http_server import PLAIN, Response
 
 ALERTS_MAX = 1_000
@@ -49,7 +50,9 @@ def _open_alerts(view: RegionView) -> OpenAlerts:
     alerts = [alert for incident in view.incidents if not incident.ended_at for alert in _of_incident(view, incident)]
     alerts.sort(key=lambda alert: not alert.is_critical)
     notes = (_HIDDEN,) if view.hides_open_alerts else ()
-    return OpenAlerts(alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes)
+    sightings = view.watched.incident_history.leaders if view.rights.reads_agents else []
+    changes = tuple(leader_changes(sightings, view.now - RECENT_SECONDS))
+    return OpenAlerts(alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes, leader_changes=changes)
 
 
 def _of_incident(view: RegionView, incident: Incident) -> list[OpenAlert]:
@@ -70,4 +73,5 @@ def _alert(view: RegionView, record: AlertRecord, incident: tuple[str, str] | No
         about="/".join(record.job or record.subject[:1]) or view.region,
         incident=incident,
         server_logs=view.server_logs([record]),
+        works_again=view.works_again([record]),
     )

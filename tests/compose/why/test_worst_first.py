@@ -1,12 +1,15 @@
 """`outrider why` begins with the worst trouble, and includes the open alerts of `outrider serve`."""
 
 import json
+import re
 
 import msgspec
 import pytest
 from msgspec.structs import replace
 
+from compose.inspection.why.answer import Answer
 from compose.inspection.why.open_alerts import OpenAlert, OpenAlerts
+from telemetry.cluster.leadership import LeaderChange
 from tests.compose.why import test_causes as causes
 from tests.compose.why.bodies import NOW, allocation, crash, event, recorded, show, task, version
 from tests.compose.why.test_why_command import firing, nomad, other, why  # noqa: F401
@@ -131,3 +134,87 @@ def test_an_allocation_says_that_it_waits_for_its_predecessor(status):
 
     expected = f"waits for the old one to stop on client client-1. Allocation 00000900 is still {status}."
     assert (status != "complete") == (expected in answer.cause)
+
+
+@pytest.mark.usefixtures("calm")
+def test_a_change_of_leader_is_listed_and_is_no_problem(other, why):
+    changes = (
+        LeaderChange(at=90.0, leader="s2", previous="s2", leaderless_seconds=65.0),
+        *(LeaderChange(at=at, leader="s2", previous="s1") for at in (3.0, 2.0, 1.0)),
+    )
+    served(other, leader_changes=changes)
+
+    done = why("--json", "--history", other.url)
+
+    assert 0 == done.exit_code
+    assert [
+        "Server s2 was elected again at 1970-01-01 00:01:30 UTC, after 1m 5s without a leader.",
+        "Server s2 took over from s1 as leader at 1970-01-01 00:00:03 UTC.",
+        "Server s2 took over from s1 as leader at 1970-01-01 00:00:02 UTC.",
+        "The leader changed 4 times within the last hour.",
+    ] == [re.sub(r" \(.*\)", "", line) for line in json.loads(done.output)["changed"]]
+
+
+@pytest.mark.usefixtures("calm")
+@pytest.mark.parametrize("about", ["s1", "another name"])
+def test_trouble_begins_when_serve_says_and_not_when_the_alert_fired(other, why, about):
+    served(other, replace(KEYRING, about=about))
+    other.answers["/api/v2/alerts"] = 200, json.dumps([firing(KEYRING.name, "critical", server="s1")]).encode()
+
+    answer = json.loads(why("--json", "--history", other.url, "--alertmanager", other.url).output)
+
+    assert KEYRING.since == answer["since"]
+
+
+@pytest.mark.usefixtures("calm")
+def test_trouble_begins_with_the_first_of_the_alerts_that_came_together(other, why):
+    served(other, OpenAlert(name="NomadClientDown", since=70.0, effect="c1 is down"), replace(KEYRING, since=100.0))
+
+    answer = json.loads(why("--json", "--history", other.url).output)
+
+    assert (KEYRING.name, 70.0) == (answer["kind"], answer["since"])
+
+
+FLAPPING = OpenAlert(
+    name="NomadJobDown",
+    since=5.0,
+    effect="web is down (flapping)",
+    is_critical=True,
+    job=("default", "web"),
+    about="default/web",
+    works_again=True,
+)
+
+
+@pytest.mark.usefixtures("calm")
+@pytest.mark.parametrize("incident", [None, ("1", "web and api are down")])
+def test_a_flapping_job_that_works_is_not_called_down(other, why, incident):
+    served(other, replace(FLAPPING, incident=incident))
+
+    done = why("--history", other.url)
+
+    assert 1 == done.exit_code
+    assert "Cause    Open alert: default/web works again. It has been flapping" in done.output
+    assert " down" not in done.output
+
+
+@pytest.mark.usefixtures("calm")
+def test_a_flapping_job_is_down_while_any_group_is_and_otherwise_comes_last(other, why):
+    def kind(*alerts):
+        served(other, *alerts)
+        return json.loads(why("--json", "--history", other.url).output)["kind"]
+
+    assert "NomadJobDown" == kind(FLAPPING, replace(FLAPPING, works_again=False))
+    assert "NomadClientDown" == kind(FLAPPING, OpenAlert(name="NomadClientDown", since=1.0, effect="c1 is down"))
+
+
+@pytest.mark.usefixtures("calm")
+def test_without_serve_a_page_does_not_overrule_a_job_that_is_healthy(other, why, monkeypatch):
+    monkeypatch.setattr("compose.inspection.why.cluster._job", lambda *_: Answer(state="It is healthy.", is_well=True))
+    page = firing("NomadJobDown", "critical", namespace="default", exported_job="web")
+    other.answers["/api/v2/alerts"] = 200, json.dumps([page]).encode()
+
+    assert (
+        "It is healthy. NomadJobDown still fires."
+        == json.loads(why("--json", "--alertmanager", other.url).output)["cause"]
+    )
