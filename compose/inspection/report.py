@@ -5,10 +5,19 @@ from collections.abc import Iterable
 
 import msgspec
 
+from telemetry.cluster.leadership import LeaderChange
 from telemetry.history.availability import KEPT_SECONDS, FailedRuns, JobAvailability, Times
 from telemetry.scrape.duration import parse_duration
 
 PERIOD_SECONDS_MAX = 12 * KEPT_SECONDS
+
+
+class UnrecoveredJob(msgspec.Struct, frozen=True):
+    """A job whose alerts ended without a recovery. *ending* says how, such as "stopped"."""
+
+    namespace: str
+    job: str
+    ending: str
 
 
 class ReportedIncident(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,6 +31,7 @@ class ReportedIncident(msgspec.Struct, frozen=True, kw_only=True):
     opened_at: float
     ended_at: float | None
     duration_seconds: float
+    unrecovered_jobs: list[UnrecoveredJob] = []
 
 
 class Team(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,7 +54,10 @@ class AlertCount(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """Each list has the worst entry first, except that *incidents* has the newest first. *notes* explain any gaps."""
+    """Each list has the worst entry first, but *incidents* and *leader_changes* have the newest first.
+
+    *notes* explain any gaps. *leader_changes* is None if the caller may not see them, or asked only about jobs.
+    """
 
     cluster: str
     region: str
@@ -58,6 +71,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     jobs: list[JobAvailability]
     failed_runs: list[FailedRuns]
     alerts: list[AlertCount]
+    leader_changes: list[LeaderChange] | None = None
 
 
 class UnreadRegion(msgspec.Struct, frozen=True):

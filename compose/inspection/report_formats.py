@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.inspection.report import Report, Reports
+from compose.inspection.report import Report, ReportedIncident, Reports
 from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
 from telemetry.history.availability import SERVING_TYPES
@@ -54,6 +54,11 @@ def _heading(report: Report) -> tuple[str, str]:
     return f"Report for {report.cluster}/{report.region}{filters}", period
 
 
+def _jobs_of(incident: ReportedIncident) -> str:
+    marks = {(each.namespace, each.job): f" ({each.ending})" for each in incident.unrecovered_jobs}
+    return listed(f"{namespace}/{job}{marks.get((namespace, job), '')}" for namespace, job in incident.jobs) or "-"
+
+
 def tables_of(report: Report) -> Iterator[ReportTable]:
     """Yield the tables that every format but JSON and CSV shows."""
     yield ReportTable(
@@ -64,7 +69,7 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
                 date_of(each.opened_at),
                 short_duration(each.duration_seconds) + ("" if each.ended_at else ", open"),
                 each.title,
-                listed(map("/".join, each.jobs)) or "-",
+                _jobs_of(each),
                 each.cause or "-",
             )
             for each in report.incidents
@@ -118,6 +123,20 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         ("Alert", "Times", "Firing"),
         [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
     )
+    if report.leader_changes is not None:
+        yield ReportTable(
+            "Changes of leader",
+            ("Time", "Leader", "Previous", "Without a leader"),
+            [
+                (
+                    date_of(each.at),
+                    each.leader,
+                    each.previous,
+                    short_duration(each.leaderless_seconds) if each.leaderless_seconds else "-",
+                )
+                for each in report.leader_changes
+            ],
+        )
 
 
 def as_text(reports: Reports, width: int | None = None) -> str:

@@ -1,5 +1,7 @@
 """The path /report of `outrider serve`. The caller gets only what Nomad lets the caller's token read."""
 
+import math
+import re
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -14,6 +16,7 @@ from compose.inspection.report import (
     ReportedIncident,
     Reports,
     UnreadRegion,
+    UnrecoveredJob,
     period_seconds,
     teams_of,
     worst_first,
@@ -26,8 +29,9 @@ from compose.serve.service import WatchedRegion, WatchedRegions
 from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.causes import counted
-from telemetry.alerting.records import AlertRecord, listed
+from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
+from telemetry.cluster.leadership import leader_changes
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
@@ -43,6 +47,8 @@ _WAIT_SECONDS = 2.0
 DISABLED = "the job history is disabled; see serve.history.enabled in outrider.yaml"
 _UNREADABLE = "the history file cannot be read; the log of `outrider serve` has the reason"
 _WITHHELD = "your token is not known to belong to this cluster; give --cluster and --token, or the settings with -f"
+_FLAPPING_NOTE = re.compile(rf"{re.escape(FLAPPING)} This alert ends after [^.]*\. ?")
+"""Records store the note as part of their cause."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,6 +64,10 @@ class _Choice:
 
     def has_job(self, namespace: str, team: str) -> bool:
         return self.namespace in {"", namespace} and self.team in {"", team} and self.rights.reads_jobs(namespace)
+
+    @property
+    def has_servers(self) -> bool:
+        return not (self.team or self.namespace) and self.rights.reads_agents
 
     def has_record(self, record: AlertRecord) -> bool:
         is_namespaced = "namespace" in BY_NAME[record.alert].subject
@@ -200,6 +210,7 @@ def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
         jobs=jobs,
         failed_runs=failed,
         alerts=_alerts((one for _, own in chosen for one in own if not one.is_of_unreachable_region), since, now),
+        leader_changes=leader_changes(watched.incident_history.leaders, since) if choice.has_servers else None,
     )
 
 
@@ -252,13 +263,31 @@ def _incident(whole: Incident, records: list[AlertRecord], rights: Rights, now: 
         title = f"{counted(len(records), 'alert')} of a larger incident"
     return ReportedIncident(
         title=title,
-        cause=rights.cause(Incident(records).main),
+        cause=_with_flapping_last(rights.cause(Incident(records).main)),
         alerts=sorted({each.alert for each in records}),
         jobs=sorted({(each.job[0], each.job[1]) for each in records if each.job}),
         opened_at=first.opened_at,
         ended_at=ended_at or None,
         duration_seconds=max(0.0, (ended_at or now) - first.opened_at),
+        unrecovered_jobs=_unrecovered_jobs(records),
     )
+
+
+def _with_flapping_last(cause: str) -> str:
+    """Return *cause* with the note on flapping at its end, and without the time until the alert ends."""
+    plain, notes = _FLAPPING_NOTE.subn("", cause, count=1)
+    return f"{plain.strip()} The job was flapping.".strip() if notes else cause
+
+
+def _unrecovered_jobs(records: list[AlertRecord]) -> list[UnrecoveredJob]:
+    """Return the jobs whose last alert ended although they had not recovered, for example because of a stop."""
+    by_end = sorted(records, key=lambda record: record.ended_at or math.inf)
+    endings = {record.job: record.ending for record in by_end if record.job}
+    return [
+        UnrecoveredJob(job[0], job[1], ending.value)
+        for job, ending in sorted(endings.items())
+        if ending is not None and ending is not Ending.RECOVERED
+    ]
 
 
 def _alerts(records: Iterable[AlertRecord], since: float, now: float) -> list[AlertCount]:
