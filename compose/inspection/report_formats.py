@@ -15,6 +15,7 @@ import msgspec
 from compose.inspection.report import Report, ReportedIncident, Reports
 from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
+from telemetry.cluster.leadership import LeaderChange
 from telemetry.history.availability import SERVING_TYPES
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
@@ -124,19 +125,15 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
     )
     if report.leader_changes is not None:
-        yield ReportTable(
-            "Changes of leader",
-            ("Time", "Leader", "Previous", "Without a leader"),
-            [
-                (
-                    date_of(each.at),
-                    each.leader,
-                    each.previous,
-                    short_duration(each.leaderless_seconds) if each.leaderless_seconds else "-",
-                )
-                for each in report.leader_changes
-            ],
-        )
+        yield _leader_table(report.leader_changes)
+
+
+def _leader_table(changes: list[LeaderChange]) -> ReportTable:
+    rows: list[tuple[str, ...]] = []
+    for change in changes:
+        leaderless = short_duration(change.leaderless_seconds) if change.leaderless_seconds else "-"
+        rows.append((date_of(change.at), change.leader, change.previous, leaderless))
+    return ReportTable("Changes of leader", ("Time", "Leader", "Previous", "Without a leader"), rows)
 
 
 def as_text(reports: Reports, width: int | None = None) -> str:
