@@ -16,15 +16,20 @@ from dashboards.selecting import (
     foremost,
     highest,
     last,
-    none_is_good,
     out_of,
     task_memory,
 )
+from dashboards.shared import FIRING_WORD, NEEDS_OURS, alert_bars, critical_alerts
+from dashboards.state import clients_alive, fires, named
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 
 _MINE = f"{CLIENTS}, {PICKED}"
 _OF_TASKS = f'{_MINE}, namespace=~"$namespace", exported_job=~"$job"'
-_TARGETED, _DOWN = (f"sum(outrider:clients_{name}{{{WHERE}}})" for name in ("targeted", "down"))
+_PAGES = (alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN)
+_ALIVE, _TARGETED = f"sum{clients_alive(WHERE)}", f"sum(outrider:clients_targeted{{{WHERE}}})"
+_CLIENTS_VERDICT = f"2 * sum({fires(WHERE, *_PAGES)}) or {_ALIVE} < bool {_TARGETED}"
+"""2 while clients page, 1 while a client is missing, and otherwise 0."""
 _FULL = ((None, Color.GOOD), (0.8, Color.CAUTION), (0.95, Color.BAD))
 """HashiCorp advises to keep a fifth of the capacity free for the allocations of a lost client."""
 
@@ -87,14 +92,18 @@ _ANSWERING = foremost(
 _CLIENTS = Row(
     "Clients",
     (
+        critical_alerts(WHERE),
         Panel(
             title="Clients alive",
-            description="Clients that are up, of all in the region. The timeline beside it names those that are down.",
+            description=(
+                "Clients that are up and send heartbeats, of all in the region. The timeline beside it names those that "
+                "are down."
+            ),
             unit=Unit.NONE,
             kind=PanelKind.STAT,
-            series=(out_of(f"{_TARGETED} - {_DOWN}", _TARGETED, _DOWN, "no data"),),
+            series=(out_of(_ALIVE, _TARGETED, _CLIENTS_VERDICT, "no data"),),
             shows_name=True,
-            steps=none_is_good(Color.CAUTION),
+            steps=((None, Color.UNKNOWN), (0, Color.GOOD), (1, Color.CAUTION), (2, Color.BAD)),
             width=4,
         ),
         Panel(
@@ -104,8 +113,9 @@ _CLIENTS = Row(
                 "and the network of those that are down."
             ),
             kind=PanelKind.STATE_TIMELINE,
-            series=(Series(_ANSWERING, "{{instance}}"),),
-            words=((0, "down", Color.BAD), (1, "up", Color.GOOD)),
+            unit=Unit.BOOLEAN,
+            series=(Series(_ANSWERING, "{{instance}}"), alert_bars(f"{named(*_PAGES)}, {WHERE}")),
+            words=((0, "down", Color.BAD), (1, "up", Color.GOOD), FIRING_WORD),
             width=10,
         ),
         Panel(
@@ -260,7 +270,7 @@ _OURS = Row(
                 "client: add capacity."
             ),
             series=(Series(f"outrider:nodes_draining{{{WHERE}}}", "draining"),),
-            when_empty="no data",
+            when_empty=NEEDS_OURS,
         ),
         Panel(
             title="Time since last heartbeat",

@@ -9,34 +9,85 @@ from dashboards.selecting import (
     FIRING,
     LED,
     NOTES,
-    QUORUM_LOST,
     REGION,
     SERVERS,
     WHERE,
     counted,
     none_is_good,
     out_of,
-    tolerated,
+    rate,
     took_the_lead,
 )
 from dashboards.shared import (
+    NEEDS_OURS,
     clients_down,
     commit_latency,
+    critical_alerts,
     elections_started,
     last_contact,
     more_than_servers,
     server_state,
 )
+from dashboards.state import (
+    TOLERATED_STEPS,
+    TOLERATED_WORDS,
+    alert_count,
+    fires,
+    outage,
+    servers_with_leader,
+    tolerated,
+    unless_outage,
+)
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 
 _DAY = 86_400
+_NOT_SEEN = -1
+_TROUBLE, _NOT_KNOWN = -1, -2
 _ALIVE, _MAJORITY, _EXPECTED = (f"sum(outrider:servers_{name}{{{WHERE}}})" for name in ("up", "quorum", "expected"))
+_SERVERS_VERDICT = (
+    f"0 * sum({fires(WHERE, alerts.QUORUM_LOST)}) or ({_ALIVE} >= bool {_MAJORITY}) + ({_ALIVE} >= bool {_EXPECTED})"
+)
+"""0 without a quorum, 1 while a server is missing, and otherwise 2."""
 
 _TO_REVIEW = Lead("Fault review", views.REVIEW)
 _TO_RAFT = Lead("Raft & quorum", views.RAFT)
 _TO_SCHEDULER = Lead("Scheduler & heartbeats", views.SCHEDULER)
 
+
+def _leader() -> str:
+    """Return PromQL that is 1 for the leader, or else negative with a text in place of its name."""
+
+    def tile(value: int, expr: str, text: str) -> str:
+        return f'{value} * label_replace(group by (cluster, region) ({expr}), "instance", "{text}", "", "")'
+
+    first_that_applies = (
+        tile(_TROUBLE, outage(WHERE), "no leader"),
+        tile(_TROUBLE, fires(WHERE, alerts.TWO_LEADERS), "two leaders"),
+        f"1 * outrider:leader{{{WHERE}}}",
+        # With slow scrapes, the followers show a new leader before its own counters do.
+        tile(_NOT_KNOWN, f"outrider:leader_signals{{{WHERE}}} > 0", "not known yet"),
+        tile(_TROUBLE, f"outrider:servers_expected{{{WHERE}}}", "no leader"),
+    )
+    return " or on (cluster, region) ".join(first_that_applies)
+
+
+def _leader_uptime() -> str:
+    """Return PromQL for the time since the leader's election: 0 in its first minute, and at most one day."""
+    leader = f"outrider:leader{{{WHERE}}}"
+    # The leader's series also begins when Prometheus starts. That takes up to four minutes at 60 s scrapes.
+    elected = f"({took_the_lead('1m')}) and on (cluster, region) outrider:servers_expected{{{WHERE}}} offset 5m"
+    first_that_applies = (
+        f"0 * ({elected})",
+        f"time() - max_over_time(timestamp({elected})[1d:1m])",
+        f"{_DAY} * {leader} offset 1d",
+        f"{_NOT_SEEN} * {leader}",
+    )
+    return unless_outage(f"({' or '.join(first_that_applies)}) {LED}", WHERE)
+
+
 _NUMBERS = (
+    critical_alerts(WHERE),
     stat(
         title="Leader",
         description=(
@@ -44,18 +95,9 @@ _NUMBERS = (
             "check which servers are down."
         ),
         unit=Unit.BOOLEAN,
-        series=(
-            Series(
-                # The panel shows names. Without the second part it would be empty when there is no leader.
-                f"1 * outrider:leader{{{WHERE}}} == 1"
-                f" or -1 * label_replace(outrider:servers_expected{{{WHERE}}} > bool 0"
-                f' unless on (cluster, region) outrider:leader{{{WHERE}}} == 1, "instance", "no leader", "", "")',
-                "{{instance}}",
-            ),
-        ),
+        series=(Series(_leader(), "{{instance}}"),),
         shows_name=True,
-        when_empty="no leader",
-        steps=((None, Color.BAD), (1, Color.GOOD)),
+        steps=((None, Color.UNKNOWN), (_TROUBLE, Color.BAD), (1, Color.GOOD)),
         # Do not link to the server, because the value may be "no leader".
         leads=(_TO_RAFT,),
         width=4,
@@ -63,21 +105,13 @@ _NUMBERS = (
     stat(
         title="Leader uptime",
         description=(
-            "Time since the leader was elected, up to one day. If it is short and nobody restarted a server, "
-            "look for the cause in the fault review."
+            "Time since the leader was elected, to the minute and up to one day. If it is short and nobody restarted a "
+            "server, look for the cause in the fault review."
         ),
         unit=Unit.SECONDS,
-        series=(
-            Series(
-                # 0 in the leader's first minute, then the time since its election, capped at one day.
-                f"(0 * ({took_the_lead('1m')}) or time() - max_over_time(timestamp({took_the_lead('1m')})[1d:1m])"
-                f" or {_DAY} * outrider:leader{{{WHERE}}}) {LED}",
-                "{{instance}}",
-            ),
-        ),
-        when_empty="no leader",
-        words=((_DAY, "over a day", Color.PLAIN),),
-        steps=((None, Color.BAD), (0, Color.PLAIN)),
+        series=(Series(_leader_uptime(), "{{instance}}"),),
+        when_empty="no known leader",
+        words=((_DAY, "over a day", Color.PLAIN), (_NOT_SEEN, "election not seen", Color.UNKNOWN)),
         leads=(_TO_REVIEW,),
         width=4,
     ),
@@ -87,11 +121,9 @@ _NUMBERS = (
             "Servers that are up, of those expected; red means fewer than the quorum. Restart the servers that are down."
         ),
         unit=Unit.NONE,
-        series=(
-            out_of(_ALIVE, _EXPECTED, f"({_ALIVE} >= bool {_MAJORITY}) + ({_ALIVE} >= bool {_EXPECTED})", "no data"),
-        ),
+        series=(out_of(_ALIVE, _EXPECTED, _SERVERS_VERDICT, "no data"),),
         shows_name=True,
-        steps=((None, Color.CAUTION), (0, Color.BAD), (1, Color.CAUTION), (2, Color.GOOD)),
+        steps=((None, Color.UNKNOWN), (0, Color.BAD), (1, Color.CAUTION), (2, Color.GOOD)),
         width=4,
     ),
     stat(
@@ -101,8 +133,9 @@ _NUMBERS = (
             "other maintenance."
         ),
         series=(Series(tolerated(WHERE), "failures tolerated"),),
-        words=QUORUM_LOST,
-        steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
+        unit=Unit.COUNT,
+        words=TOLERATED_WORDS,
+        steps=TOLERATED_STEPS,
         width=4,
     ),
     stat(
@@ -112,7 +145,7 @@ _NUMBERS = (
             "of the servers."
         ),
         series=(Series(counted(f"outrider:elections{{{WHERE}}}", WHERE), "elections"),),
-        steps=((None, Color.CAUTION), (0, Color.GOOD)),
+        steps=((None, Color.UNKNOWN), (0, Color.PLAIN)),
         limits=(Limit(FLAPPING, "elections", at=more_than_servers),),
         leads=(_TO_REVIEW,),
         width=4,
@@ -121,7 +154,7 @@ _NUMBERS = (
         title="Alerts",
         description="Critical and warning alerts that are firing. The table below lists them.",
         unit=Unit.COUNT,
-        series=(Series(counted(FIRING, WHERE), "firing"),),
+        series=(Series(alert_count(FIRING, WHERE), "firing"),),
         steps=none_is_good(Color.BAD),
         leads=(_TO_REVIEW,),
         width=4,
@@ -132,7 +165,7 @@ _QUORUM = Row(
     "Quorum",
     (
         *_NUMBERS,
-        server_state(WHERE, 12, 8),
+        server_state(WHERE, 12, 7),
         Panel(
             title="Firing alerts",
             description=(
@@ -150,6 +183,7 @@ _QUORUM = Row(
             when_empty="none",
             runbook_label="alertname",
             width=12,
+            height=7,
         ),
         Panel(
             title="Servers and quorum",
@@ -165,6 +199,7 @@ _QUORUM = Row(
             ),
             leads=(_TO_RAFT,),
             width=12,
+            height=7,
         ),
         Panel(
             title="Servers with a leader",
@@ -172,12 +207,14 @@ _QUORUM = Row(
                 "Servers in contact with a leader, and servers alive. If some have no leader, check the network "
                 "between the servers."
             ),
+            unit=Unit.COUNT,
             series=(
-                Series(f"outrider:leader_signals{{{WHERE}}}", "with a leader"),
+                Series(servers_with_leader(WHERE), "with a leader"),
                 Series(f"outrider:servers_up{{{WHERE}}}", "alive"),
             ),
             leads=(_TO_RAFT,),
             width=12,
+            height=7,
         ),
     ),
 )
@@ -236,7 +273,7 @@ _PROCESSES = Row(
                 "none, and look for clients that retry when the rate stays high."
             ),
             unit=Unit.COUNT,
-            series=(Series(f"rate(nomad_nomad_rpc_request{{{SERVERS}}}[$__rate_interval])", "{{instance}}"),),
+            series=(Series(rate(f"nomad_nomad_rpc_request{{{SERVERS}}}"), "{{instance}}"),),
             width=12,
         ),
         Panel(
@@ -264,7 +301,7 @@ _OURS = Row(
                 Series(f"max by (status, eligibility) (outrider_nodes{{{WHERE}}}) > 0", "{{status}}, {{eligibility}}"),
             ),
             stacks=True,
-            when_empty="needs Outrider's agent or serve",
+            when_empty=NEEDS_OURS,
             width=24,
         ),
     ),

@@ -1,17 +1,27 @@
 """Every cluster and region at a glance: leaders, failures tolerated, firing alerts."""
 
+from functools import partial
+
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     NOT_OF_JOBS,
     NOTIFYING,
-    QUORUM_LOST,
     alerts_note,
+    cell_steps,
     column,
-    counted,
     firing,
     none_is_good,
+)
+from dashboards.shared import critical_alerts
+from dashboards.state import (
+    TOLERATED_STEPS,
+    TOLERATED_WORDS,
+    alert_count,
+    clients_alive,
+    servers_with_leader,
     tolerated,
+    unless_outage,
 )
 from telemetry.catalogue.metric import Unit
 
@@ -27,23 +37,36 @@ def _each(expr: str) -> str:
     return f"max by (cluster, region) ({expr})"
 
 
-def _versions(series: str) -> str:
-    servers = f'{series}{{role="server", {_WHERE}}}'
-    return f"count by (cluster, region) (count by (cluster, region, version) ({servers}))"
+def _versions() -> str:
+    """Return PromQL for the servers of each version. Nomad's own metrics have only the version of Go."""
+    by = "by (cluster, region, version)"
+    servers = f'role="server", {_WHERE}'
+    of_go = f'label_replace(go_info{{{servers}}}, "version", "built with $1", "version", "(.+)")'
+    first_that_applies = (
+        f"count {by} (outrider_agent_info{{{servers}}})",
+        f"count {by} (group by (cluster, region, server, version) (outrider_server_info{{{_WHERE}}}))",
+        f"count {by} ({of_go})",
+    )
+    return f"max {by} ({' or on (cluster, region) '.join(first_that_applies)})"
 
+
+_column = partial(
+    column, rows=f"group by (cluster, region) (outrider:servers_expected{{{_WHERE}}})", by="cluster, region"
+)
 
 _SUMS = Row(
     "Summary",
     (
+        critical_alerts(_WHERE, width=9, height=4),
         stat(
             title="Regions without a leader",
             description=(
                 "Regions that have no leader and cannot schedule work. The table below names them: start with the "
                 "servers that are down."
             ),
-            series=(Series(f"sum(outrider:leader_signals{{{_WHERE}}} == bool 0)", "without a leader"),),
+            series=(Series(f"sum({servers_with_leader(_WHERE)} == bool 0)", "without a leader"),),
             steps=none_is_good(Color.BAD),
-            width=6,
+            width=5,
         ),
         stat(
             title="Regions at risk",
@@ -51,30 +74,18 @@ _SUMS = Row(
                 "Regions that lose quorum with the next failed server, or have lost it. Restart the servers that "
                 "are down; regions of one or two servers are always counted."
             ),
-            series=(
-                Series(
-                    f"sum(outrider:servers_up{{{_WHERE}}} <= bool outrider:servers_quorum{{{_WHERE}}})",
-                    "at risk",
-                ),
-            ),
-            steps=none_is_good(Color.CAUTION),
-            width=6,
-        ),
-        stat(
-            title="Critical alerts",
-            description="Critical alerts that are firing. Act on them now; the table below lists them.",
             unit=Unit.COUNT,
-            series=(Series(counted(firing(f'severity="critical", {_WHERE}'), _WHERE), "critical"),),
-            steps=none_is_good(Color.BAD),
-            width=6,
+            series=(Series(f"sum({tolerated(_WHERE)} <= bool 0)", "at risk"),),
+            steps=none_is_good(Color.CAUTION),
+            width=5,
         ),
         stat(
             title="Warning alerts",
             description="Warnings that are firing. Handle them before they become critical; the table below lists them.",
             unit=Unit.COUNT,
-            series=(Series(counted(firing(f'severity="warning", {_WHERE}'), _WHERE), "warning"),),
+            series=(Series(alert_count(firing(f'severity="warning", {_WHERE}'), _WHERE), "warning"),),
             steps=none_is_good(Color.CAUTION),
-            width=6,
+            width=5,
         ),
     ),
 )
@@ -93,34 +104,29 @@ _TABLES = Row(
             columns=_REGION,
             series=(
                 Series(
-                    _each(f"outrider:leader_signals{{{_WHERE}}}"),
+                    _each(servers_with_leader(_WHERE)),
                     "servers with leader",
                     steps=((None, Color.BAD), (1, Color.GOOD)),
                 ),
                 # The columns that a phone has no room for come last.
-                Series(
-                    _each(tolerated(_WHERE)),
-                    "failures tolerated",
-                    words=QUORUM_LOST,
-                    steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
+                Series(tolerated(_WHERE), "failures tolerated", words=TOLERATED_WORDS, steps=TOLERATED_STEPS),
+                _column(
+                    Series(alert_count(_OF_REGIONS, _WHERE, "cluster, region"), "alerts", steps=none_is_good(Color.BAD))
                 ),
-                Series(counted(_OF_REGIONS, _WHERE, by=_REGION), "alerts", steps=((None, Color.GOOD), (1, Color.BAD))),
                 Series(_each(f"outrider:servers_up{{{_WHERE}}}"), "servers alive"),
                 Series(_each(f"outrider:servers_expected{{{_WHERE}}}"), "servers expected"),
                 Series(_each(f"outrider:clients_targeted{{{_WHERE}}}"), "clients"),
                 Series(
-                    _each(f"outrider:clients_down{{{_WHERE}}}"),
+                    _each(f"outrider:clients_targeted{{{_WHERE}}} - {clients_alive(_WHERE)}"),
                     "clients down",
-                    steps=((None, Color.GOOD), (1, Color.CAUTION)),
+                    steps=cell_steps(Color.CAUTION),
                 ),
-                column(
+                _column(
                     Series(
                         _each(f"outrider:evaluations_blocked{{{_WHERE}}}"),
                         "blocked evaluations",
-                        steps=((None, Color.GOOD), (1, Color.CAUTION)),
-                    ),
-                    rows=f"group by (cluster, region) (outrider:servers_expected{{{_WHERE}}})",
-                    by="cluster, region",
+                        steps=cell_steps(Color.CAUTION),
+                    )
                 ),
             ),
             leads=(_TO_REGION,),
@@ -136,14 +142,14 @@ _TABLES = Row(
             columns=("cluster", "region", "instance"),
             series=(
                 Series(
-                    f"max by (cluster, region, instance) (outrider:leader{{{_WHERE}}})",
+                    f"max by (cluster, region, instance) ({unless_outage(f'outrider:leader{{{_WHERE}}}', _WHERE)})",
                     "state",
-                    words=((1, "leader", Color.GOOD),),
+                    words=((1, "leader", Color.PLAIN),),
                 ),
             ),
             leads=(Lead("Open server", views.RAFT, ("cluster", "region", "instance")),),
             when_empty="no leader",
-            width=7,
+            width=6,
         ),
         Panel(
             title="Firing alerts",
@@ -162,19 +168,18 @@ _TABLES = Row(
             when_empty="none",
             runbook_label="alertname",
             leads=(_TO_REGION,),
-            width=12,
+            width=11,
         ),
         Panel(
             title="Server versions by region",
             description=(
-                "Number of versions that the servers of each region run; Nomad agents are told apart by their Go "
-                "version. If it stays above 1, finish the upgrade."
+                "Servers that run each version; without `serve`, Nomad reports only its version of Go. If a region keeps "
+                "two versions, finish the upgrade."
             ),
-            kind=PanelKind.BAR_GAUGE,
-            series=(Series(f"{_versions('outrider_agent_info')} or {_versions('go_info')}", "{{cluster}} {{region}}"),),
-            when_empty="no data",
-            steps=((None, Color.GOOD), (2, Color.CAUTION)),
-            width=5,
+            kind=PanelKind.TABLE,
+            columns=("cluster", "region", "version"),
+            series=(Series(_versions(), "servers"),),
+            width=7,
         ),
     ),
 )
@@ -186,7 +191,7 @@ _TIME = Row(
             title="Leader availability by region",
             description="Whether each region had a leader. Open the fault review for gaps longer than ten seconds.",
             kind=PanelKind.STATE_TIMELINE,
-            series=(Series(f"outrider:leader_signals{{{_WHERE}}} > bool 0", "{{cluster}} {{region}}"),),
+            series=(Series(f"{servers_with_leader(_WHERE)} > bool 0", "{{cluster}} {{region}}"),),
             words=((0, "no leader", Color.BAD), (1, "leader", Color.GOOD)),
             width=12,
         ),
@@ -197,8 +202,9 @@ _TIME = Row(
                 "are down."
             ),
             series=(Series(tolerated(_WHERE), "{{cluster}} {{region}}"),),
-            steps=((None, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD)),
-            words=QUORUM_LOST,
+            unit=Unit.COUNT,
+            steps=TOLERATED_STEPS,
+            words=TOLERATED_WORDS,
             width=12,
         ),
     ),

@@ -15,13 +15,14 @@ from dashboards.selecting import (
     TO_CLIENT,
     WHERE,
     Seen,
+    cell_steps,
     column,
     counted,
     deployment,
     highest,
     marked,
     marked_alerts,
-    none_is_good,
+    none_is_plain,
     oom_kills,
     out_of,
     restarts,
@@ -29,6 +30,8 @@ from dashboards.selecting import (
     task_memory,
     wanted,
 )
+from dashboards.shared import critical_alerts
+from dashboards.state import job_is_down, jobs_are_seen
 from telemetry.catalogue.metric import Unit
 
 _RUNS = "(/(periodic|dispatch)-.*)?"
@@ -79,7 +82,7 @@ _STATES = (
     (0, "complete", Color.PLAIN, _within_the_hour("complete")),
     (4, "client down", Color.BAD, f"{_within_the_hour('memory_allocated')} {_CLIENT_DOWN}"),
     (3, "restarting", Color.CAUTION, _of_tasks("restart")),
-    (1, "running", Color.GOOD, _of_tasks("memory_allocated")),
+    (1, "running", Color.TEXT, _of_tasks("memory_allocated")),
     (2, "unknown", Color.CAUTION, _within_the_hour("restart")),
 )
 """Task states. Nomad exports no task status, so a task gets the first state whose series exists.
@@ -93,18 +96,38 @@ _task_column = partial(column, rows=f"group by ({_TASK}) ({_shortened(_STATUS)})
 _MISSING = f"clamp_min(({wanted(_OF)}) - ({running(_OF)}), 0)"
 """Missing allocations per group, so that a canary in one group does not hide a shortfall in another."""
 _RUNNING, _WANTED = f"sum({running(_OF)})", f"sum({wanted(_OF)})"
+_RUNNING_VERDICT = " or ".join(
+    (
+        f"group({job_is_down(_OF)})",
+        f"sum({_MISSING}) > 0",
+        f"-1 * group({_WANTED} == 0)",
+        f"-1 * group(outrider_job_state_seconds{{{_OF}}})",
+        f"0 * group(outrider_job_wanted{{{_OF}}} and on (cluster, region) {jobs_are_seen(WHERE)})",
+        f"-2 * group({_WANTED})",
+    )
+)
+"""Above 0 in trouble, and 0 if `serve` sees the job serve.
+
+It is -1 for a job that is not steady yet or wants no allocations, such as a periodic job between two runs. It is -2 if
+nothing shows whether the allocations work.
+"""
+_OF_JOB_OR_REGION = f'{WHERE}, namespace=~"$namespace|", exported_job=~`(${{job:regex}}{_RUNS})?`'
+"""Selects the job's alerts, and those that are about no job."""
 
 _SUMS = Row(
     "Summary",
     (
+        critical_alerts(WHERE, of=_OF_JOB_OR_REGION, is_about_jobs=True),
         stat(
             title="Running allocations",
-            description="Allocations that run, of those that the job asks for. If it is red, look at the task groups below.",
+            description=(
+                "Allocations that run, of those that the job asks for; grey means that no `serve` sees whether they work. "
+                "If it is red, some are missing or the job is down: look at the task groups below."
+            ),
             unit=Unit.NONE,
-            # -1 for a job that wants no allocations, such as a periodic job between two runs.
-            series=(out_of(_RUNNING, _WANTED, f"sum({_MISSING}) - ({_WANTED} == bool 0)", "no such job"),),
+            series=(out_of(_RUNNING, _WANTED, _RUNNING_VERDICT, "no such job"),),
             shows_name=True,
-            steps=((None, Color.CAUTION), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),
+            steps=((None, Color.UNKNOWN), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),
             when_empty="no such job",
             width=5,
         ),
@@ -112,14 +135,14 @@ _SUMS = Row(
             title="Task restarts",
             description="Restarts of the job's tasks within the last hour. The last failures below say why.",
             series=(Series(counted(restarts(_OF_TASKS, "task"), WHERE), "restarts"),),
-            steps=none_is_good(Color.CAUTION),
+            steps=none_is_plain(Color.CAUTION),
             width=4,
         ),
         stat(
             title="Out-of-memory kills",
             description="Tasks killed for lack of memory within the last hour. Raise their `memory`, or find the leak.",
             series=(Series(f"sum({oom_kills(_OF)}) or 0 * sum({running(_OF)})", "kills"),),
-            steps=none_is_good(Color.BAD),
+            steps=none_is_plain(Color.BAD),
             when_empty="unknown",
             width=5,
         ),
@@ -161,7 +184,7 @@ _GROUPS = Row(
             series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
             highest_first=("for",),
             when_empty="none, or needs serve",
-            height=7,
+            height=6,
         ),
         Panel(
             title="Task groups",
@@ -173,7 +196,7 @@ _GROUPS = Row(
             kind=PanelKind.TABLE,
             columns=("task_group",),
             series=(
-                Series(f"sum by (task_group) ({_MISSING})", "missing", steps=none_is_good(Color.BAD)),
+                Series(f"sum by (task_group) ({_MISSING})", "missing", steps=cell_steps(Color.BAD)),
                 Series(f"sum by (task_group) ({running(_OF)})", "running"),
                 Series(f"sum by (task_group) ({wanted(_OF)})", "wanted"),
                 *(
@@ -181,7 +204,7 @@ _GROUPS = Row(
                         Series(
                             f"sum by (task_group) (nomad_nomad_job_summary_{state}{{{_OF}}} {LED})",
                             state,
-                            steps=none_is_good(Color.CAUTION),
+                            steps=cell_steps(Color.CAUTION),
                         ),
                         rows=f"group by (task_group) ({running(_OF)})",
                         by="task_group",
@@ -192,7 +215,7 @@ _GROUPS = Row(
             highest_first=("missing",),
             when_empty="no such job",
             width=9,
-            height=7,
+            height=6,
         ),
         Panel(
             title="Last failures",
@@ -212,7 +235,7 @@ _GROUPS = Row(
             highest_first=("failures",),
             when_empty="none, or needs serve",
             width=7,
-            height=7,
+            height=6,
         ),
     ),
 )
@@ -225,6 +248,7 @@ _TIME = Row(
             description="Allocations that ran, and how many the job asked for. Where the lines part, look for marks of deployments.",
             series=(Series(_RUNNING, "running"), Series(_WANTED, "wanted")),
             when_empty="no such job",
+            height=6,
         ),
         Panel(
             title="Task restarts and failures",
@@ -234,6 +258,7 @@ _TIME = Row(
                 for event, word in (("restart", "restarts"), ("failed", "failures"))
             ),
             when_empty="none",
+            height=6,
         ),
         Panel(
             title="Run duration",
@@ -250,6 +275,7 @@ _TIME = Row(
                 )
             ),
             when_empty="no batch job",
+            height=6,
         ),
     ),
 )
@@ -317,7 +343,7 @@ _ALLOCATIONS = Row(
                     Series(
                         _by_allocation(restarts(_OF_TASKS, "alloc_id, task, instance")),
                         "restarts",
-                        steps=none_is_good(Color.CAUTION),
+                        steps=cell_steps(Color.CAUTION),
                     ),
                     otherwise=0,
                 ),
@@ -326,7 +352,7 @@ _ALLOCATIONS = Row(
                         _by_allocation(f"{_of_tasks('cpu_total_ticks')} / {_of_tasks('cpu_allocated')}"),
                         "CPU",
                         unit=Unit.RATIO,
-                        steps=none_is_good(Color.CAUTION),
+                        steps=cell_steps(Color.CAUTION),
                     )
                 ),
                 _task_column(

@@ -6,25 +6,31 @@ from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
+    CRITICAL,
     DEPLOYMENT_WORDS,
     LED,
     MEMORY_STEPS,
+    NOTIFYING,
     REGION,
     SERVERS,
     SHOWN_MAX,
     TO_JOB,
     WHERE,
     alerts_note,
+    cell_steps,
     column,
     counted,
     deployment,
+    firing,
     foremost,
-    none_is_good,
+    none_is_plain,
     oom_kills,
     restarts,
     running,
     wanted,
 )
+from dashboards.shared import critical_alerts
+from dashboards.state import job_is_down, jobs_are_seen, unless_outage
 from telemetry.catalogue.metric import Unit
 
 _JOB = ("namespace", "exported_job")
@@ -95,21 +101,47 @@ _FAILED = f'max by ({_BY_JOB}) (outrider_job_deployment_seconds{{status="failed"
 
 _KILLED = foremost(_each(oom_kills(_ALL)), _each(oom_kills(_ALL, _peak)), _BY_JOB)
 
+_SEEN = jobs_are_seen(WHERE)
+_HAS_LEADER = unless_outage(f"outrider:leader{{{WHERE}}}", WHERE)
+_OF_SEEN_NAMESPACES = f"{_ROWS} and on (namespace) (outrider_namespace_seen_seconds{{{_ALL}}} and on () {_SEEN})"
+
+
+def _alerted(severity: str) -> str:
+    return firing(f'{severity}, exported_job!="", {_ALL}')
+
+
+_STATES = (
+    (6, "down", Color.BAD, job_is_down(_ALL)),
+    (5, "critical alert", Color.BAD, _alerted(CRITICAL)),
+    (4, "not serving", Color.CAUTION, f'outrider_job_state_seconds{{state!~"unknown|recovering", {_ALL}}}'),
+    (3, "warning", Color.CAUTION, _alerted(NOTIFYING)),
+    (2, "degraded", Color.CAUTION, _each(_MISSING)),
+    (1, "unknown", Color.UNKNOWN, f'outrider_job_state_seconds{{state="unknown", {_ALL}}}'),
+    (0, "no alert", Color.GOOD, _OF_SEEN_NAMESPACES),
+    (1, "unknown", Color.UNKNOWN, _ROWS),
+)
+"""A job gets the first state whose series exists. The table is sorted by the state's number."""
+_STATE = " or ".join(f"{value} * group by ({_BY_JOB}) ({expr})" for value, _, _, expr in _STATES)
+_STATE_WORDS = tuple(dict.fromkeys((value, word, color) for value, word, color, _ in _STATES))
+
 _SUMS = Row(
     "Summary",
     (
+        critical_alerts(WHERE, is_about_jobs=True),
         stat(
             title="Jobs below their count",
-            description="Jobs that run fewer allocations than they ask for. The table below lists them first.",
-            series=(Series(counted(f"count({_each(_MISSING)})", WHERE), "jobs"),),
-            steps=none_is_good(Color.BAD),
+            description="Jobs that run fewer allocations than they ask for. The table below has them near the top.",
+            unit=Unit.COUNT,
+            series=(Series(f"count({_each(_MISSING)}) or 0 * group({_SEEN} or {_HAS_LEADER})", "jobs"),),
+            steps=none_is_plain(Color.BAD),
+            when_empty="unknown",
             width=6,
         ),
         stat(
             title="Failing tasks",
             description="Tasks that failed or were restarted within the last 10 minutes. Open their jobs below.",
             series=(Series(counted(f"count(count by ({_BY_JOB}, task_group, task) ({_FAILING}))", WHERE), "tasks"),),
-            steps=none_is_good(Color.CAUTION),
+            steps=none_is_plain(Color.CAUTION),
             width=6,
         ),
         stat(
@@ -117,7 +149,7 @@ _SUMS = Row(
             description=("Jobs whose last deployment failed; the table below names them. Only `serve` knows this."),
             unit=Unit.COUNT,
             series=(Series(f"count({_FAILED}) or 0 * max(outrider_jobs_left_out{{{WHERE}}})", "jobs"),),
-            steps=none_is_good(Color.BAD),
+            steps=none_is_plain(Color.BAD),
             when_empty="needs serve",
             width=6,
         ),
@@ -128,7 +160,7 @@ _SUMS = Row(
                 "the constraints."
             ),
             series=(Series(f"outrider:evaluations_blocked{{{WHERE}}}", "blocked"),),
-            steps=none_is_good(Color.CAUTION),
+            steps=none_is_plain(Color.CAUTION),
             width=6,
         ),
     ),
@@ -140,25 +172,26 @@ _TABLE = Row(
         Panel(
             title="Jobs",
             description=(
-                "Allocations, restarts within the last hour, and the share of the reserved CPU and memory that each job "
-                "uses; a dash means unknown. Memory is that of each task's fullest allocation; deployments need "
-                "`serve`."
+                "Each job's state, allocations, restarts within the last hour, and the share of its reserved CPU and "
+                "memory that it uses; a dash means unknown. Memory is that of each task's fullest allocation; states and "
+                "deployments need `serve`."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
             columns=_JOB,
             series=(
-                _column(Series(_each(_MISSING), "missing", steps=none_is_good(Color.BAD)), otherwise=0),
+                Series(f"max by ({_BY_JOB}) ({_STATE})", "state", words=_STATE_WORDS),
+                _column(Series(_each(_MISSING), "missing", steps=cell_steps(Color.BAD)), otherwise=0),
                 Series(_each(running(_ALL)), "running"),
                 Series(_each(wanted(_ALL)), "wanted"),
-                _watched_column(Series(_restarts(), "restarts", steps=none_is_good(Color.CAUTION))),
+                _watched_column(Series(_restarts(), "restarts", steps=cell_steps(Color.CAUTION))),
                 _watched_column(Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS)),
                 _column(
                     Series(
                         _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
                         "CPU",
                         unit=Unit.RATIO,
-                        steps=none_is_good(Color.CAUTION),
+                        steps=cell_steps(Color.CAUTION),
                     )
                 ),
                 _column(
@@ -170,11 +203,11 @@ _TABLE = Row(
                     )
                 ),
             ),
-            highest_first=("missing", "restarts", "memory"),
+            highest_first=("state", "missing", "restarts", "memory"),
             leads=(TO_JOB,),
             when_empty="-",
             width=24,
-            height=14,
+            height=13,
         ),
     ),
 )

@@ -31,12 +31,14 @@ OLDEST_SCHEMA = 39
 UID_LETTERS_MAX = 40
 KINDS = frozenset({"stat", "timeseries", "state-timeline", "table", "bargauge", "gauge", "text", "row"})
 _UID = re.compile(r"[A-Za-z0-9_-]+\Z")
-_UNIT = re.compile(r"(none|short|s|ms|ns|bytes|decmbytes|Mbits|percent|percentunit|dateTimeAsIso|suffix:.+)\Z")
+_UNIT = re.compile(r"(none|short|s|ms|ns|bytes|mbytes|decmbytes|Mbits|percent|percentunit|dateTimeAsIso|suffix:.+)\Z")
 _DATE = "dateTime"
 _MILLISECONDS = re.compile(r"1000 \* \(.*\)\Z", re.DOTALL)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)")
 _BUILT_IN = re.compile(r"__\w+\Z")
 _FIXED_RATE = re.compile(r"\b(?:rate|irate|increase)\([^()]*\[(?!\$__rate_interval\])[^\]]*\]")
+_RATE_FOR_SLOW_SCRAPES = re.compile(r"rate\(([^()]*)\[\$__rate_interval\]\) or \(?rate\(\1\[\w+\]\)")
+"""A fixed range is right as the second choice, for scrapes that are slower than the data source assumes."""
 _FIXED_TIME = re.compile(r"\boffset\s+\d|\[\d")
 _FALLBACK = re.compile(r"\bor\s+vector\(|\babsent(_over_time)?\(")
 _OF_WATCHERS = ("prometheus_", "alertmanager_")
@@ -252,7 +254,7 @@ def _of_target(target: dict[str, Any], kind: str) -> Iterator[str]:
 
 
 def _of_query(expr: str) -> Iterator[str]:
-    if _FIXED_RATE.search(expr):
+    if _FIXED_RATE.search(_RATE_FOR_SLOW_SCRAPES.sub("", expr)):
         yield f"{expr!r} has a rate over a fixed time, empty or late at other steps; write [$__rate_interval]"
     if _FALLBACK.search(expr):
         yield f"{expr!r} makes a value where there is none; say what emptiness means with noValue"

@@ -72,6 +72,10 @@ class Color(Enum):
     CAUTION = "orange"
     BAD = "red"
     PLAIN = "blue"
+    UNKNOWN = "gray"
+    """Outrider cannot see the value. Grafana gives an empty stat the color of its lowest step."""
+    TEXT = "text"
+    """The theme's color for text, for a table cell that needs no attention."""
 
 
 _Steps = tuple[tuple[float | None, Color], ...]
@@ -109,7 +113,7 @@ class Series:
     """One query of a panel and its legend. `{{label}}` in *legend* is replaced by the label's value.
 
     In a table, *legend* names the column, which may override *unit*, *steps* and *words*. *per* names an alert setting
-    to divide the values by. The quotient is in the panel's unit.
+    to divide the values by. The quotient is in the panel's unit, and is raised to *at_least*.
     """
 
     expr: str
@@ -118,6 +122,9 @@ class Series:
     steps: _Steps = ()
     words: _Words = ()
     per: tuple[AlertSpec, str] | None = None
+    at_least: float | None = None
+    has_leads: bool = True
+    """Whether it has the labels that the panel's *leads* need."""
 
     def divisor(self, settings: RuleSettings) -> float:
         """Return the configured value of *per*, or 1 if it is unset."""
@@ -243,7 +250,7 @@ class Panel:
             raise PanelError(f"panel {self.title!r}: {series.expr}: {error}") from None
 
 
-stat = partial(Panel, kind=PanelKind.STAT, height=4)
+stat = partial(Panel, kind=PanelKind.STAT, height=4, steps=((None, Color.UNKNOWN), (0, Color.PLAIN)))
 """One large value in the summary at the top of a dashboard."""
 
 
@@ -367,6 +374,8 @@ def _needs_ours(tree: Node) -> bool:
     """Return whether a query is empty without Outrider's agent or exporter."""
     if isinstance(tree, Selector):
         return tree.name.startswith("outrider_")
+    if isinstance(tree, Binary) and tree.operator == "unless":
+        return _needs_ours(tree.left)
     needs = map(_needs_ours, operands(tree))
     return all(needs) if isinstance(tree, Binary) and tree.operator == "or" else any(needs)
 

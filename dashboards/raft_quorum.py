@@ -15,9 +15,21 @@ from dashboards.selecting import (
     WHERE,
     alerts_note,
     concerning,
+    last,
     mean,
+    with_names,
 )
-from dashboards.shared import commit_latency, elections_started, elections_won, last_contact, leases_lost, server_state
+from dashboards.shared import (
+    NEEDS_OURS,
+    commit_latency,
+    critical_alerts,
+    elections_started,
+    elections_won,
+    last_contact,
+    leases_lost,
+    server_state,
+)
+from dashboards.state import unless_outage
 from telemetry.catalogue.metric import Unit
 
 _MINE = f"{SERVERS}, {PICKED}"
@@ -33,6 +45,7 @@ def _counted(entries: float, settings: RuleSettings) -> float:
 _WHO = Row(
     "Leadership",
     (
+        critical_alerts(WHERE),
         server_state(_RECORDED, 24, 7),
         elections_won(8),
         leases_lost(8),
@@ -58,7 +71,7 @@ _WHO = Row(
                 "the server and the reason."
             ),
             kind=PanelKind.STATE_TIMELINE,
-            series=(Series(f"outrider:autopilot_healthy{{{WHERE}}}", "autopilot"),),
+            series=(Series(unless_outage(f"outrider:autopilot_healthy{{{WHERE}}}", WHERE), "autopilot"),),
             words=((0, "unhealthy", Color.BAD), (1, "healthy", Color.GOOD)),
             when_empty="no leader",
             width=12,
@@ -125,7 +138,10 @@ def _of_event(series: str, matchers: str) -> str:
 
 def _to_followers(series: str) -> str:
     """Return PromQL for the mean of *series* by follower. Each follower keeps one line across leader changes."""
-    return f"max by (peer_id) ({mean(series, SERVERS, LED)})"
+    members = last(f"outrider_autopilot_member{{{WHERE}}}")
+    # A member's name in gossip ends with its region.
+    names = f'label_replace({members}, "name", "$1", "member", "(.+?)([.][^.]+)?")'
+    return with_names(f"max by (peer_id) ({mean(series, SERVERS, LED)})", "peer_id", names)
 
 
 _REPLICATION = Row(
@@ -134,11 +150,12 @@ _REPLICATION = Row(
         Panel(
             title="Heartbeat latency by follower",
             description=(
-                "Mean round trip of the leader's heartbeats to each follower; `nomad operator raft list-peers` has "
-                "the IDs. If one is slow, check that follower; if all are slow, check the leader."
+                "Mean round trip of the leader's heartbeats to each follower; without `serve`, `nomad operator raft "
+                "list-peers` has the name for each ID. If one is slow, check that follower; if all are slow, check the "
+                "leader."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(_to_followers("nomad_raft_replication_heartbeat"), "{{peer_id}}"),),
+            series=(Series(_to_followers("nomad_raft_replication_heartbeat"), "{{name}}"),),
             when_empty="no followers or no leader",
         ),
         Panel(
@@ -148,7 +165,7 @@ _REPLICATION = Row(
                 "slow, check its disk and network."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(_to_followers("nomad_raft_replication_appendEntries_rpc"), "{{peer_id}}"),),
+            series=(Series(_to_followers("nomad_raft_replication_appendEntries_rpc"), "{{name}}"),),
             when_empty="no writes",
         ),
         Panel(
@@ -212,6 +229,7 @@ _OURS = Row(
                 "network."
             ),
             series=(Series(f"max by (server) (outrider_raft_term{{{WHERE}}})", "{{server}}"),),
+            when_empty=NEEDS_OURS,
         ),
         Panel(
             title="Healthy voters",
@@ -232,6 +250,7 @@ _OURS = Row(
                 "that server."
             ),
             series=(Series(f"outrider:own_contact_seconds{{{_RECORDED}}}", "{{instance}}"),),
+            when_empty=NEEDS_OURS,
         ),
         Panel(
             title="Log entries since last snapshot",
@@ -241,6 +260,7 @@ _OURS = Row(
             ),
             series=(Series(f"max by (server) (outrider_raft_log_entries{{{WHERE}}})", "{{server}}"),),
             limits=(Limit(LOG_GROWING, "entries", at=_counted),),
+            when_empty=NEEDS_OURS,
             width=12,
         ),
         Panel(

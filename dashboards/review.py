@@ -11,7 +11,7 @@ from dashboards.selecting import (
     firing,
 )
 from dashboards.selecting import SERVERS as IN_SERVERS
-from dashboards.shared import clients_down, elections_started, elections_won, leases_lost, server_state
+from dashboards.shared import clients_down, critical_alerts, elections_started, elections_won, leases_lost, server_state
 from telemetry.catalogue.metric import Unit
 
 _WIDE = 24
@@ -20,6 +20,7 @@ _WIDE = 24
 _LINES = Row(
     "Timeline",
     (
+        critical_alerts(WHERE),
         Panel(
             title="Pending and firing alerts",
             description=(

@@ -5,6 +5,7 @@ from alert_rules.alerts.scheduler import BACKLOG, PLAN_QUEUE, SCHEDULING_SLOW
 from alert_rules.texts import views
 from dashboards.panel import Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
+    CLIENTS,
     CLUSTER,
     LEADERS_NOTE,
     LED,
@@ -13,24 +14,59 @@ from dashboards.selecting import (
     WHERE,
     alerts_note,
     concerning,
+    last,
     mean,
+    rate,
+    with_names,
 )
+from dashboards.shared import critical_alerts
 from telemetry.catalogue.metric import Unit
+
+_MIN_HEARTBEAT_TTL = 10
+"""The default of `min_heartbeat_ttl`, in seconds. No metric has the servers' setting."""
 
 
 def _by_type(series: str) -> str:
     """Return PromQL for the mean of *series* by type of evaluation, as `mean` does."""
     total, count = (f"{series}_{part}{{{SERVERS}}}" for part in ("sum", "count"))
-    rates = (f"rate({each}[$__rate_interval])" for each in (total, count))
+    rates = (rate(total), rate(count))
     new = (f"{each} unless {count} offset $__rate_interval" for each in (total, count))
     return " or ".join(
         f"sum by (eval_type) ({above}) / (sum by (eval_type) ({below}) > 0)" for above, below in (rates, new)
     )
 
 
+def _heartbeat_ttl(times: int, legend: str) -> Series:
+    """Return a multiple of the shortest TTL. The leader gives each client a random TTL of up to twice that."""
+    return Series(
+        f"{times} * outrider:heartbeats_active{{{WHERE}}}",
+        legend,
+        per=(HEARTBEATS_STRETCHED, "rate"),
+        at_least=times * _MIN_HEARTBEAT_TTL,
+    )
+
+
+def _plan_rejections() -> str:
+    clients = last(f"nomad_client_allocations_running{{{CLIENTS}}}")
+    names = f'label_replace({clients}, "name", "$1", "instance", "(.+)")'
+    return with_names(f"max by (node_id) (nomad_nomad_plan_node_rejected{{{SERVERS}}} {LED})", "node_id", names)
+
+
+def _lacking(resource: str) -> str:
+    """Return PromQL for what each blocked job lacks. Nomad goes on exporting zeros for a job that it has placed."""
+    signs = ("blocked_evals_job_cpu", "blocked_evals_job_memory", "job_summary_queued")
+    is_blocked = " or ".join(f"nomad_nomad_{name}{{{SERVERS}}} > 0" for name in signs)
+    lacking = f"nomad_nomad_blocked_evals_job_{resource}{{{SERVERS}}} {LED}"
+    return f"max by (namespace, exported_job) ({lacking} and on (instance, namespace, exported_job) ({is_blocked}))"
+
+
+_WAITING, _PROCESSING = _by_type("nomad_nomad_broker_wait_time"), _by_type("nomad_nomad_broker_process_time")
+_COMPLETED = rate(f"nomad_nomad_eval_ack_count{{{SERVERS}}}")
+
 _BROKER = Row(
     "Evaluations and plans",
     (
+        critical_alerts(WHERE),
         Panel(
             title="Evaluation queue",
             description=(
@@ -53,7 +89,7 @@ _BROKER = Row(
             unit=Unit.COUNT,
             series=(
                 Series(f"outrider:evaluations_unacked{{{WHERE}}}", "in progress"),
-                Series(f"sum(rate(nomad_nomad_eval_ack_count{{{SERVERS}}}[$__rate_interval]))", "completed per second"),
+                Series(f"sum{_COMPLETED}", "completed per second"),
             ),
             when_empty="none completed",
         ),
@@ -84,9 +120,10 @@ _BROKER = Row(
             ),
             unit=Unit.MILLISECONDS,
             series=(
-                Series(_by_type("nomad_nomad_broker_wait_time"), "{{eval_type}} waiting"),
-                Series(_by_type("nomad_nomad_broker_process_time"), "{{eval_type}} processing"),
-                Series(_by_type("nomad_nomad_broker_response_time"), "{{eval_type}} total"),
+                Series(_WAITING, "{{eval_type}} waiting"),
+                Series(_PROCESSING, "{{eval_type}} processing"),
+                # For an evaluation that was blocked, Nomad's own `response_time` is far below its processing time.
+                Series(f"({_WAITING}) + ({_PROCESSING})", "{{eval_type}} total"),
             ),
             when_empty="nothing evaluated",
         ),
@@ -132,26 +169,19 @@ _TROUBLE = Row(
             kind=PanelKind.TABLE,
             columns=("namespace", "exported_job"),
             series=(
-                Series(
-                    f"max by (namespace, exported_job) (nomad_nomad_blocked_evals_job_cpu{{{SERVERS}}} {LED})",
-                    "CPU",
-                    unit=Unit.MEGAHERTZ,
-                ),
-                Series(
-                    f"max by (namespace, exported_job) (nomad_nomad_blocked_evals_job_memory{{{SERVERS}}} {LED})",
-                    "memory",
-                    unit=Unit.MEGABYTES,
-                ),
+                Series(_lacking("cpu"), "CPU", unit=Unit.MEGAHERTZ),
+                Series(_lacking("memory"), "memory", unit=Unit.MEGABYTES),
             ),
             when_empty="none or no leader",
         ),
         Panel(
             title="Plan rejections by client",
             description=(
-                "Plans that the leader rejected, by client ID. If one client keeps appearing, drain it and restart "
+                "Plans that the leader rejected, by client. If one client keeps appearing, drain it and restart "
                 "its agent."
             ),
-            series=(Series(f"max by (node_id) (nomad_nomad_plan_node_rejected{{{SERVERS}}} {LED})", "{{node_id}}"),),
+            unit=Unit.COUNT,
+            series=(Series(_plan_rejections(), "{{name}}"),),
             when_empty="none recently",
         ),
         Panel(
@@ -190,11 +220,12 @@ _HEARTBEATS = Row(
         Panel(
             title="Heartbeat TTL",
             description=(
-                "Shortest heartbeat TTL that `max_heartbeats_per_second` of the servers allows. Above the line lost "
-                "clients are noticed late: raise it, and `rules.NomadHeartbeatsStretched.rate` with it."
+                "Range of the TTLs that the leader gives to clients, if `min_heartbeat_ttl` has its default of 10 s. If the "
+                "shortest is above the line, lost clients are noticed late: raise `max_heartbeats_per_second`, and "
+                "`rules.NomadHeartbeatsStretched.rate` with it."
             ),
             unit=Unit.SECONDS,
-            series=(Series(f"outrider:heartbeats_active{{{WHERE}}}", "TTL", per=(HEARTBEATS_STRETCHED, "rate")),),
+            series=(_heartbeat_ttl(1, "shortest"), _heartbeat_ttl(2, "longest")),
             limits=(Limit(HEARTBEATS_STRETCHED, "limit"),),
             when_empty="no leader",
         ),

@@ -20,6 +20,7 @@ CLIENTS = f'role="client", {WHERE}'
 LED = f"and on (cluster, region, instance) outrider:leader{{{WHERE}}} == 1"
 """Keeps the series of the current leader."""
 PICKED = 'instance=~"$instance"'
+CRITICAL = 'severity="critical"'
 NOTIFYING = 'severity=~"critical|warning"'
 _SUBJECTS = ", ".join(views.label_of(name) for name in SUBJECTS)
 
@@ -94,7 +95,7 @@ TO_CLIENT = Lead("Open client", views.CLIENTS, ("instance",))
 
 
 def counted(found: str, where: str, by: tuple[str, ...] = ()) -> str:
-    """Return PromQL for the sum of the alerts or events in *found*, or 0 if there are none.
+    """Return PromQL for the sum of the events in *found*, or 0 if there are none.
 
     The result is empty if Prometheus does not evaluate our rules, because a 0 would look like a healthy cluster.
     """
@@ -103,16 +104,18 @@ def counted(found: str, where: str, by: tuple[str, ...] = ()) -> str:
 
 
 def none_is_good(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
-    """Return threshold steps for a count: good at 0, *otherwise* from 1 up, and caution if it is missing."""
-    return (None, Color.CAUTION), (0, Color.GOOD), (1, otherwise)
+    """Return threshold steps for a count: good at 0, *otherwise* from 1 up, and unknown if it is missing."""
+    return (None, Color.UNKNOWN), (0, Color.GOOD), (1, otherwise)
 
 
-QUORUM_LOST = ((-1, "quorum lost", Color.BAD),)
+def none_is_plain(otherwise: Color, plain: Color = Color.PLAIN) -> tuple[tuple[float | None, Color], ...]:
+    """Return threshold steps for a count whose 0 proves no health: a job without restarts can be down."""
+    return (None, Color.UNKNOWN), (0, plain), (1, otherwise)
 
 
-def tolerated(where: str) -> str:
-    """Return PromQL for the server failures that each region tolerates, or the value of `QUORUM_LOST`."""
-    return f"clamp_min(outrider:servers_up{{{where}}} - outrider:servers_quorum{{{where}}}, -1)"
+def cell_steps(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
+    """Return `none_is_plain` for a column of a table."""
+    return none_is_plain(otherwise, Color.TEXT)
 
 
 UNKNOWN = -1
@@ -125,7 +128,7 @@ def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> S
     The column must not be empty. Grafana joins a table's queries by the labels that all results have. An empty result
     has no labels, so Grafana would compare every row with every other row.
     """
-    words = (*series.words, (UNKNOWN, "-", Color.PLAIN)) if otherwise == UNKNOWN else series.words
+    words = (*series.words, (UNKNOWN, "-", Color.UNKNOWN)) if otherwise == UNKNOWN else series.words
     return replace(series, expr=f"max by ({by}) ({series.expr} or on ({by}) {otherwise} * {rows})", words=words)
 
 
@@ -183,6 +186,29 @@ SILENT_CLIENTS = foremost(
 """The clients with the longest outages in the time range, while they are down."""
 
 
+SLOW_SCRAPES_RANGE = "3m"
+"""Holds two samples at the longest scrape interval, 60 s, even if one scrape fails."""
+
+
+def rate(counter: str) -> str:
+    """Return PromQL for the rate of the selector *counter*, at any scrape interval up to 60 s.
+
+    Grafana derives `$__rate_interval` from a setting of the data source, which is 15 s by default. With slower scrapes
+    that range has one sample and no rate, so a fixed range takes over while the series exists.
+    """
+    return f"(rate({counter}[$__rate_interval]) or rate({counter}[{SLOW_SCRAPES_RANGE}]) and {counter})"
+
+
+def with_names(expr: str, label: str, names: str) -> str:
+    """Return PromQL for *expr* with a label `name` in place of the UUID in *label*.
+
+    *names* has both labels. An ID that it lacks is shortened, as in Nomad's CLI.
+    """
+    known = f"{expr} * on ({label}) group_right () group by ({label}, name) ({names})"
+    short = f'label_replace({expr}, "name", "ID $1", "{label}", "(.{{1,8}}).*")'
+    return f"max by (name) ({known} or on ({label}) {short})"
+
+
 def mean(series: str, matchers: str, keeping: str = "") -> str:
     """Return PromQL for the recent mean of the summary *series*; *keeping* filters it, such as `LED`.
 
@@ -191,9 +217,9 @@ def mean(series: str, matchers: str, keeping: str = "") -> str:
     yet, so its totals are used.
     """
     total, count = (f"{series}_{part}{{{matchers}}}" for part in ("sum", "count"))
-    rate = f"rate({total}[$__rate_interval]) / (rate({count}[$__rate_interval]) > 0)"
+    recent = f"{rate(total)} / ({rate(count)} > 0)"
     new = f"{total} / ({count} > 0) unless {count} offset $__rate_interval"
-    return " or ".join(f"{each} {keeping}".strip() for each in (rate, new))
+    return " or ".join(f"{each} {keeping}".strip() for each in (recent, new))
 
 
 # Queries about jobs. *of* has the matchers that select the jobs.
@@ -231,11 +257,11 @@ def task_memory(of: str, seen: Seen = _as_it_is) -> str:
     return f"({rss} > 0 or {usage})"
 
 
-MEMORY_STEPS = ((None, Color.GOOD), (0.9, Color.CAUTION), (1, Color.BAD))
+MEMORY_STEPS = ((None, Color.TEXT), (0.9, Color.CAUTION), (1, Color.BAD))
 """Thresholds for a task's memory use as a share of its reservation. Excess CPU is harmless, but may be throttled."""
 
 DEPLOYMENT_WORDS = (
-    (0, "complete", Color.GOOD),
+    (0, "complete", Color.PLAIN),
     (1, "in progress", Color.PLAIN),
     (2, "needs promotion", Color.CAUTION),
     (3, "failed", Color.BAD),

@@ -19,7 +19,7 @@ UNITS = {
     Unit.NANOSECONDS: "ns",
     Unit.UNIX_SECONDS: "dateTimeAsIso",
     Unit.BYTES: "bytes",
-    Unit.MEGABYTES: "decmbytes",
+    Unit.MEGABYTES: "mbytes",
     Unit.MEGAHERTZ: "suffix: MHz",
     Unit.MEGABITS: "Mbits",
     Unit.PERCENT: "percent",
@@ -29,7 +29,7 @@ UNITS = {
     Unit.INDEX: "none",
     Unit.TERM: "none",
 }
-"""Grafana's unit ID for each unit of the catalogue."""
+"""Grafana's unit ID for each unit of the catalogue. Nomad's MB has 1,048,576 bytes."""
 
 _TIMES = {Unit.UNIX_SECONDS: 1_000}
 """Multipliers that convert values for Grafana, whose timestamps are in milliseconds."""
@@ -64,6 +64,8 @@ def query(panel: Panel, series: Series, settings: RuleSettings, dialect: Dialect
     expr = dialect.expression(series.expr)
     if series.per is not None:
         expr = f"({expr}) / {series.divisor(settings):.15g}"
+    if series.at_least is not None:
+        expr = f"clamp_min({expr}, {series.at_least:.15g})"
     times = _times(panel.unit_of(series))
     return expr if times == 1 else f"{times:g} * ({expr})"
 
@@ -118,10 +120,11 @@ def _options(panel: Panel) -> dict[str, Any]:
 
 
 def _fields(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str, Any]:
+    links = [_data_link(lead, panel, dialect) for lead in panel.leads]
     defaults: dict[str, Any] = {
         "color": _color(panel),
         "custom": _custom(panel),
-        "links": [_data_link(lead, panel, dialect) for lead in panel.leads],
+        "links": links,
         "mappings": _mappings(panel.words, panel.shown_unit),
         "noValue": panel.when_empty,
         "thresholds": _thresholds(panel.steps_by(settings), panel.shown_unit),
@@ -129,10 +132,18 @@ def _fields(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str,
     }
     if panel.kind is PanelKind.BAR_GAUGE and panel.shown_unit is Unit.RATIO:
         defaults |= {"min": 0, "max": 1}
-    return {
-        "defaults": defaults,
-        "overrides": list(_columns(panel, settings, dialect)) if panel.kind is PanelKind.TABLE else [],
-    }
+    overrides = list(_columns(panel, settings, dialect)) if panel.kind is PanelKind.TABLE else []
+    if links and not all(series.has_leads for series in panel.series):
+        defaults["links"] = []
+        overrides += _links_by_query(panel, links)
+    return {"defaults": defaults, "overrides": overrides}
+
+
+def _links_by_query(panel: Panel, links: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    for place, series in enumerate(panel.series):
+        if series.has_leads:
+            matcher = {"id": "byFrameRefID", "options": ref_id(place)}
+            yield {"matcher": matcher, "properties": [{"id": "links", "value": links}]}
 
 
 def _color(panel: Panel) -> dict[str, Any]:

@@ -2,9 +2,80 @@
 
 from alert_rules.alerts.raft import COMMIT_SLOW, FLAPPING, FOLLOWERS_SLOW, LEASE_LOST
 from alert_rules.choices.settings import RuleSettings
-from dashboards.panel import Color, Lead, Limit, Panel, PanelKind, Series
-from dashboards.selecting import SHOWN_MAX, SILENT_CLIENTS, TO_CLIENT, TO_SERVER, WHERE
+from dashboards.panel import GRID_WIDTH, Color, Lead, Limit, Panel, PanelKind, Series, stat
+from dashboards.selecting import CRITICAL, SHOWN_MAX, SILENT_CLIENTS, TO_CLIENT, TO_SERVER, WHERE, firing, none_is_good
+from dashboards.state import jobs_are_seen, named, outage, serve_is_blind
+from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
+
+NEEDS_OURS = "needs Outrider's agent or serve"
+CRITICAL_ALERTS = "Critical alerts"
+
+_FIRING = 9
+"""Above the states of every timeline."""
+FIRING_WORD = (_FIRING, "alert firing", Color.BAD)
+
+
+def critical_alerts(
+    where: str, *, of: str = "", is_about_jobs: bool = False, width: int = GRID_WIDTH, height: int = 3
+) -> Panel:
+    """Return the first panel of every dashboard: a tile for each alert that pages in the regions *where*.
+
+    *of* selects fewer alerts. If the dashboard *is_about_jobs*, it needs `serve` to say that none fires.
+    """
+
+    def tile(value: int, expr: str, text: str) -> str:
+        return f'{value} * label_replace(group({expr}), "alertname", "{text}", "", "")'
+
+    has_rules = f"outrider:servers_expected{{{where}}}"
+    first_that_applies = [
+        f"group by (alertname) {firing(f'{CRITICAL}, {of or where}')}",
+        tile(-1, serve_is_blind(where), "unknown: serve is down or cannot read Nomad"),
+    ]
+    if is_about_jobs:
+        unseen = f"{has_rules} unless on (cluster, region) {jobs_are_seen(where)}"
+        first_that_applies.append(tile(-1, unseen, "unknown: no serve sees the jobs and their checks"))
+    first_that_applies.append(tile(0, has_rules, "none"))
+    return stat(
+        title=CRITICAL_ALERTS,
+        description=(
+            "The alerts that page now, whether `serve` or Prometheus decided them. Follow their runbooks; if the panel "
+            "is grey, run `outrider check`."
+        ),
+        unit=Unit.BOOLEAN,
+        series=(Series(" or on () ".join(first_that_applies), "{{alertname}}"),),
+        shows_name=True,
+        steps=none_is_good(Color.BAD),
+        width=width,
+        height=height,
+    )
+
+
+def alert_bars(matchers: str) -> Series:
+    """Return a bar for each firing alert that *matchers* select, for a timeline that has `FIRING_WORD`.
+
+    A notification can open the timeline alone, and its other bars may all look healthy.
+    """
+    return Series(f"{_FIRING} * group by (alertname) {firing(matchers)}", "{{alertname}}", has_leads=False)
+
+
+def server_states(matchers: str, unless: str = "") -> str:
+    """Return PromQL for the state of each server. While *unless* has a value, none leads or follows."""
+    with_leader = (
+        f"3 * outrider:leader{{{matchers}}} or on (cluster, region, instance) 2 * outrider:leader_heard{{{matchers}}}"
+    )
+    if unless:
+        with_leader = f"({with_leader}) unless on (cluster, region) {unless}"
+    # `1 *` drops the metric name. With the name, the same server would get a second series.
+    return f"{with_leader} or on (cluster, region, instance) 1 * outrider:server_up{{{matchers}}}"
+
+
+SERVER_WORDS = (
+    (0, "down", Color.BAD),
+    (1, "no leader", Color.CAUTION),
+    (2, "follower", Color.GOOD),
+    (3, "leader", Color.PLAIN),
+)
 
 
 def server_state(matchers: str, width: int, height: int) -> Panel:
@@ -18,20 +89,10 @@ def server_state(matchers: str, width: int, height: int) -> Panel:
         unit=Unit.NONE,
         kind=PanelKind.STATE_TIMELINE,
         series=(
-            Series(
-                f"3 * outrider:leader{{{matchers}}}"
-                f" or on (cluster, region, instance) 2 * outrider:leader_heard{{{matchers}}}"
-                # `1 *` drops the metric name. With the name, the same server would get a second series.
-                f" or on (cluster, region, instance) 1 * outrider:server_up{{{matchers}}}",
-                "{{instance}}",
-            ),
+            Series(server_states(matchers, unless=outage(WHERE)), "{{instance}}"),
+            alert_bars(f"{named(alerts.QUORUM_LOST, alerts.NO_LEADER, alerts.TWO_LEADERS)}, {WHERE}"),
         ),
-        words=(
-            (0, "down", Color.BAD),
-            (1, "no leader", Color.CAUTION),
-            (2, "follower", Color.GOOD),
-            (3, "leader", Color.PLAIN),
-        ),
+        words=(*SERVER_WORDS, FIRING_WORD),
         leads=(TO_SERVER,),
         width=width,
         height=height,

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
-from alert_rules.alerts.blindness import SEES_NO_JOB
+from alert_rules.alerts.blindness import BLIND, SEES_NO_JOB
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Dashboard, Limit, Panel, PanelKind, Row, Series
@@ -18,6 +18,7 @@ from dashboards.selecting import (
     highest,
     last,
 )
+from dashboards.shared import FIRING_WORD, alert_bars, critical_alerts
 from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster="$cluster"'
@@ -73,6 +74,7 @@ _ANSWERING = foremost(f"up{{{_MINE}}}", f"1 - avg_over_time(up{{{_MINE}}}[$__ran
 _TARGETS = Row(
     "Targets and scrapes",
     (
+        critical_alerts(_WHERE),
         Panel(
             title="Target availability",
             description=(
@@ -324,8 +326,8 @@ _OURS = Row(
             ),
             unit=Unit.NONE,
             kind=PanelKind.STATE_TIMELINE,
-            series=(Series(_SIGHT, "{{instance}} {{region}}"),),
-            words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD)),
+            series=(Series(_SIGHT, "{{instance}} {{region}}"), alert_bars(f'alertname="{BLIND.alert}", {_WHERE}')),
+            words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD), FIRING_WORD),
             when_empty="needs serve",
             width=12,
         ),

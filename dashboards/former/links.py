@@ -17,7 +17,7 @@ from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
 from dashboards.selecting import PICKED, SERVERS, SHOWN_MAX, highest
 from telemetry.catalogue.metric import Unit
 
-ROW_TITLE = "Panels for older links"
+ROW_TITLE = "Retired panels, kept only so that links from Outrider 0.1 still open"
 
 _NAMESPACE = 'namespace=~"$namespace"'
 _OF_JOB = (_NAMESPACE, f'{_NAMESPACE}, exported_job=~"$job"')

@@ -7,14 +7,14 @@ from dashboards import shared
 from dashboards.panel import Panel
 from telemetry.catalogue.metric import Metric
 
-SERVER_STATES = shared.server_state('cluster="$cluster"', 8, 8).words
+SERVER_STATES = shared.SERVER_WORDS
 
 text = property(attrgetter("description"))
 
 
 def server_state(matchers: str) -> str:
     """Return PromQL with the state of each server that *matchers* select."""
-    return shared.server_state(matchers, 8, 8).series[0].expr
+    return shared.server_states(matchers)
 
 
 def make_panel(self: Panel, *, about: Metric, good: str, bad: str, description: str = "", **fields: Any) -> None:

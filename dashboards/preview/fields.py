@@ -20,6 +20,9 @@ PALETTE = (
 )
 """Colors of series in their order."""
 
+TEXT_COLOR = "#8f8f96"
+"""Stands for the theme's color of text, and is readable in both themes."""
+
 _COLORS = {
     "green": "#73bf69",
     "dark-green": "#37872d",
@@ -50,7 +53,7 @@ _COLORS = {
     "white": "#ffffff",
     "black": "#000000",
     "transparent": "transparent",
-    "text": "#8e8e8e",
+    "text": TEXT_COLOR,
     "super-light-blue": "#c0d8ff",
     "super-light-green": "#c8f2c2",
 }

@@ -12,6 +12,7 @@ from markdown_it import MarkdownIt
 
 from dashboards.preview.fields import (
     CALCULATIONS,
+    TEXT_COLOR,
     Series,
     css,
     mapped_text,
@@ -181,7 +182,7 @@ def _cell(value: Cell, column: str, config: Mapping[str, Any], labels: Mapping[s
         unit = "dateTimeAsIso" if column == TIME else str(config.get("unit") or "")
         series = Series("", "", _NO_RESULT, {**config, "unit": unit})
         text, color = series.text(value), value_color(value, config)
-    if value is not None and color and "color" in mode:
+    if value is not None and color not in {"", TEXT_COLOR} and "color" in mode:
         style = f"background:{color};color:{_on(color)}" if "background" in mode else f"color:{color}"
     shown = escape(text)
     for each in config.get("links") or ():

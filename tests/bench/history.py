@@ -144,6 +144,12 @@ def _rule(value: Callable[[int, int], float | None]) -> Callable[[int], list[Ser
     return lambda clients: [Series({}, lambda second: value(clients, second))]
 
 
+def _of_serve(labels: Mapping[str, str], value: Value) -> Callable[[int], list[Series]]:
+    """Make the one series that `serve` exports with these *labels*."""
+    target = {"role": "exporter", "job": "outrider-exporter", "instance": "exporter"}
+    return lambda _clients: [Series({**target, **labels}, value)]
+
+
 def _targets(
     of_server: Callable[[int, int], float | None], of_client: Callable[[int, int], float | None]
 ) -> Callable[[int], list[Series]]:
@@ -368,9 +374,9 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
         Series({"namespace": NAMESPACE, "exported_job": f"job-{number}"}, lambda second: _in_trouble(1)(0, second))
         for number in range(50)
     ],
-    "outrider_jobs_left_out": lambda _clients: [
-        Series({"role": "exporter", "job": "outrider-exporter", "instance": "exporter"}, lambda _second: 0)
-    ],
+    "outrider_jobs_left_out": _of_serve({}, lambda _second: 0),
+    "outrider_jobs_blind": _of_serve({"reason": "no leader"}, lambda _second: None),
+    "outrider_namespace_seen_seconds": _of_serve({"namespace": NAMESPACE}, lambda second: second),
     "outrider:evaluations_ready": _rule(lambda _clients, second: second // 15 % 4),
     "outrider:evaluations_unacked": _rule(lambda _clients, second: second // 15 % 3),
     "outrider:evaluations_blocked": _rule(lambda _clients, _second: 0),

@@ -34,6 +34,8 @@ NOT_LIVED: Mapping[str, str] = {
     "nomad_client_allocations_migrating": "a client of ours moves no disks",
     "outrider_job_": "these need faults of jobs that this life lacks; `make dashboards-grafana` has a recording of some",
     "outrider-job: Alerts": "the job that is asked about may have no alert",
+    ": Critical alerts: ": "nothing may page in this life; `test_first_screens.py` has every page",
+    "9 * group by (alertname)": "these bars need a page, too",
     "outrider_jobs_skipped": "no job is past a limit",
     "outrider_exporter_source_denied": "the cluster has no ACLs",
     "outrider_credential_expiration_seconds": "the exporter has no token or client certificate",

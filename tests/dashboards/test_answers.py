@@ -8,13 +8,16 @@ import yaml
 from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
+from dashboards.fleet import FLEET
 from dashboards.job import JOB
 from dashboards.jobs import JOBS
 from dashboards.panel import VARIABLES
+from dashboards.raft_quorum import RAFT_QUORUM
 from dashboards.render import render
 from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
-from dashboards.selecting import FIRING, WHERE, counted
+from dashboards.selecting import FIRING, WHERE
+from dashboards.state import alert_count
 from tests.tools import find_or_explain
 
 pytestmark = pytest.mark.slow
@@ -63,9 +66,10 @@ def series(name, values, labels=PLACE):
 
 
 def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
-    """By the minute since the last time, not the sum of all minutes of the day; a day stands for all that is longer."""
+    """By the minute since the last time; a day stands for all that is longer. The start of Prometheus is no election."""
     [expr] = exprs(CLUSTER_OVERVIEW, "Leader uptime")
     led = [
+        series("outrider:servers_expected", "3x3600"),
         series("outrider:leader", "1x40 stale _x39 1x3500", f'{PLACE}, instance="a"'),
         series("outrider:leader", "_x41 1x39 stale", f'{PLACE}, instance="b"'),
     ]
@@ -75,7 +79,7 @@ def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
         expr,
         led,
         {
-            "30m": [(a, 1800)],
+            "30m": [(a, -1)],
             "41m": [(b, 0)],
             "41m40s": [(b, 0)],
             "60m": [(b, 1140)],
@@ -87,6 +91,7 @@ def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
     )
     [mapping] = panel(CLUSTER_OVERVIEW, "Leader uptime")["fieldConfig"]["defaults"]["mappings"]
     assert "over a day" == mapping["options"]["86400"]["text"]
+    assert "election not seen" == mapping["options"]["-1"]["text"]
 
 
 def test_no_elections_are_told_only_where_somebody_counts(answers):
@@ -100,7 +105,7 @@ def test_no_elections_are_told_only_where_somebody_counts(answers):
 
     defaults = panel(CLUSTER_OVERVIEW, "Recent elections")["fieldConfig"]["defaults"]
     assert "no data" == defaults["noValue"]
-    assert ["orange", "green", "red"] == [step["color"] for step in defaults["thresholds"]["steps"]]
+    assert ["gray", "blue", "red"] == [step["color"] for step in defaults["thresholds"]["steps"]]
 
 
 OF = f'{PLACE}, namespace="namespace", exported_job="job", task_group="web"'
@@ -285,4 +290,121 @@ def test_an_alert_counts_once_whoever_sends_it(answers):
     for name in ("serve-1", "serve-2"):
         given += [series("outrider_alert_firing", "1x5", f'{page}, instance="{name}", {alert}') for alert in of_serve]
 
-    answers(counted(FIRING, WHERE), given, {"1m": [("{}", 4)]})
+    answers(alert_count(FIRING, WHERE), given, {"1m": [("{}", 4)]})
+
+
+def test_the_heartbeat_ttl_of_a_small_cluster_is_nomads_minimum(answers):
+    """A client of a real Nomad with two clients reported a `heartbeat_ttl` of 17.2 s."""
+    shortest, longest = exprs(SCHEDULER_HEARTBEATS, "Heartbeat TTL")
+    heard = [series("outrider:heartbeats_active", "2 2 5000")]
+
+    answers(shortest, heard, {"1m": [(f"{{{PLACE}}}", 10)]})
+    answers(longest, heard, {"1m": [(f"{{{PLACE}}}", 20)], "2m": [(f"{{{PLACE}}}", 200)]})
+
+
+def test_a_server_without_a_vote_is_no_failure_to_spare(answers):
+    """Three servers answer scrapes. Autopilot doubts one for a moment, and later for good; then two die."""
+    [expr] = exprs(CLUSTER_OVERVIEW, "Failures tolerated")
+    told = [
+        series("outrider:servers_up", "3x23 1"),
+        series("outrider:servers_quorum", "2x24"),
+        series("outrider:failure_tolerance", "1x5 0 1x3 0x12 1"),
+    ]
+
+    expected = {"1m": 1, "3m": 0, "4m": -1}
+    answers(expr, told, {at: [(f"{{{PLACE}}}", value)] for at, value in expected.items()}, interval="10s")
+
+
+def test_a_leader_that_only_its_followers_show_is_not_called_missing(answers):
+    """At 60 s scrapes, its own counters have a rate a minute later."""
+    [expr] = exprs(CLUSTER_OVERVIEW, "Leader")
+    told = [series("outrider:servers_expected", "3 3"), series("outrider:leader_signals", "0 1")]
+
+    answers(
+        expr,
+        told,
+        {"0m": [(f'{{{PLACE}, instance="no leader"}}', -1)], "1m": [(f'{{{PLACE}, instance="not known yet"}}', -2)]},
+    )
+
+
+@pytest.mark.parametrize(("silent", "heard", "alive"), [("1 1", "3 3", 2), ("_ _", "1 1", 1), ("_ _", "_ _", 3)])
+def test_a_client_is_alive_if_it_answers_and_sends_heartbeats(answers, silent, heard, alive):
+    """`outrider:clients_down` leaves out a dead client that was drained, and knows nothing of heartbeats."""
+    told = [
+        series("outrider:clients_targeted", "3 3"),
+        series("outrider:clients_down", "0 0"),
+        series("outrider:client_silent", silent, f'{PLACE}, instance="c"'),
+        series("outrider:heartbeats_active", heard),
+    ]
+    text = f'{{part="{alive}", whole="3", text="{alive} of 3"}}'
+
+    answers(
+        f"sum by (part, whole, text) ({exprs(CLIENTS_WORK, 'Clients alive')[0]})",
+        told,
+        {"1m": [(text, int(alive < 3))]},
+    )
+
+
+LEADS = f'{PLACE}, role="server", instance="a"'
+LEADER = series("outrider:leader", "1 1", f'{PLACE}, instance="a"')
+
+
+def test_a_job_that_was_placed_is_not_blocked_any_more(answers):
+    """A real Nomad kept exporting zeros for 22 jobs. A job that lacks only a client has zeros too, and is queued."""
+    jobs = {"placed": (0, 0), "constrained": (0, 1), "large": (512, 1)}
+    told = [
+        series(f"nomad_nomad_{name}", f"{value} {value}", f'{LEADS}, namespace="n", exported_job="{job}"')
+        for job, values in jobs.items()
+        for name, value in zip(("blocked_evals_job_memory", "job_summary_queued"), values, strict=True)
+    ]
+    rows = [(f'{{namespace="n", exported_job="{job}"}}', jobs[job][0]) for job in ("constrained", "large")]
+
+    answers(exprs(SCHEDULER_HEARTBEATS, "Blocked jobs")[1], [LEADER, *told], {"1m": rows})
+    assert "mbytes" == panel(SCHEDULER_HEARTBEATS, "Blocked jobs")["fieldConfig"]["defaults"]["unit"]
+
+
+def test_an_evaluation_takes_at_least_its_processing_time(answers):
+    """The values are those of a real Nomad, for an evaluation that had been blocked."""
+    labels = f'{LEADS}, eval_type="service"'
+    told = [
+        series(f"nomad_nomad_broker_{name}_time_{part}", f"_ {value}", labels)
+        for name, total in {"wait": 0.25, "process": 39.5, "response": 0.625}.items()
+        for part, value in {"sum": total, "count": 1}.items()
+    ]
+
+    answers(
+        exprs(SCHEDULER_HEARTBEATS, "Evaluation latency by type")[2], told, {"1m": [('{eval_type="service"}', 39.75)]}
+    )
+
+
+def test_followers_and_clients_have_names_or_short_ids(answers):
+    known, unknown = "46f2f7f0-154c-9629-4828-a6910e7acf9d", "084107e7-c3e0-3901-c95a-f7b5668c8f9c"
+    told = [
+        LEADER,
+        series("outrider_autopilot_member", "1 1", f'{PLACE}, peer_id="{known}", member="b.example.com.global"'),
+        series("nomad_client_allocations_running", "1 1", f'{PLACE}, role="client", instance="c", node_id="{known}"'),
+    ]
+    for uuid in (known, unknown):
+        told.append(series("nomad_raft_replication_heartbeat_sum", "_ 2", f'{LEADS}, peer_id="{uuid}"'))
+        told.append(series("nomad_raft_replication_heartbeat_count", "_ 1", f'{LEADS}, peer_id="{uuid}"'))
+        told.append(series("nomad_nomad_plan_node_rejected", "2 2", f'{LEADS}, node_id="{uuid}"'))
+    short = ('{name="ID 084107e7"}', 2)
+
+    answers(
+        exprs(RAFT_QUORUM, "Heartbeat latency by follower")[0], told, {"1m": [('{name="b.example.com"}', 2), short]}
+    )
+    answers(exprs(SCHEDULER_HEARTBEATS, "Plan rejections by client")[0], told, {"1m": [('{name="c"}', 2), short]})
+
+
+def test_each_version_is_counted_once_and_gos_only_without_serve(answers):
+    [expr] = exprs(FLEET, "Server versions by region")
+    of_go = [series("go_info", "1 1", f'{LEADS}, version="go1.26.1"')]
+    of_serve = [
+        series("outrider_server_info", "1 1", f'{PLACE}, instance="{process}", server="{server}", version="{version}"')
+        for process in ("serve-1", "serve-2")
+        for server, version in {"a": "1.11.3", "b": "1.11.3", "c": "1.10.0"}.items()
+    ]
+
+    rows = [(f'{{{PLACE}, version="1.11.3"}}', 2), (f'{{{PLACE}, version="1.10.0"}}', 1)]
+    answers(expr, [*of_go, *of_serve], {"1m": rows})
+    answers(expr, of_go, {"1m": [(f'{{{PLACE}, version="built with go1.26.1"}}', 1)]})

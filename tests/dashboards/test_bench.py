@@ -26,7 +26,7 @@ def test_a_family_of_the_history_has_the_labels_that_the_catalogue_says(name):
         assert {frozenset(metric.labels)} == labels
     elif name == "ALERTS":
         assert all({"alertname", "alertstate", "severity", "cluster", "region"} <= each for each in labels)
-    elif "namespace" in metric.labels:
+    elif {"namespace"} < set(metric.labels):
         # A job's name is in `exported_job`; labels that few jobs have are left out.
         named = {*TARGET, "exported_job", "namespace"}
         assert all(named <= each <= {*metric.labels, *named} for each in labels)

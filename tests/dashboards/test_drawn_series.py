@@ -327,7 +327,7 @@ def test_a_follower_has_one_line_whoever_leads(asking):
 
     [(labels, values)] = asking(3)(panel, panel.series[0])
 
-    assert {"peer_id": "third"} == labels
+    assert {"name": "ID third"} == labels
     assert {2, 4} == {round(value, 6) for value in values}
 
 

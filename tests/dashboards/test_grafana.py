@@ -145,11 +145,11 @@ def test_each_job_has_one_row_with_its_runs_and_its_zeros(shown):
     rows = table(shown, Opened(JOBS, HEALTHY), "Jobs", "job", "missing", "running", "wanted", "restarts")
 
     assert ["2024", "api", "checkout", "export", "logs", "report", "search", "web"] == [row[0] for row in rows]
-    assert ("api", "0 green", "2", "2", "0 green") in rows
-    assert ("export", "0 green", "2", "2", "0 green") in rows
+    assert ("api", "0", "2", "2", "0") in rows
+    assert ("export", "0", "2", "2", "0") in rows
 
 
-@pytest.mark.parametrize(("cluster", "restarts"), [(CLUSTER, "1 orange"), (WITHOUT_EXPORTER, "- blue")])
+@pytest.mark.parametrize(("cluster", "restarts"), [(CLUSTER, "1 orange"), (WITHOUT_EXPORTER, "- gray")])
 def test_the_tasks_of_a_named_job_are_found_through_the_exporter(shown, cluster, restarts):
     """Without it the job still has one row, which does not claim 0 restarts."""
     rows = table(shown, Opened(JOBS, BROKEN, cluster=cluster), "Jobs", "job", "restarts")
@@ -172,9 +172,12 @@ def test_a_job_with_too_few_allocations_is_missing_some(shown):
         (Opened(JOB, BROKEN, "search"), "Running allocations", ("2 of 3", "red")),
         (Opened(JOB, BROKEN, "billing"), "Running allocations", ("0 of 1", "red")),
         (Opened(JOB, BROKEN, "import"), "Running allocations", ("0 of 0", "blue")),
-        (Opened(JOB, BROKEN, "gone"), "Running allocations", ("no such job", "orange")),
+        (Opened(JOB, BROKEN, "gone"), "Running allocations", ("no such job", "gray")),
         (Opened("outrider-cluster", HEALTHY), "Servers alive", ("3 of 3", "green")),
         (Opened("outrider-cluster", OUTAGE), "Servers alive", ("1 of 3", "red")),
+        (Opened("outrider-cluster", OUTAGE), "Failures tolerated", ("quorum lost", "red")),
+        (Opened(JOB, BROKEN, "checkout"), "Critical alerts", ("NomadJobDown", "red")),
+        (Opened(JOB, BROKEN), "Critical alerts", ("none", "green")),
         (Opened("outrider-clients", HEALTHY), "Clients alive", ("2 of 2", "green")),
         (Opened("outrider-clients", OUTAGE), "Clients alive", ("1 of 2", "orange")),
     ],
@@ -189,11 +192,11 @@ def test_too_few_are_not_shown_in_a_calm_color(shown, opened, title, expected):
 @pytest.mark.parametrize(
     ("opened", "expected"),
     [
-        (Opened(JOB, HEALTHY), {"running green"}),
-        (Opened(JOB, BROKEN, "api"), {"running green"}),
+        (Opened(JOB, HEALTHY), {"running"}),
+        (Opened(JOB, BROKEN, "api"), {"running"}),
         (Opened(JOB, BROKEN, "checkout"), {"complete blue", "restarting orange"}),
         (Opened(JOB, BROKEN, "import"), {"failed red"}),
-        (Opened(JOB, OUTAGE), {"client down red", "running green"}),
+        (Opened(JOB, OUTAGE), {"client down red", "running"}),
     ],
 )
 def test_allocations_have_a_status(shown, opened, expected):

@@ -129,7 +129,7 @@ BROKEN = {
     "no word for nothing": (of_fields(noValue=""), "set noValue"),
     "names without one for none": (
         lambda document: panel(document, "stat")["targets"][0].update(expr='outrider:leader{cluster="$cluster"} == 1'),
-        "Leader: it shows names, and an empty box",
+        "Critical alerts: it shows names, and an empty box",
     ),
     "a time line of states by thresholds": (
         lambda document: panel(document, "state-timeline")["fieldConfig"]["defaults"].update(

@@ -266,7 +266,7 @@ def test_an_alert_in_a_table_leads_to_its_runbook():
             for panel in panels(json.loads(text))
             for override in panel["fieldConfig"]["overrides"]
             for item in override["properties"]
-            if item["id"] == "links"
+            if item["id"] == "links" and panel["type"] == "table"
         ]
 
     assert {"https://runbooks.example/outrider/${__value.raw}.md"} == set(runbook_links(SHIPPED))
@@ -338,5 +338,6 @@ def test_variables_start_on_our_data_source_and_survive_a_refresh(document):
 def test_a_negative_number_of_tolerated_failures_reads_quorum_lost():
     panels = [json.dumps(panel) for each in DOCUMENTS.values() for panel in each["panels"]]
     margins = [each for each in panels if '"expr": "' in each and "clamp_min(outrider:servers_up" in each]
+    margins = [each for each in margins if '"title": "Regions at risk"' not in each]  # It counts regions.
 
     assert [True] * 3 == ['"text": "quorum lost"' in each for each in margins]

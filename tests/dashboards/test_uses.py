@@ -5,6 +5,7 @@ import pytest
 from alert_rules.alerts import BY_NAME
 from alert_rules.runbooks import runbooks
 from dashboards.render import DASHBOARDS
+from dashboards.shared import CRITICAL_ALERTS
 
 TITLES = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
 NAMED = {(each.dashboard, each.title) for spec in BY_NAME.values() for each in spec.all_panels}
@@ -31,5 +32,6 @@ def test_a_runbook_lists_the_panels_of_its_alert(spec):
 
 
 def test_every_panel_is_of_use():
-    """A runbook names it."""
-    assert [] == sorted(f"{view.title}: {title}" for view, title in TITLES - NAMED)
+    """A runbook names it, or it is the panel with which every dashboard begins."""
+    assert {CRITICAL_ALERTS} == {board.panels[0].title for board in DASHBOARDS}
+    assert [] == sorted(f"{view.title}: {title}" for view, title in TITLES - NAMED if title != CRITICAL_ALERTS)

@@ -17,7 +17,7 @@ globalThis.window = {};
 globalThis.navigator ??= { languages: ["en-US"] };
 
 const theme = grafana.createTheme();
-const COLORS = new Map(["green", "orange", "red", "blue"].map((name) => [theme.visualization.getColorByName(name), name]));
+const COLORS = new Map(["green", "orange", "red", "blue", "gray"].map((name) => [theme.visualization.getColorByName(name), name]));
 const TRANSFORMERS = [...new Map(Object.values(grafana.standardTransformers).map((each) => [each.id, each])).values()];
 const PROPERTIES = ["color", "decimals", "links", "mappings", "max", "min", "noValue", "thresholds", "unit"];
 
