@@ -26,7 +26,7 @@ from tests.integration.notification_fakes import fakes
 PICTURES = ROOT / "docs/pictures"
 PHASE_SECONDS = 100.0
 """Longer than Nomad exports a series that has ended, and than the slow rules take."""
-PAGES = (("outrider-jobs", "jobs broken", 760, False), ("outrider-review", "quorum lost", 800, True))
+PAGES = (("outrider-jobs", "jobs broken", 880, False), ("outrider-review", "quorum lost", 920, True))
 """Dashboard, moment, height in pixels, and whether it is dark."""
 WIDTH, MAIL_WIDTH = 1_200, 820
 
@@ -154,7 +154,7 @@ def main(nomad):
         prometheus = f"http://127.0.0.1:{cluster.settings.prometheus_port}"
         recording.write(Prometheus(prometheus, timeout_seconds=60), start, moments)
         print("received:", *(each["Subject"] for each in received.messages), sep="\n  ")
-        mail = next(each for each in received.messages if "checkout is down" in each.get_body(("plain",)).get_content())
+        mail = next(each for each in received.messages if "checkout is down" in each["Subject"])
         with serving(read_folder(ROOT / "compose/generated/dashboards"), prometheus, "now-1h") as url:
             asyncio.run(_take_pictures(url, start, moments, _as_page(mail)))
 
