@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.inspection.report import Report, Reports
+from compose.inspection.report import Report, ReportedIncident, Reports
 from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
+from telemetry.cluster.leadership import LeaderChange
 from telemetry.history.availability import SERVING_TYPES
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
@@ -54,6 +55,11 @@ def _heading(report: Report) -> tuple[str, str]:
     return f"Report for {report.cluster}/{report.region}{filters}", period
 
 
+def _jobs_of(incident: ReportedIncident) -> str:
+    marks = {(each.namespace, each.job): f" ({each.ending})" for each in incident.unrecovered_jobs}
+    return listed(f"{namespace}/{job}{marks.get((namespace, job), '')}" for namespace, job in incident.jobs) or "-"
+
+
 def tables_of(report: Report) -> Iterator[ReportTable]:
     """Yield the tables that every format but JSON and CSV shows."""
     yield ReportTable(
@@ -64,7 +70,7 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
                 date_of(each.opened_at),
                 short_duration(each.duration_seconds) + ("" if each.ended_at else ", open"),
                 each.title,
-                listed(map("/".join, each.jobs)) or "-",
+                _jobs_of(each),
                 each.cause or "-",
             )
             for each in report.incidents
@@ -118,6 +124,16 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         ("Alert", "Times", "Firing"),
         [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
     )
+    if report.leader_changes is not None:
+        yield _leader_table(report.leader_changes)
+
+
+def _leader_table(changes: list[LeaderChange]) -> ReportTable:
+    rows: list[tuple[str, ...]] = []
+    for change in changes:
+        leaderless = short_duration(change.leaderless_seconds) if change.leaderless_seconds else "-"
+        rows.append((date_of(change.at), change.leader, change.previous, leaderless))
+    return ReportTable("Changes of leader", ("Time", "Leader", "Previous", "Without a leader"), rows)
 
 
 def as_text(reports: Reports, width: int | None = None) -> str:
