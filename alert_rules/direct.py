@@ -16,6 +16,8 @@ from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue.verdicts import ALERT_OVERRULED
 from telemetry.scrape.duration import format_duration
 
+WHY_OVERRULED = "The last line keeps the rule silent while `outrider serve` runs, and can report this fault itself."
+
 _RESTART_SECONDS = 60.0
 """How long the fall-back of a warning waits for `serve` to restart. A page does not wait: `serve` may die in the outage."""
 
@@ -35,7 +37,7 @@ def rule_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> Ale
         rule,
         expr=expr,
         condition=f"{rule.expr} or on ({', '.join(subject_of(alert))}) ({expr})",
-        why=fallback.why,
+        why=f"{fallback.why} {WHY_OVERRULED}",
         onset=rule.onset if settings.needs_verdicts else fallback.onset,
         fallback_hold_seconds=fallback.for_seconds(hold_seconds, context),
         fallback_keep_seconds=fallback.keep_firing_seconds(context),

@@ -12,6 +12,7 @@ from alert_rules.alerts import BY_NAME, clients, quorum, raft, scheduler, starti
 from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Times, Windows
+from alert_rules.direct import WHY_OVERRULED
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, RecordingRule
@@ -138,6 +139,7 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
         expr=expr,
         condition="",
         parts=tuple(part for part in parts if part.expr),
+        why=rule.why.removesuffix(WHY_OVERRULED).strip(),
         description=description,
         hold_seconds=budget.rounded(rule.fallback_hold_seconds if rule.is_judged else rule.hold_seconds),
         keep_firing_seconds=budget.rounded(rule.fallback_keep_seconds if rule.is_judged else rule.keep_firing_seconds),

@@ -7,7 +7,8 @@ from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, Special, decided
-from alert_rules.recording.phrases import OF_THE_LEADER, UNLESS_OUT_OF_SERVICE
+from alert_rules.recording.clients import UNLESS_DRAINED
+from alert_rules.recording.phrases import OF_THE_LEADER
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.alerting import alerts
@@ -96,7 +97,7 @@ CLIENT_DOWN = decided(
     fallback=Fallback(
         expr=f"""
         max by (cluster, region, instance, datacenter) (up{{role="client"}} == 0 unless up{{role="server"}})
-        {UNLESS_OUT_OF_SERVICE}
+        {UNLESS_DRAINED}
         """,
         why="A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a"
         " server is reported as a server.",

@@ -100,9 +100,10 @@ NO_LEADER = decided(
     group=Group.QUORUM,
     special=Special(waits_for_other_groups=False, with_one_server=_ONLY_SERVER_LEADERLESS),
     fallback=Fallback(
-        expr="outrider:leader_signals == 0",
+        expr="outrider:leader_signals == 0 and outrider:servers_blind < outrider:servers_expected",
         why="No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,"
-        " NomadQuorumLost fires first and inhibits this alert.",
+        " NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing"
+        " reports that.",
         onset=budget.FROZEN,
         wait=lambda context: budget.rounded(context.numbers["patience"]) + _restart_seconds(context),
         scrapes=1.5,

@@ -197,7 +197,7 @@ BLOCKED = AlertSpec(
     expr="""
     outrider:evaluations_blocked > 0
     and on (cluster, region) (
-      outrider:job_waiting offset $hold
+      outrider:job_waiting and outrider:job_waiting offset $hold
       and count_over_time(outrider:job_waiting[$hold:$scrape]) * $scrape_seconds > 0.9 * $hold_seconds
     )
     """,

@@ -240,6 +240,13 @@ CLIENT_SILENT = _recorded(
     labels=_INSTANCE,
     present=Presence.AFTER_FIRST_EVENT,
 )
+CLIENT_STOPPED_DRAINED = _recorded(
+    "outrider:client_stopped_drained",
+    "For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0.",
+    unit=Unit.BOOLEAN,
+    labels=_INSTANCE,
+    present=Presence.AFTER_FIRST_EVENT,
+)
 CLIENTS_GONE = _recorded(
     "outrider:clients_gone",
     "Times that a client's scrapes began to fail within `windows.events`, plus the clients that stayed down or were"

@@ -3,8 +3,13 @@
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
-from alert_rules.recording.phrases import OF_THE_LEADER, UNLESS_OUT_OF_SERVICE, counted
+from alert_rules.recording.phrases import OF_THE_LEADER, counted
 
+UNLESS_DRAINED = "unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1"
+"""Excludes the clients that were ineligible when they last stopped, because no work is lost."""
+
+_STOPPED = 'resets(up{role="client"}[$range]) > 0'
+_INELIGIBLE = 'nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}'
 _TIMERS = f"max by (cluster, region) (nomad_nomad_heartbeat_active {OF_THE_LEADER})"
 
 RULES = [
@@ -14,6 +19,17 @@ RULES = [
         'group by (cluster, region, instance) (up{role="client"} == 0)',
     ),
     Recorded(
+        recorded.CLIENT_STOPPED_DRAINED,
+        Group.CLIENTS,
+        f"""
+        group by (cluster, region, instance) (
+          {_STOPPED} and on (cluster, region, instance) last_over_time({_INELIGIBLE}[$range])
+        )
+        or 0 * group by (cluster, region, instance) ({_STOPPED})
+        """,
+        why="It has so few samples that other rules can look a week back for the last one.",
+    ),
+    Recorded(
         recorded.CLIENTS_TARGETED,
         Group.CLIENTS,
         'count by (cluster, region) (up{role="client"}) or 0 * outrider:servers_expected',
@@ -21,7 +37,7 @@ RULES = [
     Recorded(
         recorded.CLIENTS_DOWN,
         Group.CLIENTS,
-        f'count by (cluster, region) (up{{role="client"}} == 0 {UNLESS_OUT_OF_SERVICE}) or 0 * outrider:servers_expected',
+        f'count by (cluster, region) (up{{role="client"}} == 0 {UNLESS_DRAINED}) or 0 * outrider:servers_expected',
     ),
     Recorded(
         recorded.CLIENTS_GONE,

@@ -3,10 +3,6 @@
 OF_THE_LEADER = "and on (cluster, region, instance) outrider:leader"
 """Keeps only the leader's series. A former leader goes on exporting its gauges for a minute."""
 
-UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
-      last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$recent])"""
-"""Excludes clients that were ineligible when they stopped. They were drained, so no work is lost."""
-
 SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
 
 ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'

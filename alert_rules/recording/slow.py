@@ -135,7 +135,7 @@ _CERTIFICATES: list[Recorded] = [
         )
         """,
         "`serve` reads it from the servers. For a client, it is what was left after the last renewal. Before that, it"
-        " is the servers' lifetime, or counts as long if more than that was left within a day.",
+        " is the servers' lifetime, or, if more than that was left within a day, 35 days more, which counts as long.",
     ),
 ]
 

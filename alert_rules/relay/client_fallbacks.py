@@ -5,8 +5,8 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
-from alert_rules.recording.phrases import UNLESS_OUT_OF_SERVICE, events
-from alert_rules.relay.evidence import current, greater
+from alert_rules.recording.phrases import events
+from alert_rules.relay.evidence import UNLESS_OUT_OF_SERVICE, current, greater
 from alert_rules.relay.fallback import RecordedFallback, Yield
 from telemetry.alerting import alerts
 from telemetry.nomad.source import LIST_SECONDS

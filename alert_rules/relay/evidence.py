@@ -20,6 +20,10 @@ def nested(expr: str, spaces: int) -> str:
 OF_THE_LEADER = f"and on (cluster, region, instance) {current('outrider:leader')}"
 """Keeps only the current leader's series."""
 
+UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
+      last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$recent])"""
+"""Excludes clients that were ineligible when they stopped. They were drained, so no work is lost."""
+
 SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
 """Servers with three recent scrapes, failed or not.
 

@@ -7,8 +7,8 @@ across a restart of Prometheus, and take the word of `serve` or of Outrider's ag
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
-from alert_rules.recording.phrases import UNLESS_OUT_OF_SERVICE, events, own
-from alert_rules.relay.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
+from alert_rules.recording.phrases import events, own
+from alert_rules.relay.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, UNLESS_OUT_OF_SERVICE, current, nested
 from alert_rules.relay.voter_steps import VOTER_RULES
 
 _SERVERS: list[Recorded] = [

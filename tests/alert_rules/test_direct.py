@@ -70,9 +70,36 @@ def warning_beside_serve():
         row("serve may be restarting", False, {series: until(85, then=0)}),
         row("serve is gone", 0, {series: until(105)}),
         row("the client may be restarting", False, {client(): since(30, 0, before=1)}),
-        row("the client was drained", False, {drained: until(100)}),
+        row("the client was drained", False, {drained: until(125), client(): since(120, 0, before=1)}),
+        row(
+            "it was drained, came back and died",
+            0,
+            {drained: until(125), client(): lambda ago: int(ago > 120 or 45 < ago < 90)},
+        ),
         seconds=150,
         labels={"instance": "c1", "datacenter": "a"},
+    )
+
+
+def drained_long_ago():
+    drained = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
+    return table(
+        "outrider:clients_down",
+        {client(): since(900, 0, before=1), client("c2"): 1},
+        row("the client died", 1),
+        row("it was drained first", 0, {drained: until(905)}),
+        row("it was drained, and then eligible again", 1, {drained: until(960)}),
+        seconds=1_000,
+    )
+
+
+def without_raft_metrics():
+    return table(
+        "NomadNoLeader",
+        given(leader_signals=0, servers_blind=0),
+        row("one server has just restarted", 0, servers_blind=1),
+        row("a filter drops the metrics of all", False, servers_blind=3),
+        severity="critical",
     )
 
 
@@ -145,7 +172,18 @@ def without_samples():
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize(
-    "cases", [page_beside_serve, warning_beside_serve, zones, many_clients, unwatched, blind, without_samples]
+    "cases",
+    [
+        page_beside_serve,
+        warning_beside_serve,
+        drained_long_ago,
+        without_raft_metrics,
+        zones,
+        many_clients,
+        unwatched,
+        blind,
+        without_samples,
+    ],
 )
 def test_the_direct_rules_pass_the_cases(cases):
     """test_plain_worlds.py has the faults of servers."""

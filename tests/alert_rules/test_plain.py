@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import cache
 
 import pytest
+import yaml
 
 from alert_rules import mixin
 from alert_rules.alerts import BY_NAME, SPECS
@@ -21,6 +22,7 @@ from compose.settings.file import parse_settings
 from dashboards.render import dashboard_files
 from tests.alert_rules.asking import rules_in
 from tests.alert_rules.mutation_graph import name_of
+from tests.tools import ROOT
 
 OF_RELEASED_DASHBOARDS = """
 autopilot_healthy client_silent clients_down clients_gone clients_targeted clients_unheard commit_milliseconds
@@ -141,3 +143,13 @@ def test_the_mixin_has_the_labels_and_thresholds_of_the_settings():
     assert "> 777" in files[RULES_FILE]
     assert [] == re.findall(r"alert: NomadLeaseLost|labels\.(?:cluster|region)|by \(cluster", files[RULES_FILE])
     assert PROMETHEUS_FILE not in files
+
+
+def test_the_manual_shows_what_is_generated():
+    page, readme = ((ROOT / name).read_text(encoding="utf-8") for name in ("docs/start/mixin.md", "README.md"))
+    scrapes, settings = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    [shown] = yaml.safe_load(re.findall(r"```yaml\n(- alert.*?)```", readme, re.DOTALL)[0])
+
+    assert yaml.safe_load(mixin_files(SHIPPED)[PROMETHEUS_FILE]) == yaml.safe_load(scrapes)
+    assert 'count by (env) (up{job="nomad-server"})' in mixin_files(parse_settings(settings).rules)[RULES_FILE]
+    assert shown == {key: " ".join(rules("mixin")["NomadQuorumLost"][key].split()) for key in shown}

@@ -107,9 +107,12 @@ groups:
       __panelId__: '233708'
 
   # No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,
-  # NomadQuorumLost fires first and inhibits this alert.
+  # NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing
+  # reports that.
   - alert: NomadNoLeader
-    expr: outrider:leader_signals == 0
+    expr: |-
+      outrider:leader_signals == 0
+      and outrider:servers_blind < outrider:servers_expected
     for: 1m30s
     keep_firing_for: 1m
     labels:
@@ -141,6 +144,16 @@ groups:
   interval: 15s
   rules:
 
+  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. It has so few samples
+  # that other rules can look a week back for the last one.
+  - record: outrider:client_stopped_drained
+    expr: |-
+      group by (cluster, region, instance) (
+        resets(up{role="client"}[3m]) > 0
+        and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[3m])
+      )
+      or 0 * group by (cluster, region, instance) (resets(up{role="client"}[3m]) > 0)
+
   # Clients that Prometheus scrapes.
   - record: outrider:clients_targeted
     expr: |-
@@ -152,7 +165,7 @@ groups:
     expr: |-
       count by (cluster, region) (
         up{role="client"} == 0
-        unless on (cluster, region, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[5m])
+        unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
       )
       or 0 * outrider:servers_expected
 
@@ -236,7 +249,7 @@ groups:
         up{role="client"} == 0
         unless up{role="server"}
       )
-      unless on (cluster, region, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[5m])
+      unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
     for: 3m
     labels:
       severity: warning
@@ -873,7 +886,8 @@ groups:
     expr: |-
       outrider:evaluations_blocked > 0
       and on (cluster, region) (
-        outrider:job_waiting offset 15m
+        outrider:job_waiting
+        and outrider:job_waiting offset 15m
         and count_over_time(outrider:job_waiting[15m:1m]) * 60 > 0.9 * 900
       )
     keep_firing_for: 4m

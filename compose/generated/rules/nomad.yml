@@ -92,7 +92,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Fewer than a majority of the servers answer Prometheus, and none of these has a leader.
+  # Fewer than a majority of the servers answer Prometheus, and none of these has a leader. The last line keeps the rule
+  # silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadQuorumLost
     expr: |-
       outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
@@ -115,10 +116,12 @@ groups:
       __panelId__: '233708'
 
   # No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,
-  # NomadQuorumLost fires first and inhibits this alert.
+  # NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing
+  # reports that. The last line keeps the rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadNoLeader
     expr: |-
       outrider:leader_signals{cluster="demo"} == 0
+      and outrider:servers_blind{cluster="demo"} < outrider:servers_expected{cluster="demo"}
       unless on (cluster, region) last_over_time(outrider_alert_overruled{cluster="demo", alert="NomadNoLeader"}[10s])
         == 1
     for: 20s
@@ -137,7 +140,8 @@ groups:
       __panelId__: '178990'
 
   # Two leaders at once mean that the servers have split into two clusters. `for` is longer than a former leader can
-  # still look like one.
+  # still look like one. The last line keeps the rule silent while `outrider serve` runs, and can report this fault
+  # itself.
   - alert: NomadTwoLeaders
     expr: |-
       count by (cluster, region) (outrider:leader{cluster="demo"}) > 1
@@ -163,6 +167,16 @@ groups:
   interval: 5s
   rules:
 
+  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. It has so few samples
+  # that other rules can look a week back for the last one.
+  - record: outrider:client_stopped_drained
+    expr: |-
+      group by (cluster, region, instance) (
+        resets(up{cluster="demo", role="client"}[30s]) > 0
+        and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[30s])
+      )
+      or 0 * group by (cluster, region, instance) (resets(up{cluster="demo", role="client"}[30s]) > 0)
+
   # Clients that Prometheus scrapes.
   - record: outrider:clients_targeted
     expr: |-
@@ -174,7 +188,8 @@ groups:
     expr: |-
       count by (cluster, region) (
         up{cluster="demo", role="client"} == 0
-        unless on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
+        unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained{cluster="demo"}[7d])
+          == 1
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -205,7 +220,8 @@ groups:
         and on (cluster, region, instance) outrider:leader{cluster="demo"}
       )
 
-  # No server and no client with this `datacenter` label answers Prometheus. A single agent is not a zone.
+  # No server and no client with this `datacenter` label answers Prometheus. A single agent is not a zone. The last line
+  # keeps the rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadZoneDown
     expr: |-
       max by (cluster, region, datacenter) (up{cluster="demo", role="server", datacenter!=""}) == 0
@@ -231,7 +247,7 @@ groups:
       __panelId__: '829603'
 
   # The clients that do not answer Prometheus reach both a share and a number, so that one client of a small region does
-  # not page.
+  # not page. The last line keeps the rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadManyClientsDown
     expr: |-
       outrider:clients_down{cluster="demo"} >= clamp_min(0.2 * outrider:clients_targeted{cluster="demo"}, 2)
@@ -290,14 +306,15 @@ groups:
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
   # A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a server is
-  # reported as a server.
+  # reported as a server. The last line keeps the rule silent while `outrider serve` runs, and can report this fault
+  # itself.
   - alert: NomadClientDown
     expr: |-
       max by (cluster, region, instance, datacenter) (
         up{cluster="demo", role="client"} == 0
         unless up{cluster="demo", role="server"}
       )
-      unless on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
+      unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained{cluster="demo"}[7d]) == 1
       unless on (cluster, region) max_over_time(outrider_alert_overruled{cluster="demo", alert="NomadClientDown"}[1m])
         == 1
     for: 35s
@@ -314,7 +331,8 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
-  # Nomad has no metric of drains. Outrider's agent counts them, and names no client.
+  # Nomad has no metric of drains. Outrider's agent counts them, and names no client. The last line keeps the rule
+  # silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadDrainStuck
     expr: |-
       label_replace(max_over_time(outrider:nodes_draining{cluster="demo"}[30s]) > 0, "client", "", "", "")
@@ -568,7 +586,8 @@ groups:
       )
 
   # The region tolerates no further failure. Without a leader, the servers that answer count, so the alert goes on
-  # firing when the quorum is lost. One or two servers never tolerate a failure.
+  # firing when the quorum is lost. One or two servers never tolerate a failure. The last line keeps the rule silent
+  # while `outrider serve` runs, and can report this fault itself.
   - alert: NomadQuorumAtRisk
     expr: |-
       (
@@ -594,7 +613,8 @@ groups:
       __panelId__: '829603'
 
   # Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed servers
-  # can form a second cluster if they come back with their old data.
+  # can form a second cluster if they come back with their old data. The last line keeps the rule silent while `outrider
+  # serve` runs, and can report this fault itself.
   - alert: NomadClusterShrunk
     expr: |-
       outrider:voters_healthy{cluster="demo"} - outrider:failure_tolerance{cluster="demo"}
@@ -617,7 +637,8 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # Autopilot reports an unhealthy server. Or all servers answer, but one of them has no vote.
+  # Autopilot reports an unhealthy server. Or all servers answer, but one of them has no vote. The last line keeps the
+  # rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadServerUnhealthy
     expr: |-
       (
@@ -707,7 +728,8 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
-  # A server has not answered Prometheus for longer than a restart.
+  # A server has not answered Prometheus for longer than a restart. The last line keeps the rule silent while `outrider
+  # serve` runs, and can report this fault itself.
   - alert: NomadServerDown
     expr: |-
       max by (cluster, region, instance, datacenter) (up{cluster="demo", role="server"}) == 0
@@ -1266,7 +1288,8 @@ groups:
     expr: |-
       outrider:evaluations_blocked{cluster="demo"} > 0
       and on (cluster, region) (
-        outrider:job_waiting{cluster="demo"} offset 15m
+        outrider:job_waiting{cluster="demo"}
+        and outrider:job_waiting{cluster="demo"} offset 15m
         and count_over_time(outrider:job_waiting{cluster="demo"}[15m:5s]) * 5 > 0.9 * 900
       )
     keep_firing_for: 1m
@@ -1757,7 +1780,8 @@ groups:
       __panelId__: '256574'
 
   # `serve` has answered lately, but does not take this alert over. It keeps restarting, reaches no Alertmanager, or is
-  # older than the rules.
+  # older than the rules. The last line keeps the rule silent while `outrider serve` runs, and can report this fault
+  # itself.
   - alert: OutriderJobsUnwatched
     expr: |-
       max by (cluster, region, instance) (max_over_time(up{cluster="demo", role="exporter"}[1m])) == 1
@@ -1882,7 +1906,8 @@ groups:
       )
       unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
 
-  # Nomad counts the kills itself.
+  # Nomad counts the kills itself. The last line keeps the rule silent while `outrider serve` runs, and can report this
+  # fault itself.
   - alert: NomadJobOutOfMemory
     expr: |-
       outrider:group_oom_kills{cluster="demo"}
@@ -2071,8 +2096,8 @@ groups:
     expr: max by (cluster, region) (outrider_tls_cert_lifetime_seconds{cluster="demo"})
 
   # The lifetime of an agent's certificate, as far as it is known. Recorded once a minute. `serve` reads it from the
-  # servers. For a client, it is what was left after the last renewal. Before that, it is the servers' lifetime, or
-  # counts as long if more than that was left within a day.
+  # servers. For a client, it is what was left after the last renewal. Before that, it is the servers' lifetime, or, if
+  # more than that was left within a day, 35 days more, which counts as long.
   - record: outrider:certificate_lifetime_seconds
     expr: |-
       max by (cluster, region, instance) (

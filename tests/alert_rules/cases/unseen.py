@@ -18,6 +18,7 @@ _LISTED = of("outrider_verdict_client_down", "e", client="c1")
 _READY, _DOWN = of("outrider_verdict_clients", "e"), of("outrider_verdict_clients_down", "e")
 _ELECTED = of("nomad_raft_state_leader", "s2")
 _MISSED, _TIMERS = of("nomad_nomad_heartbeat_invalidate_count"), of("nomad_nomad_heartbeat_active")
+_DRAINED = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
 _STARTING = of("nomad_client_allocations_running", "c1", node_status="initializing")
 
 
@@ -56,6 +57,14 @@ CASES = (
         row("it failed lately", None, {C1: since(50, 0, before=1)}),
         row("it is back", None, {C1: since(5, before=0)}),
         seconds=120,
+    ),
+    *table(
+        "outrider:client_stopped_drained",
+        {C1: since(10, 0, before=1), C2: 1, _DRAINED.replace("c1", "c2"): 0},
+        row("it has just stopped", 0),
+        row("it was ineligible before", 1, {_DRAINED: until(15, 0)}),
+        row("it stopped long ago", None, {C1: since(45, 0, before=1)}),
+        labels={"instance": "c1"},
     ),
     *table(
         "NomadMetricsMissing",
