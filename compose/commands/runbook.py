@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
@@ -61,51 +61,100 @@ def runbook_command(
     If the alert is firing, its cluster, job and instance are filled into the runbook's commands.
     """
     _check_name(alert)
-    chosen = given_labels(labels)
+    chosen = _chosen_labels(alert, labels)
+    url = _prometheus_url(prometheus)
+    place = _checked_place(Place(**where))
+    chosen |= {name: where[name] for name in ("cluster", "region") if where.get(name)}
+    notes: list[str] = []
+    settings = _settings(file, notes)
+
+    runbook = None
+    if not url and not isinstance(settings, Settings):
+        runbook = _standalone_runbook(alert, chosen, settings, place, notes)
+    if runbook is None:
+        full_settings = _of_place(settings, file, place, notes) if isinstance(settings, Settings) else None
+        runbook = _prometheus_runbook(alert, chosen, full_settings, place, url=url, notes=notes)
+    _print(alert, runbook, notes)
+
+
+class _Runbook(NamedTuple):
+    """A page, and the labels of the alerts that fire. The page is about the first of them."""
+
+    page: str
+    found: list[dict[str, str]]
+
+
+def _chosen_labels(alert: str, options: tuple[str, ...]) -> dict[str, str]:
+    chosen = given_labels(options)
     for name in sorted(chosen.keys() - own_labels(alert)):
         fail(
             f"Error: the runbook of {alert} has no label {name!r}; use one of these labels:"
             f" {', '.join(sorted(own_labels(alert)))}"
         )
+    return chosen
+
+
+def _prometheus_url(option: str | None) -> str:
     try:
-        url = watcher(prometheus).url if prometheus else ""
+        return watcher(option).url if option else ""
     except ValueError as error:
         fail(f"Error: --prometheus: {error}; write a URL such as http://10.0.0.1:9090")
-    notes: list[str] = []
-    place = Place(**where)
+
+
+def _checked_place(place: Place) -> Place:
     if place.address:
         with errors_as_sentences(NotLocated):
             checked_url(place.address)
-    chosen |= {name: where[name] for name in ("cluster", "region") if where.get(name)}
-    loaded = _settings(file, notes)
-    short = loaded if isinstance(loaded, ShortSettings) else None
-    if not url and not isinstance(loaded, Settings):
-        local = _ask_local_serve(alert, short, place)
-        if local:
-            notes += map(printable, local.notes)
-        if short or local:
-            found = _matching(local.labels, chosen) if local else []
-            page = _standalone_page(short, alert, (found[0] if found else {}) | chosen, local.place if local else place)
-            _print(alert, page, found, notes)
-            return
-    settings = _of_place(loaded if isinstance(loaded, Settings) else None, file, place, notes)
-    urls = [url] if url else [watcher(each).url for each in settings.description.prometheus_servers] if settings else []
-    url, found = _ask(urls, alert, settings, notes)
+    return place
+
+
+def _standalone_runbook(
+    alert: str, chosen: dict[str, str], short: ShortSettings | None, place: Place, notes: list[str]
+) -> _Runbook | None:
+    """Return the runbook for `serve --notify`; None if neither the settings nor this machine have one."""
+    local = _ask_local_serve(alert, short, place)
+    if local is None and short is None:
+        return None
+    found = []
+    if local:
+        notes += map(printable, local.notes)
+        found = _matching(local.labels, chosen)
+        place = local.place
+    rules = short.rules if short else SHIPPED_DIRECT
+    page = standalone_page(rules, alert, _shown_labels(found, chosen), place if place.address else None)
+    return _Runbook(page, found)
+
+
+def _prometheus_runbook(
+    alert: str, chosen: dict[str, str], settings: Settings | None, place: Place, *, url: str, notes: list[str]
+) -> _Runbook:
+    """Return the runbook for the full installation. *url* replaces the Prometheus servers of the settings."""
+    urls = [url] if url else _prometheus_urls(settings)
+    answering, found = _ask(urls, alert, settings, notes)
     if settings:
         # One Prometheus may also have the alerts of clusters from another settings file.
         found = [each for each in found if each.get("cluster", settings.cluster) in settings.rules.clusters]
     found = _matching(found, chosen)
-    if url and not found:
+    if answering and not found:
         notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
-    page = _page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1]), place)
-    _print(alert, page, found, notes)
+    prometheus = answering or next(iter(urls), "")
+    return _Runbook(_page(settings, alert, _shown_labels(found, chosen), prometheus, place), found)
+
+
+def _prometheus_urls(settings: Settings | None) -> list[str]:
+    return [watcher(server).url for server in settings.description.prometheus_servers] if settings else []
+
+
+def _shown_labels(found: list[dict[str, str]], chosen: dict[str, str]) -> dict[str, str]:
+    return found[0] | chosen if found else chosen
 
 
 def _matching(found: list[dict[str, str]], chosen: Mapping[str, str]) -> list[dict[str, str]]:
     return [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
 
 
-def _print(alert: str, page: str, found: list[dict[str, str]], notes: list[str]) -> None:
+def _print(alert: str, runbook: _Runbook, notes: list[str]) -> None:
+    page, found = runbook
     # Print the summary first, on stdout. The options that select the other alerts follow the runbook, where a pager or
     # `head` hides them.
     if len(found) > 1:
@@ -154,10 +203,6 @@ def _labels_of(alert: OpenAlert) -> dict[str, str]:
         return {"namespace": alert.job[0], "exported_job": alert.job[1]}
     is_about_agent = alert.name in BY_NAME and "agent" in BY_NAME[alert.name].subject
     return {INSTANCE: alert.about} if is_about_agent else {}
-
-
-def _standalone_page(short: ShortSettings | None, alert: str, labels: Mapping[str, str], place: Place) -> str:
-    return standalone_page(short.rules if short else SHIPPED_DIRECT, alert, labels, place if place.address else None)
 
 
 def _check_name(alert: str) -> None:
