@@ -1,4 +1,4 @@
-"""Evaluates the clients' disks and the servers' certificates, for an installation without Prometheus. Pure."""
+"""Evaluates the clients' disks and the agents' certificates, for an installation without Prometheus. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -23,8 +23,8 @@ class DiskUsage(NamedTuple):
     used_percent: float
 
 
-class ServerCertificates(NamedTuple):
-    """A server's certificate, and the seconds that its CA has left. Those are None if the CA cannot be read."""
+class AgentCertificates(NamedTuple):
+    """An agent's certificate, and the seconds that its CA has left. Those are None if the CA cannot be read."""
 
     own: Validity
     authority_seconds: float | None
@@ -59,20 +59,41 @@ def of_disks(
     return results
 
 
-def of_certificates(servers: Mapping[str, ServerCertificates | None], alert_store: AlertStore) -> Results:
-    """Evaluate all *servers* of the region. None stands for a certificate that was not read."""
+def of_certificates(
+    servers: Mapping[str, AgentCertificates | None],
+    clients: Mapping[Subject, ListedClient] | None,
+    of_clients: Mapping[str, AgentCertificates | None],
+    alert_store: AlertStore,
+) -> Results:
+    """Evaluate all agents of the region. None stands for a certificate, or a list of *clients*, that was not read.
+
+    *of_clients* is by node ID. An agent that is both a server and a client counts as a server.
+    """
+    agents = {
+        name: of_clients.get(client.node_id)
+        for (name,), client in (clients or {}).items()
+        if client.is_eligible or client.status not in GONE
+    }
+    agents.update(servers)
     both = (alerts.CERTIFICATE_EXPIRING, alerts.CERTIFICATE_ALMOST_EXPIRED)
-    return {alert: list(_of_certificates(alert, servers, alert_store)) for alert in both}
+    return {
+        alert: list(_of_certificates(alert, agents, alert_store, is_complete=clients is not None)) for alert in both
+    }
 
 
 def _of_certificates(
-    alert: AlertDefinition, servers: Mapping[str, ServerCertificates | None], alert_store: AlertStore
+    alert: AlertDefinition,
+    agents: Mapping[str, AgentCertificates | None],
+    alert_store: AlertStore,
+    *,
+    is_complete: bool,
 ) -> Iterator[Result]:
     left = alert_store.thresholds.number(alert, "left")
     share = alert_store.thresholds.number(alert, "share")
     records = alert_store.open(alert)
-    yield from (Clear(subject, Ending.REMOVED) for subject in records if subject[0] not in servers)
-    for name, found in servers.items():
+    if is_complete:
+        yield from (Clear(subject, Ending.REMOVED) for subject in records if subject[0] not in agents)
+    for name, found in agents.items():
         if found is None:
             continue
         record = records.get((name,))

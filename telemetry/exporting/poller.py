@@ -13,6 +13,7 @@ from telemetry.alerting.records import Ending
 from telemetry.alerting.results import Clear
 from telemetry.exporting.polling.cause_readers import FailureReader, LossReader
 from telemetry.exporting.polling.check_readers import CatalogReader, ConsulChecksReader, NomadChecksReader
+from telemetry.exporting.polling.client_certificates import ClientCertificatesReader
 from telemetry.exporting.polling.client_events import ClientEventsReader
 from telemetry.exporting.polling.conditions import ConditionsReader
 from telemetry.exporting.polling.credentials import CredentialsReader
@@ -124,6 +125,8 @@ class Poller:
             named.append(("prometheus", PrometheusReader(settings.prometheus, reading)))
         if settings.is_standalone:
             named.append(("disks", DisksReader(settings, reading)))
+        if settings.is_standalone and settings.scheme == "https":
+            named.append(("client certificates", ClientCertificatesReader(settings, reading)))
         return named
 
     def stop(self) -> None:

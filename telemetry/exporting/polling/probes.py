@@ -8,7 +8,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import quote
 
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.nomad import bodies
@@ -290,10 +290,14 @@ def answering_server(settings: ExporterSettings, reading: Reading) -> Target | N
 
 
 def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
-    """Return a session with a client. It sends no token, because addresses from Nomad's node list are not trusted."""
+    return NomadApi(client_settings(settings, address))
+
+
+def client_settings(settings: ExporterSettings, address: str) -> ApiSettings:
+    """Return how to ask a client. It gets no token, because addresses from Nomad's node list are not trusted."""
     api = settings.api_of(Target(name=address, address=address), settings.timeout_seconds)
     name = settings.client_tls_name or api.tls_server_name
-    return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))
+    return replace(api, token="", http_auth="", tls_server_name=name)
 
 
 def _answers(api: NomadApi, path: str, accept: Collection[int] = ()) -> bool:

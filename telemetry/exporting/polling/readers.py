@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.forwarding import Forwarding
 from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.state.region_clock import RegionClock
@@ -128,7 +128,7 @@ class ServerReader:
             if view.own is not None:
                 self._reading.journal.led(self._name, view.own.term, leads=view.leads)
             if self._settings.scheme == "https" and now >= self._certificate_due:
-                expiry = self._expiry()
+                expiry = expiry_of(self._api.settings, clock)
                 region_state.certified(self._name, expiry)
                 self._certificate_due = now + CERTIFICATE_SECONDS if expiry is not None else 0.0
         interval = self._settings.poll_seconds
@@ -147,19 +147,6 @@ class ServerReader:
         return ServerView(
             None if isinstance(leader, Exception) else leader, None if isinstance(own, Exception) else own
         ), True
-
-    def _expiry(self) -> Expiry | None:
-        """Return the expiry of the server's certificate, even if it has passed, or None if there is no certificate."""
-        api, clock = self._api.settings, self._reading.clock
-        try:
-            certificate = shown_by(api)
-        except CertificateError:
-            # The poll already reports an unreachable server.
-            return None
-        authority = authority_of(certificate, api)
-        ahead = clock.monotonic() - clock.wall()
-        signed_until = None if authority is None else authority.expires_at + ahead
-        return Expiry(certificate.expires_at + ahead, signed_until, certificate.lifetime)
 
     def _read(self, source: Source, understand: Callable[[Any], T], *, stale: bool = False) -> T | Trouble:
         def ask() -> T:
@@ -309,3 +296,16 @@ def _evaluations_counted(api: NomadApi) -> dict[str, int] | None:
                 raise
             return None
     return counts
+
+
+def expiry_of(api: ApiSettings, clock: Clock) -> Expiry | None:
+    """Return the expiry of an agent's certificate, even if it has passed, or None if there is no certificate."""
+    try:
+        certificate = shown_by(api)
+    except CertificateError:
+        # Other alerts report an unreachable agent.
+        return None
+    authority = authority_of(certificate, api)
+    ahead = clock.monotonic() - clock.wall()
+    signed_until = None if authority is None else authority.expires_at + ahead
+    return Expiry(certificate.expires_at + ahead, signed_until, certificate.lifetime)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.records import Subject
-from telemetry.alerting.results import Result
+from telemetry.alerting.results import Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import conditions as condition_series
@@ -120,6 +120,8 @@ class RegionState:
         self._denied: dict[Source, bool] = {}
         """Whether each source was refused when it was last read or refused."""
         self._shown: dict[str, tuple[list[Sampled], float]] = {}
+        self.client_expiries: dict[str, Expiry] = {}
+        """By node ID. One reader replaces the whole value."""
         self._reported = {each.alert: (list[Result](), -math.inf) for each in FIGURES}
         self._scraped_at = deque([-math.inf, -math.inf], maxlen=2)
         self._keyrings: dict[str, tuple[bool, float]] = {}
@@ -335,12 +337,17 @@ class RegionState:
             alert_store.evaluate(conditions.of_clients(nodes, self.left_on_drains, alert_store), wall)
             alert_store.evaluate(conditions.of_storage(plugins, volumes, alert_store), wall)
             if settings.is_standalone:
-                certificates = {name: _certificates(server.expiry, now) for name, server in self._servers.items()}
-                alert_store.evaluate(standalone.of_certificates(certificates, alert_store), wall)
+                alert_store.evaluate(self._of_certificates(nodes, now), wall)
             elif left_over := standalone.left_to_prometheus(alert_store):
                 alert_store.evaluate(left_over, wall)
             self._verdicts.update(nodes, wall, settings.linger_seconds)
             self.cluster_evaluated_at = now
+
+    def _of_certificates(self, nodes: NodeCounts | None, now: float) -> Results:
+        servers = {name: _certificates(server.expiry, now) for name, server in self._servers.items()}
+        clients = None if nodes is None else self._client_evaluator.by_subject(nodes)
+        of_clients = {node_id: _certificates(expiry, now) for node_id, expiry in self.client_expiries.items()}
+        return standalone.of_certificates(servers, clients, of_clients, self.alert_store)
 
     def evaluate_visibility(self, wall: float) -> None:
         """Evaluate the warnings about what this process cannot see."""
@@ -511,11 +518,11 @@ class RegionState:
             yield Sampled(outrider.TASK_FAILURES_TOTAL, float(count), (task,))
 
 
-def _certificates(expiry: Expiry | None, now: float) -> standalone.ServerCertificates | None:
+def _certificates(expiry: Expiry | None, now: float) -> standalone.AgentCertificates | None:
     if expiry is None:
         return None
     authority_seconds = None if expiry.authority is None else expiry.authority - now
-    return standalone.ServerCertificates(Validity(expiry.certificate - now, expiry.lifetime), authority_seconds)
+    return standalone.AgentCertificates(Validity(expiry.certificate - now, expiry.lifetime), authority_seconds)
 
 
 def _speaker(seen: _Reading, views: dict[str, ServerView]) -> str:

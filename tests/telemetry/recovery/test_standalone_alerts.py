@@ -6,6 +6,7 @@ from alert_rules.alerts import BY_NAME as SPECS
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.exporting.polling.disks import _ClientDisks, _MountedDisk
+from telemetry.exporting.state.series import Expiry
 from tests.telemetry.recovery.cases import named
 from tests.telemetry.recovery.incident import Incident
 from tests.telemetry.recovery.region import DAY
@@ -78,3 +79,21 @@ def test_images_are_left_out_and_each_device_counts_once():
     assert [("The disk of the allocations", 97.0)] == _ClientDisks(
         None, _MountedDisk(Size=5, UsedPercent=97.0)
     ).usages()
+
+
+def test_the_certificate_of_a_client_warns_until_it_is_seen_renewed():
+    labels = {"alert": "NomadCertificateExpiring", "agent": "web"}
+    with living("client certificate", Delivery.NOTIFY) as world:
+        client = world.region.join("web", "web")
+        ends_at = world.region.monotonic() + 5 * DAY
+
+        def run(seconds, expiry):
+            for _ in range(seconds // 10):
+                for process in (each for each in (world.first, world.second) if each.region_state):
+                    process.region_state.client_expiries = {client.id: expiry} if expiry else {}
+                world.run(10)
+            return [record.ending for record in world.records(labels)]
+
+        assert [None] == run(300, Expiry(ends_at))
+        assert [None] == run(100, None)
+        assert [Ending.RECOVERED] == run(60, Expiry(ends_at + 90 * DAY))
