@@ -200,7 +200,8 @@ def _ask_local_serve(alert: str, short: ShortSettings | None, place: Place) -> _
 
 def _labels_of(alert: OpenAlert) -> dict[str, str]:
     if alert.job:
-        return {"namespace": alert.job[0], "exported_job": alert.job[1]}
+        of_group = {"task_group": alert.group} if alert.group else {}
+        return {"namespace": alert.job[0], "exported_job": alert.job[1], **of_group}
     is_about_agent = alert.name in BY_NAME and "agent" in BY_NAME[alert.name].subject
     return {INSTANCE: alert.about} if is_about_agent else {}
 

@@ -81,7 +81,7 @@ def test_the_command_takes_the_thresholds_of_a_short_file(tmp_path, monkeypatch)
 
 def test_the_command_fills_in_the_open_alert_of_the_local_serve(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    alert = OpenAlert(name="NomadJobDown", since=1.0, effect="shop is down", job=("prod", "shop"))
+    alert = OpenAlert(name="NomadJobDown", since=1.0, effect="shop is down", job=("prod", "shop"), group="api")
     monkeypatch.setattr(HistorySource, "open_alerts", lambda *_: OpenAlerts(alerts=[alert]))
     with serving(tmp_path, "{}", "127.0.0.1", Standalone()) as url:
         monkeypatch.setattr(local_serve, "DEFAULT_PORT", int(url.rpartition(":")[2]))
@@ -91,3 +91,5 @@ def test_the_command_fills_in_the_open_alert_of_the_local_serve(tmp_path, monkey
 
     assert re.search(rf"outrider why -address {address} .* -namespace prod shop\n", done.stdout)
     assert "promtool" not in done.stdout
+    assert "Group `api`" in done.stdout
+    assert "$GROUP" not in done.stdout

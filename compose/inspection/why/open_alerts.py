@@ -12,6 +12,7 @@ class OpenAlert(msgspec.Struct, frozen=True, kw_only=True):
     cause: str = ""
     is_critical: bool = False
     job: tuple[str, str] | None = None
+    group: str = ""
     about: str = ""
     """The job, agent or region that the alert is about."""
     incident: tuple[str, str] | None = None

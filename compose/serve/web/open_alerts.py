@@ -12,6 +12,7 @@ from compose.serve.history import region_of_caller
 from compose.serve.outbox.message import began_at, effect_of
 from compose.serve.service import WatchedRegions
 from compose.serve.web.views import RegionView
+from telemetry.alerting.alerts import GROUP
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.tokens import can_be_sent
 from telemetry.shared.http_server import PLAIN, Response
@@ -67,6 +68,7 @@ def _alert(view: RegionView, record: AlertRecord, incident: tuple[str, str] | No
         cause=cause and (record.brief.cause or cause),
         is_critical=view.is_page(record),
         job=(record.job[0], record.job[1]) if record.job else None,
+        group=record.subject[-1] if record.definition.subject == GROUP else "",
         about="/".join(record.job or record.subject[:1]) or view.region,
         incident=incident,
         server_logs=view.server_logs([record]),
