@@ -5,12 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Event
+from urllib.parse import urlencode
 from uuid import uuid4
 
 import click
 from msgspec.structs import replace
 
 from compose.commands.shared import DEFAULT_FILE, note
+from compose.serve.notify.links import TEST_QUERY
 from compose.serve.notify.notifications import Notification, NotificationState
 from compose.serve.notify.service import NotifyService, NotSent, deliver
 from compose.serve.notify.urls import VARIABLE, GivenUrl, services_of
@@ -100,6 +102,6 @@ def _test_notification(home: str, *, is_page: bool) -> Notification:
             "A real notification begins with the cause and what to do. A command follows:",
             "`nomad job status -namespace=default outrider-test`",
         ),
-        link=f"{home}/incident?alert=NomadJobDown&namespace=default&exported_job=outrider-test&fired={int(now)}",
+        link=f"{home}/incident?{urlencode(TEST_QUERY)}&fired={int(now)}",
         is_loud=is_page,
     )

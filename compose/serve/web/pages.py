@@ -14,7 +14,7 @@ from compose.inspection.report_formats import tables_of
 from compose.serve.callers import Refused, in_parallel
 from compose.serve.evidence.incidents import LEADERS_MAX
 from compose.serve.notify.answers import IncidentState
-from compose.serve.notify.links import SIGNATURE
+from compose.serve.notify.links import SIGNATURE, TEST_QUERY
 from compose.serve.plan import Key, chosen_by
 from compose.serve.service import WatchedRegions
 from compose.serve.web import forms, home, times
@@ -147,6 +147,8 @@ class PageWriter:
         query = self.request.query
         job = query.get("namespace", ""), query.get("job", "")
         match self.request.path:
+            case "/incident" if TEST_QUERY.items() <= query.items():
+                return "test_link.html", HTTPStatus.OK, {}
             case _ if self.link and (locked or not _has_own_access(chosen[0], query)):
                 unsigned = {name: value for name, value in query.items() if name != SIGNATURE}
                 return "signed.html", HTTPStatus.OK, {"view": chosen[0], "unsigned": unsigned}

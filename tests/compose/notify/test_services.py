@@ -282,6 +282,7 @@ def test_alert_test_has_the_shape_of_a_real_message(wire, monkeypatch, tmp_path,
     assert 0 == CliRunner().invoke(alert_group, ["test", "--notify", NTFY]).exit_code
     *lines, link = wire.fields("message")[0].splitlines()
     assert link.startswith(f"Incident: {home}/incident?alert=")
+    assert "&test=yes&" in link
     assert "`nomad job status" in lines[-1]
 
 

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 import pytest
 import requests
 
+from compose.serve.notify.links import TEST_QUERY
 from compose.serve.notify.region import Standalone
 from compose.serve.plan import Options, plan_of
 from compose.serve.server import ServePort
@@ -63,3 +64,10 @@ def test_the_password_grants_access_to_metrics_and_state(tmp_path):
 def test_a_prometheus_on_another_host_needs_no_password(tmp_path):
     with serving(tmp_path, "{}", "0.0.0.0", None) as url:
         assert {200} == statuses(url)
+
+
+def test_the_link_of_a_test_notification_says_that_it_is_a_test(tmp_path):
+    with serving(tmp_path, "{}", "127.0.0.1", Standalone()) as url:
+        page = requests.get(f"{url}/incident", params={**TEST_QUERY, "fired": "1"}, timeout=60)
+
+    assert (200, True) == (page.status_code, "<h1>This was a test</h1>" in page.text)
