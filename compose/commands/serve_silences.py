@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from itertools import filterfalse
 from pathlib import Path
 
 import msgspec
@@ -112,6 +113,7 @@ def notifying_serve(file: Path, url: str, *, is_file_named: bool, allows_http: b
 
 def lines_of(action: SilenceAction, answer: SilenceAnswer, url: str) -> Iterator[str]:
     """Yield what the command prints."""
+    yield from filter(is_warning, answer.notes)
     if not answer.silences:
         yield f"Nothing is silenced at {url}."
     for silence in answer.silences:
@@ -125,4 +127,9 @@ def lines_of(action: SilenceAction, answer: SilenceAnswer, url: str) -> Iterator
                 yield f"    {f'{silence.comment} ({silence.created_by})'.lstrip()}"
             case SilenceAction.END:
                 yield f"Ended {silence.id}."
-    yield from answer.notes
+    yield from filterfalse(is_warning, answer.notes)
+
+
+def is_warning(line: str) -> bool:
+    """Return whether *line* must come first. After "Silenced", a reader stops reading."""
+    return line.startswith("WARNING:")

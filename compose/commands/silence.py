@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from itertools import chain, filterfalse
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -24,7 +25,7 @@ from compose.alertmanager.maintenance import (
     selector_of,
 )
 from compose.api_access import alertmanagers_for
-from compose.commands.serve_silences import lines_of, notifying_serve
+from compose.commands.serve_silences import is_warning, lines_of, notifying_serve
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.commands.why import url_option
 from compose.inspection.silence_requests import SilenceAction, SilenceRequest
@@ -178,9 +179,9 @@ def add_command(
         else:
             plan = plan_job(settings, *_job_in(job), where)
         alertmanagers = alertmanagers_for(alertmanager, settings)
-        for line in add(alertmanagers, plan, seconds, comment, clock):
-            say(line)
-        for line in _target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, clock):
+        matches = list(_target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, clock))
+        added = add(alertmanagers, plan, seconds, comment, clock)
+        for line in chain(filter(is_warning, matches), added, filterfalse(is_warning, matches)):
             say(line)
 
 

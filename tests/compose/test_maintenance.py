@@ -319,7 +319,7 @@ def test_a_silence_that_fits_nothing_says_so(tmp_path):
     """The alerts still come: the targets have other labels than the settings say."""
     result, _, _ = silence(tmp_path, "server-2", targets={})
 
-    assert "WARNING: Prometheus at 127.0.0.1:" in result.output
+    assert result.output.startswith("WARNING: Prometheus at 127.0.0.1:")
     assert "has no target that matches this silence" in result.output
     assert f"so you will still be notified. The query {SERVER_2} returns nothing." in result.output
 

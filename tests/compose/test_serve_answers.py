@@ -71,7 +71,7 @@ def test_the_user_of_serve_silences_and_is_warned_of_an_unknown_job(start):
     result = serve.run("--job", "db", "--for", "1h")
 
     assert (0, [("default", "db")]) == (result.exit_code, serve.silenced())
-    assert "WARNING: Outrider knows no such job" in result.output
+    assert result.output.startswith("WARNING: Outrider knows no such job")
     assert 0o600 == serve.service.local_key.file.stat().st_mode & 0o777
 
 
