@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from telemetry.nomad.masking import masked_setting
+
 _VALUE_LETTERS_MAX = 50
 _OF_PLACEMENT = frozenset(
     {"Resources", "EphemeralDisk", "Network", "Volume", "Constraint", "Datacenters", "NodePool", "Driver"}
@@ -23,7 +25,9 @@ class ChangedField:
     new: str
 
     def __str__(self) -> str:
-        if self.old and self.new:
+        if self.old == self.new:
+            value = "a hidden value has changed"
+        elif self.old and self.new:
             value = " => ".join(_differing(self.old, self.new))
         else:
             value = f'removed "{self.old}"' if self.old else f'added "{self.new}"'
@@ -68,16 +72,24 @@ def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Change
 def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Iterator[ChangedField]:
     fields = [each for each in diff.get("Fields") or () if each["Old"] != each["New"]]
     if diff["Type"] == "Edited":
-        yield from (ChangedField(group, (*path, each["Name"]), each["Old"], each["New"]) for each in fields)
+        yield from (
+            ChangedField(group, (*path, each["Name"]), _value(each, "Old"), _value(each, "New")) for each in fields
+        )
     elif fields:
         # A whole block is one line, without the fields that are not set.
         old, new = (
-            ", ".join(f"{each['Name']}: {each[side]}" for each in fields if each[side] not in {"", "false", "0"})
+            ", ".join(
+                f"{each['Name']}: {_value(each, side)}" for each in fields if each[side] not in {"", "false", "0"}
+            )
             for side in ("Old", "New")
         )
         yield ChangedField(group, path, old, new)
     for block in diff.get("Objects") or ():
         yield from _fields(group, (*path, block["Name"]), block)
+
+
+def _value(field: Mapping[str, Any], side: str) -> str:
+    return masked_setting(field["Name"], field[side])
 
 
 def _differing(old: str, new: str) -> tuple[str, str]:

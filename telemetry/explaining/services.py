@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from telemetry.explaining.allocations import GroupEvidence
 from telemetry.nomad.diagnosis import Fault, Kind
 from telemetry.nomad.job_bodies import Allocation
+from telemetry.nomad.masking import masked
 
 
 def service_faults(group: GroupEvidence) -> Iterator[Fault]:
@@ -38,7 +39,7 @@ def _failed_checks(group: GroupEvidence, allocation: Allocation) -> dict[str, st
         if result.Status != "failure":
             continue
         text = f'Check "{result.Check}" of service "{result.Service}" fails'
-        answer = f"HTTP status {result.StatusCode}" if result.StatusCode else result.Output.strip()
+        answer = f"HTTP status {result.StatusCode}" if result.StatusCode else masked(result.Output.strip())
         found.setdefault(result.Service, f"{text}: {answer.removesuffix('.')}." if answer else f"{text}.")
     in_nomad = {result.Service for result in group.evidence.checks.get(allocation.ID, ())}
     for service, is_passing in group.timeline.services.results.get(allocation.ID, {}).items():

@@ -20,6 +20,7 @@ from telemetry.nomad.job_bodies import (
     TaskState,
     seconds_of,
 )
+from telemetry.nomad.masking import masked
 
 _ROUTINE = frozenset({"Received", "Task Setup", "Driver", "Downloading Artifacts", "Started"})
 """The events of a start without trouble. Most tasks have no others."""
@@ -128,6 +129,11 @@ class Fault:
     """Nomad's own words about a task that it could not start, or has killed. They can hold secrets."""
     counted_at: int = 0
     """When Nomad applied the restart policy or gave the task up, in nanoseconds; 0 if it has done neither."""
+
+    @property
+    def masked_text(self) -> str:
+        """*text* without the credentials in Nomad's words."""
+        return self.text.replace(self.message, masked(self.message)) if self.message else self.text
 
 
 class Failure(NamedTuple):

@@ -35,6 +35,15 @@ _VALUE = re.compile(
     re.IGNORECASE | re.DOTALL,
 )
 """A label or an equals sign, and its value. The value can have spaces, so it takes the rest of the clause."""
+_CREDENTIAL = (
+    r"(?:pass(?:word|wd|phrase)?|pwd|token|secret|(?:api|access|private|secret)[_-]?key|credentials?|authorization)"
+)
+_LABELLED_VALUE = re.compile(
+    rf"((?:{_CREDENTIAL}\"?(?: ?=|:(?= |\"))|\bbearer )\s*(?!\s|{_PROSE}|(?:Get|Put|Post) \"|\{{\{{|\$\{{))"
+    r"(?:\"[^\"]*\"|'[^']*'|(?:bearer |basic )?[^\s\"]*[^\s\":,;])",
+    re.IGNORECASE,
+)
+"""Only a label that names a secret, and only the word that follows it."""
 _PRIVATE_KEY = re.compile(r"-----BEGIN.*", re.DOTALL)
 _URL = re.compile(r"(?<![\w+])[\w+]+://(?:[^\s\"`]*[^\s\"`:,;])?")
 _NESTED = re.compile(r'(?:\{"message":|(?<=caused ))"((?:[^"\\]|\\.)*)"\}?')
@@ -47,6 +56,11 @@ _BOILERPLATE = re.compile(
     r"|^Failed to start container \w+: |^failed to launch command with executor: |^Template failed: (?=[a-z.]+\()"
     r"|\b(?:Get|Head|Put|Post) \"[^\"\\]*\": |(?<=\n\t)\* "
 )
+_COMMAND_LINE = re.compile(r'failed to start command path="[^"]*" --- args=\[.*\]: (?=fork/exec )', re.DOTALL)
+"""The error that follows names the program again."""
+_SPACED_COMMAND = re.compile(r'exec: "([^"\s]+\s[^"]*)": (?:stat \1: )?')
+"""The filter removes such a command, but its spaces are the likely fault: they belong in `args`."""
+_SEVERAL_ERRORS = re.compile(r"(?:[2-9]|\d\d+) errors occurred:\s+\* failed")
 _HOST_AND_PORT = r"(?:[\d.]{7,15}|\[[\da-f:]{2,39}\])?:(?P<port>\d{1,5})"
 _BIND_ERRORS = (
     re.compile(rf"\blisten (?:tcp|udp)[46]? {_HOST_AND_PORT}: bind(?=: )"),
@@ -73,13 +87,16 @@ _WRAPPING_WORDS_MAX = 3
 def quote(message: str, names: Collection[str] = ()) -> str:
     """Return the error in *message* without any value, or "" if no word is left. *names* are the job's own names."""
     text = _NESTED.sub(_unescaped, message[:_READ_MAX].strip())
+    is_list = _SEVERAL_ERRORS.match(text) is not None
+    text = _SPACED_COMMAND.sub("exec of a command with spaces in its name: ", _COMMAND_LINE.sub("", text))
     text = _without_values(_BOILERPLATE.sub("", text))
     for bind_error in _BIND_ERRORS:
         text = bind_error.sub(rf"{_CANNOT_BIND} \g<port>", text)
     text = _REPEATED_GAPS.sub(GAP, _filtered(text, names))
     clauses = [clause.strip(" .,;:") for clause in text.split(": ")]
     clauses = list(dict.fromkeys(clause for clause in clauses if re.search(r"\w", clause)))
-    text = ": ".join(_around_root(clauses))
+    # The first error of a list names the subject of the others.
+    text = ": ".join(clauses if is_list else _around_root(clauses))
     if len(text) > QUOTE_LETTERS_MAX:
         text = f"{text[: QUOTE_LETTERS_MAX - 1].rpartition(' ')[0]} {GAP}"
     return text
@@ -97,6 +114,16 @@ def _without_values(text: str) -> str:
     for value in reversed(list(_VALUE.finditer(masked))):
         text = f"{text[: value.end(1)]}{GAP}{text[value.end() :]}"
     return text
+
+
+def without_labelled_values(text: str) -> str:
+    """Return *text* without private keys, and without the values after labels such as "password"."""
+    return _LABELLED_VALUE.sub(rf"\1{GAP}", _PRIVATE_KEY.sub(GAP, text))
+
+
+def is_ordinary(word: str) -> bool:
+    """Return whether *word* reads as a word, and not as a value."""
+    return bool(_WORD.fullmatch(word) or _TERM.fullmatch(word)) and not _UNSPEAKABLE.search(word)
 
 
 def _filtered(text: str, names: Collection[str]) -> str:
@@ -124,9 +151,8 @@ def _word(token: str, previous: str, names: Collection[str]) -> str:
     parts = _PUNCTUATED.fullmatch(token)
     assert parts is not None
     opening, word, punctuation = parts.groups()
-    is_ordinary = (_WORD.fullmatch(word) or _TERM.fullmatch(word)) and not _UNSPEAKABLE.search(word)
     is_number = previous.rstrip(":") in _BEFORE_NUMBER and re.fullmatch(r"\d{1,5}", word)
-    if not word or word in names or is_ordinary or is_number:
+    if not word or word in names or is_ordinary(word) or is_number:
         return token
     program = word.rpartition("/")[2]
     if previous == "fork/exec" and word.startswith("/") and program and program in names:

@@ -1,0 +1,83 @@
+"""`why`, and the web pages that show its answer, have no credentials from a job's URLs and commands."""
+
+import time
+
+import pytest
+
+from telemetry.explaining.changes import changes_of
+from telemetry.nomad.masking import masked
+from tests.compose.why.bodies import allocation, diff, event, version
+from tests.compose.why.test_causes import OLD, why
+
+SECRETS = ("S3CRETx77", "hunter")
+ERRORS = (
+    'failed to download artifact "git::https://ci:{0}@host:acme/a.git": relative paths require a module with a pwd',
+    'failed to download artifact "https://ci:p@{0}@host/a.tgz": bad response code: 403',
+    'failed to download artifact "https://host/a.tgz?sig={0}&x=1": Get "https://host/a.tgz?sig={0}": EOF',
+    'exec: "/bin/sh /run.sh --password {0}": stat /bin/sh /run.sh --password {0}: no such file or directory',
+    'starting container process caused "exec: \\"run --token {0}\\": executable file not found in $PATH"',
+    'failed to start command path="/bin/db" --- args=["/bin/db" "-p" "{0}"]: fork/exec /bin/db: permission denied',
+    'failed to start command path="/bin/db" --- args=["/bin/db" "-p{0}"]: fork/exec /bin/db: permission denied',
+    'binary "db --api-key={0}" could not be found',
+    "invalid environment variable: DB_PASSWORD={0}",
+)
+SETTINGS = (
+    ("GetterSource", "git::https://ci:{}@host/a.git"),
+    ("GetterSource", "ci:{}@host:acme/a.git"),
+    ("GetterOptions[aws_access_key_secret]", "{}"),
+    ("GetterHeaders[Authorization]", "Bearer {}"),
+    ("command", "/bin/sh run.sh --password {}"),
+    ("args[1]", "curl -u me:{} https://host/"),
+    ("args[1]", "PGPASSWORD={} psql"),
+    ("auth[0][password]", "{}"),
+    ("Env[DB_PASS]", "{}"),
+    ("Env[DATABASE]", "postgres://app:{}@db/app"),
+    ("EmbeddedTmpl", 'password = "{}"'),
+)
+
+
+@pytest.mark.parametrize("secret", SECRETS)
+@pytest.mark.parametrize("error", ERRORS)
+def test_the_cause_and_the_events_have_no_secret(error, secret):
+    answer = why([OLD], allocation(100, [event("Driver Failure", 20, error.format(secret), FailsTask=True)]))
+
+    assert "could not be started" in answer.cause
+    assert secret not in repr(answer)
+
+
+@pytest.mark.parametrize("secret", SECRETS)
+@pytest.mark.parametrize(("name", "value"), SETTINGS)
+def test_the_changes_have_no_secret(name, value, secret):
+    answer = why([version(1, 100), OLD], diffs=(diff(name, "old", value.format(secret)),))
+
+    assert name in answer.changed[1]
+    assert secret not in repr(answer)
+
+
+def test_an_argument_without_a_label_passes_only_if_it_is_a_word():
+    [change] = changes_of(diff("args[2]", "S3CRETx77", "0therS3CRET"))
+
+    assert 'group "g" > args[2]: a hidden value has changed' == str(change)
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        'volumes are not enabled; cannot mount host paths: "/srv/data:/data"',
+        'Get "http://10.0.0.1:8080/health": dial tcp 10.0.0.1:8080: connect: connection refused',
+        "Failed to pull `reg:5000/shop:2@sha256:3b59`: manifest unknown",
+        "Vault: failed to derive vault token: permission denied",
+        'exec: "/bin/sh /app/run.sh --port 80": no such file or directory',
+    ],
+)
+def test_an_error_without_a_secret_stays_whole(error):
+    assert error == masked(error)
+
+
+@pytest.mark.parametrize("part", ["a", "a:", "a/", "://", 'exec: "a ', "args=[", "a?", "token ", "."])
+def test_a_huge_message_is_masked_at_once(part):
+    began = time.process_time()
+
+    masked(f"args=[{part * 100_000}")
+
+    assert time.process_time() - began < 0.5
