@@ -1,5 +1,9 @@
 """When each warning about a batch job is bad, and when it is good again. Pure."""
 
+import dataclasses
+
+from msgspec.structs import replace
+
 from telemetry.alerting import alerts
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.records import FLAPPING, AlertEvidence, AlertRecord, Ending
@@ -10,6 +14,9 @@ from telemetry.jobs.attempts import FailedRun, RunDelay
 from telemetry.jobs.runs import STEADY_RUNS, Runs
 from telemetry.jobs.statements import Sentence, Statement, failure_statement, first_line, unless_only
 from telemetry.shared.durations import duration_in_words
+
+_SOON_SECONDS = 60.0
+"""A run begins to wait a moment after it is placed, so two equal limits pass a moment apart."""
 
 
 def _runs(case: JobCase) -> Runs:
@@ -100,7 +107,7 @@ def _has_started(case: JobCase, record: AlertRecord) -> bool:
     return wait is None or wait.since > record.opened_at
 
 
-def _slow(case: JobCase, _: AlertRecord | None) -> Finding | None:
+def _slow(case: JobCase, record: AlertRecord | None) -> Finding | None:
     runs, allowed = _runs(case), case.job.owner.max_runtime_seconds
     if not runs.timing.running:
         return None
@@ -116,10 +123,30 @@ def _slow(case: JobCase, _: AlertRecord | None) -> Finding | None:
         return None
     now = case.moment.now
     if wait := runs.wait_of_oldest_run(now):
-        waited = f"The run has waited for {over(now - wait.since)}."
-        step = alerts.RUN_NOT_STARTING.step
-        return case.found(waited, _waiting(wait), text, step=step, since=wait.since, shares=False)
+        return None if record is None and _reports_wait(case) else _slow_by_waiting(case, wait, text)
     return case.found(f"This run has taken {over(runs.timing.running)}.", text, shares=False)
+
+
+def _reports_wait(case: JobCase) -> bool:
+    """Return whether NomadBatchJobNotStarting is due, or about to be. Its message says the same."""
+    thresholds = case.moment.thresholds
+    wait = _runs(case).timing.wait
+    if wait is None or not thresholds.is_enabled(alerts.RUN_NOT_STARTING):
+        return False
+    _, severity, _ = case.job.owner.labels
+    if thresholds.is_page(alerts.RUN_SLOW, severity) and not thresholds.is_page(alerts.RUN_NOT_STARTING, severity):
+        return False
+    delay = thresholds.number(alerts.RUN_NOT_STARTING, "patience") + thresholds.for_seconds(alerts.RUN_NOT_STARTING)
+    return wait.since + delay <= case.moment.now + _SOON_SECONDS
+
+
+def _slow_by_waiting(case: JobCase, wait: RunDelay, limit: str) -> Finding:
+    """The run does not run, so the usual title would mislead."""
+    waited = f"The run has waited for {over(case.moment.now - wait.since)}."
+    alert = alerts.RUN_NOT_STARTING
+    finding = case.found(waited, _waiting(wait), limit, step=alert.step, since=wait.since, shares=False)
+    title = alert.titles.effect.format(name="/".join(case.key).removeprefix("default/"), its="its")
+    return dataclasses.replace(finding, brief=replace(finding.brief, title=title))
 
 
 def _blocking(case: JobCase, record: AlertRecord | None) -> Finding | None:

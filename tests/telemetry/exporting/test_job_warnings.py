@@ -255,6 +255,16 @@ def test_a_slow_run_that_has_never_started_says_what_it_waits_for():
 
     assert ("Missing: kv.block(…).", START + 10) == (brief.cause, brief.since)
     assert "Find out what the run waits for." == brief.step
+    assert "job cannot start its run" == brief.title
+
+
+def test_a_run_that_waits_gets_one_warning_if_both_limits_pass_together():
+    batch = Batch(Periodic=HOURLY)
+    batch.child(10, "job/1")
+    batch.allocation(13, "job/1", "pending", created=10, states=WAITS_FOR_KEY)
+
+    assert {} == of_runs(batch, 605, max_runtime_seconds=590)
+    assert [alerts.RUN_NOT_STARTING] == [*of_runs(batch, 615, max_runtime_seconds=590)]
 
 
 @pytest.mark.parametrize(("waiting_run", "created"), [("job/periodic-10", 300), ("job/2", 20)])
