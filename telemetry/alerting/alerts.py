@@ -197,7 +197,7 @@ _of_group = partial(_of_job, subject=GROUP)
 JOB_DOWN = _of_group(
     "NomadJobDown",
     titles=Titles("{name} {is} {still}down", "{name} work{s} again"),
-    step="Read the full error and the task's log.",
+    step="Find out why the task fails. Its events and stderr usually say why.",
     phrase="is down",
     numbers=STEADY,
     is_critical=True,
@@ -239,7 +239,7 @@ ALLOCATIONS_UNKNOWN = _of_group(
 CRASH_LOOPING = _of_group(
     "NomadJobCrashLooping",
     titles=Titles("{name} keep{s} failing", "{name} {has} stopped failing"),
-    step="Read the full error and the task's log.",
+    step="Find out why the task fails. Its events and stderr usually say why.",
     phrase="keeps failing",
     numbers={"failures": 3.0},
     advice=(CAUSE, "Restarts and reschedules both count as failures.", WHY, REVERT, LOGS),

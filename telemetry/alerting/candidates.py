@@ -1,6 +1,7 @@
 """Chooses the findings that may share an incident, and lets `incidents.Grouping` assign them. Pure."""
 
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 
 from telemetry.alerting.alerts import JOB, JOB_DOWN
 from telemetry.alerting.incidents import WAVE_JOBS, Candidate, Grouping
@@ -20,7 +21,12 @@ def waiting_candidates(table: AlertTable, results: Sequence[Result]) -> Iterator
     for finding in results:
         if isinstance(finding, Finding) and finding.may_open and finding.subject in waiting:
             since = waiting[finding.subject].timer.since
-            yield Candidate(since, finding.subject[_JOB], finding.cause, finding.is_new_version)
+            first_line = partial(_first_line, finding) if table.alert is JOB_DOWN else None
+            yield Candidate(since, finding.subject[_JOB], finding.cause, finding.is_new_version, first_line)
+
+
+def _first_line(finding: Finding) -> str:
+    return finding.brief.cause
 
 
 def shared_incidents(

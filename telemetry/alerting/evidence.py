@@ -53,6 +53,7 @@ class RequiredVariables(NamedTuple):
     missing: Collection[Variable] = ()
     jobs: Collection[JobKey] = ()
     """The jobs that need a missing one."""
+    listed_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -82,6 +83,8 @@ class ClusterEvidence:
     required_variables: RequiredVariables = field(default_factory=RequiredVariables)
     room: Mapping[JobKey, Mapping[str, str]] = field(default_factory=dict)
     """What each group of a job without room needs, and what is free, in sentences."""
+    check_errors: Mapping[tuple[str, str, str], Mapping[str, str]] = field(default_factory=dict)
+    """The last error of Nomad's own checks, filtered. By namespace, job and group, and then by service."""
     bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
     """By job and group."""
     expected: Collection[str] | None = None

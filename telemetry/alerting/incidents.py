@@ -6,7 +6,7 @@ incident only if that incident has already paged for the same cause, or has name
 
 import zlib
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from itertools import groupby, zip_longest
 from typing import NamedTuple
 
@@ -27,6 +27,9 @@ JOIN_SECONDS = 600.0
 """How long alerts can join an incident. After an election, Nomad needs five minutes to mark a zone's allocations lost."""
 JOBS_BYTES_MAX = 1_400
 """Maximum size of the list of affected jobs. It shares a label with the cause, and Mimir allows 2,048 bytes."""
+FIRST_LINES_MAX = 10
+FIRST_LINE_LETTERS_MAX = 160
+"""Ten such lines fit into one notification."""
 
 
 class Candidate(NamedTuple):
@@ -36,6 +39,8 @@ class Candidate(NamedTuple):
     job: Subject
     cause: Cause | None = None
     is_new_version: bool = False
+    first_line: Callable[[], str] | None = None
+    """Returns the first line of its own message. Thousands of jobs can fail at once, and only a few are asked."""
 
 
 def _name(job: Subject) -> str:
@@ -90,7 +95,10 @@ class Grouping:
         self._recent = sorted(recent, key=lambda each: each.opened_at)
         self._candidates: dict[str, list[tuple[float, Subject]]] = {}
         self._new_versions: set[Subject] = set()
+        self._first_lines: dict[Subject, Callable[[], str]] = {}
         for each in candidates:
+            if each.first_line:
+                self._first_lines.setdefault(each.job, each.first_line)
             self._new_versions.update([each.job] * each.is_new_version)
             key, since = self._place(each.cause, each.start)
             self._candidates.setdefault(key, []).append((since, each.job))
@@ -127,6 +135,8 @@ class Grouping:
         identity = f"{key} {since:.0f} {is_page}" + " unlisted" * is_private
         number = f"{zlib.crc32(identity.encode()):08x}"
         details = _details(cause, jobs)
+        if cause is None and self._first_lines:
+            details = replace(details, first_lines=tuple(map(self._first_line, details.jobs[:FIRST_LINES_MAX])))
         self._recent.append(
             SharedIncident(
                 number, title, key, since, self._now, is_page, _names(details), is_unlisted=is_private, details=details
@@ -134,6 +144,12 @@ class Grouping:
         )
         self._open.add(number)
         return self._recent[-1]
+
+    def _first_line(self, job: Subject) -> str:
+        line = self._first_lines[job]() if job in self._first_lines else ""
+        if len(line) <= FIRST_LINE_LETTERS_MAX:
+            return line
+        return f"{line[:FIRST_LINE_LETTERS_MAX].rpartition(' ')[0]} ..."
 
     def _unfinished(self, new: SharedIncident, finding: Finding) -> SharedIncident | None:
         """Return *new* with the labels of an ended incident of the same job and cause, if its "resolved" is waiting.

@@ -148,6 +148,8 @@ class IncidentDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=T
     namespace: str = ""
     jobs: tuple[Subject, ...] = ()
     has_more_jobs: bool = False
+    first_lines: tuple[str, ...] = ()
+    """Without a known cause: why each of the first few *jobs* failed, or "" if that is not known."""
 
     def is_caused_by(self, cause: Cause) -> bool:
         """Return whether the incident's title names *cause*."""

@@ -28,6 +28,12 @@ _DRIVER_OPTIONS = (
     "readonly_rootfs",
     "logging",
 )
+_ATTRIBUTES = {
+    "${attr.plugins.cni.": "CNI plugins",
+    "${attr.consul.": "Consul",
+    "${attr.vault.": "Vault",
+}
+"""Nomad adds constraints on these attributes by itself, so the job file does not show them."""
 _NAMES: Mapping[_Path, str] = {
     ("Driver",): "the driver",
     ("Config", "image"): "the image",
@@ -39,6 +45,7 @@ _NAMES: Mapping[_Path, str] = {
     ("Service", "Check", "Path"): "a check's path",
     ("Service", "Check", "CheckRestart"): "check_restart",
     ("Service", "Check"): "a check",
+    ("Constraint", "CNI plugins"): "a constraint on CNI plugins",
     ("Network", "Mode"): "the network mode",
     ("Network", "Static Port"): "a static port",
     ("Network", "Dynamic Port"): "a dynamic port",
@@ -57,6 +64,8 @@ _NAMES: Mapping[_Path, str] = {
     ("Identity",): "an identity",
     ("Service", "PortLabel"): "a service's port",
     ("Service",): "a service",
+    ("Constraint", "Consul"): "a constraint on Consul",
+    ("Constraint", "Vault"): "a constraint on Vault",
     ("Constraint",): "the constraints",
     ("Datacenters",): "the datacenters",
     ("NodePool",): "the node pool",
@@ -107,7 +116,13 @@ def _fields(task: str, path: _Path, block: Mapping[str, Any]) -> Iterator[_Field
         # "Env[PORT]" becomes "Env" and "PORT]". The key only tells two fields apart.
         yield _Field(task, (*path, *field["Name"].split("[", 1)), field["Old"], field["New"])
     for inner in block.get("Objects") or ():
-        yield from _fields(task, (*path, inner["Name"]), inner)
+        yield from _fields(task, (*path, inner["Name"], *_attribute_of(inner)), inner)
+
+
+def _attribute_of(block: Mapping[str, Any]) -> _Path:
+    """Return the name of what a constraint tests, if Nomad adds such constraints by itself."""
+    targets = [field["New"] or field["Old"] for field in block.get("Fields") or () if field["Name"] == "LTarget"]
+    return tuple(name for start, name in _ATTRIBUTES.items() for target in targets if target.startswith(start))
 
 
 def _name_of(path: _Path) -> str | None:

@@ -1,20 +1,33 @@
 """What Nomad reports about a failure, worded for the record and for the first line of a message. Pure."""
 
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, SIGKILLED, Kind
 from telemetry.nomad.job_bodies import UNMET_CONSTRAINTS, TaskGroup
 from telemetry.nomad.quoting import GAP
 from telemetry.nomad.task_errors import TaskError
+from telemetry.shared.durations import short_duration
 
 MORE_MEMORY = "Raise the task's memory limit, or fix its leak."
 MISSING_DATA = "Check that the data exists, and that the task may read it."
+FAILING_CHECK = "Check that the task answers on the port and path of its check."
 
 _STEPS = {
     Kind.OUT_OF_MEMORY: MORE_MEMORY,
     Kind.TEMPLATE: "Check the template, and the data that it reads.",
     Kind.ARTIFACT: "Check the artifact's source, and that the client can reach it.",
+    Kind.CHECK: "Find out why the check fails. If the task needs longer to start, raise the grace of check_restart.",
 }
+_EXPLAINS_ITSELF = frozenset({Kind.OUT_OF_MEMORY, Kind.CHECK})
+_MEANINGS = {
+    "exit code 0": "exit code 0, but the task must keep running in the foreground",
+    "exit code 126": "exit code 126: a command is not executable",
+    "exit code 127": "exit code 127: a command or a script was not found",
+    "exit code 139": "exit code 139: segmentation fault",
+    "signal 11": "signal 11: segmentation fault",
+}
+"""The exits that have the same meaning for nearly every program."""
 _DEPENDS_ON_CLIENT = frozenset({Kind.START, Kind.PULL, Kind.ARTIFACT})
 
 
@@ -28,6 +41,8 @@ class Statement(NamedTuple):
     step: str = ""
     label: str = ""
     """For a series, if *full* has words of Nomad."""
+    is_vague: bool = False
+    """Whether it says only that something failed, as a bare exit code does."""
 
 
 Sentence = Statement | str
@@ -55,15 +70,27 @@ def failure_statement(
     """Return a task's failure. Its full text follows *intro*. Leave out a *task* or *group* that is the only one."""
     if error.kind is Kind.OUT_OF_MEMORY and error.memory_limit:
         text = f"out of memory: killed at the limit of {error.memory_limit}"
+    elif error.kind is Kind.CHECK and error.ran_seconds:
+        text = reason.replace("check_restart,", f"check_restart {short_duration(error.ran_seconds)} after its start,")
     else:
-        text = error.quote or error.after(reason)
+        text = error.quote or _MEANINGS.get(reason) or error.after(reason)
     shown_client = client if error.kind in _DEPENDS_ON_CLIENT else ""
     return Statement(
         full=f"{intro}: {error.after(reason)}.",
         short=first_line(text, group=group, task=task, client=shown_client),
         step=_step(reason, error, client or "the client"),
         label=f"{intro}: {reason}.",
+        is_vague=not error.quote and reason not in _MEANINGS and error.kind not in _EXPLAINS_ITSELF,
     )
+
+
+def check_statement(text: str, services: Sequence[str], errors: Mapping[str, str]) -> Statement:
+    """Return the *text* about failing *services*, with the error of a check if *errors* has one."""
+    service = next((name for name in services if errors.get(name)), None)
+    if service is None:
+        return Statement(text, text, FAILING_CHECK, is_vague=True)
+    short = f"Service {service:.100} fails its check: {errors[service]}."
+    return Statement(f"{text} {short}", short, FAILING_CHECK, label=text)
 
 
 def placement_statement(intro: str, reason: str, *, lacks_room: bool, group: str = "") -> Statement:
@@ -96,4 +123,6 @@ def _step(reason: str, error: TaskError, client: str) -> str:
         return "Check the image's name and tag, and the login for its registry."
     if error.quote.startswith("host volume validation error: missing"):
         return f"Restore the volume on {client}."
+    if error.kind is Kind.START:
+        return f"The task could not start, so it has no log. Fix this error in the job file or on {client}."
     return _STEPS.get(error.kind, "")

@@ -1,6 +1,6 @@
 """The sentences that say why a group does not serve. Alerts, series and `why` share them. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, CauseKind
@@ -13,6 +13,7 @@ from telemetry.jobs.statements import (
     Sentence,
     Statement,
     as_label,
+    check_statement,
     failure_statement,
     first_line,
     placement_statement,
@@ -27,6 +28,7 @@ from telemetry.shared.durations import duration_in_words
 LETTERS_MAX = 300
 NAMES_MAX = 3
 """Maximum sidecars, and maximum services, that are named for one group."""
+_STOPPED_FOR_UPDATE = f"{Reason.UPDATE.text}."
 
 
 class _Ending(NamedTuple):
@@ -41,10 +43,14 @@ def outage_text(timeline: Timeline, status: GroupStatus, cause: Cause | None = N
     return " ".join(map(as_label, outage_sentences(timeline, status, cause)))[:LETTERS_MAX]
 
 
-def outage_sentences(timeline: Timeline, status: GroupStatus, cause: Cause | None = None) -> list[Sentence]:
+def outage_sentences(
+    timeline: Timeline, status: GroupStatus, cause: Cause | None = None, check_errors: Mapping[str, str] | None = None
+) -> list[Sentence]:
     """Return what broke, and what keeps the group from serving now."""
     last_ending = _last_ending(timeline, status.since)
-    sentences = [_obstacle(timeline, status)]
+    if last_ending == _STOPPED_FOR_UPDATE and timeline.services.broken:
+        last_ending = ""  # The update has started its tasks, so their checks are what is wrong.
+    sentences = [_obstacle(timeline, status, check_errors or {})]
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
         sentences += sorted({barrier.value for barrier in barriers if barrier})
@@ -175,14 +181,15 @@ def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
     return f"{sentence.removesuffix('.')} on client {allocation.client:.80}."
 
 
-def _obstacle(timeline: Timeline, status: GroupStatus) -> Sentence:
-    broken = ", ".join(sorted(timeline.services.broken)[:NAMES_MAX])
+def _obstacle(timeline: Timeline, status: GroupStatus, check_errors: Mapping[str, str]) -> Sentence:
+    services = sorted(timeline.services.broken)[:NAMES_MAX]
+    broken = ", ".join(services)
     if timeline.is_stopped_by_revert:
         return stated("The job is stopped, because Nomad reverted it to a stopped version.")
     if broken and timeline.services.has_left_consul:
         return stated(f"Consul has no instance of service {broken}.")
     if broken:
-        return stated(f"The checks of service {broken} fail on every allocation.")
+        return check_statement(f"The checks of service {broken} fail on every allocation.", services, check_errors)
     if timeline.blocked:
         return unplaced("Nomad cannot place the group", timeline)
     if timeline.counts.disconnected:

@@ -124,8 +124,9 @@ class Task(msgspec.Struct, frozen=True, gc=False):
     Secrets: list[Secret] | None = None
     image: str = ""
     command: str = ""
+    ports: tuple[str, ...] = ()
     checksum: int = 0
-    """These three are not from Nomad. They are what remains of `Env` and `Config`."""
+    """These four are not from Nomad. They are what remains of `Env` and `Config`."""
 
     def __post_init__(self) -> None:
         if self.Env is None and self.Config is None:
@@ -138,13 +139,16 @@ class Task(msgspec.Struct, frozen=True, gc=False):
             value = config.get(setting)
             if isinstance(value, str) and _NAME.fullmatch(value):
                 force_setattr(self, setting, value)
+        if isinstance(ports := config.get("ports"), list):
+            labels = (label for label in ports if isinstance(label, str) and _NAME.fullmatch(label))
+            force_setattr(self, "ports", tuple(labels))
         force_setattr(self, "Env", None)
         force_setattr(self, "Config", None)
 
     @property
     def names(self) -> set[str]:
         """Its own name, and those of what it runs and reads."""
-        found = {self.Name, self.Driver, self.User, self.command, *_spellings_of(self.image)}
+        found = {self.Name, self.Driver, self.User, self.command, *self.ports, *_spellings_of(self.image)}
         found.update(secret.Path for secret in self.Secrets or ())
         for template in self.Templates or ():
             found.update((template.DestPath, *template.paths))

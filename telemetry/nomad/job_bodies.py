@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from telemetry.nomad.bodies import BodyError
-from telemetry.nomad.check_results import CheckResult, passes_of
+from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.group_bodies import (
     NANOSECONDS,
     Check,
@@ -451,9 +451,9 @@ def decode_versions(body: bytes) -> list[Job]:
     return _decoded(_VERSIONS, body).Versions or []
 
 
-def decode_checks(body: bytes) -> dict[str, bool | None]:
-    """Decode the results of an allocation's checks, as `passes_of` returns them. Raises BodyError."""
-    return passes_of((_decoded(_CHECKS, body) or {}).values())
+def decode_checks(body: bytes) -> list[CheckResult]:
+    """Decode the results of an allocation's checks. Raises BodyError."""
+    return list((_decoded(_CHECKS, body) or {}).values())
 
 
 def decode_list(kind: type[T], body: bytes) -> list[T]:

@@ -19,6 +19,8 @@ class TaskError(NamedTuple):
     """Set if memory ran out, or may have."""
     may_come_from_data: bool = True
     """Whether a new value in a template can explain it. That is not so for a denied read or a failed pull."""
+    ran_seconds: float = 0.0
+    """How long the task had run, if `check_restart` killed it."""
 
     def after(self, reason: str) -> str:
         """Return the fixed *reason* of the failure, followed by these details."""
@@ -33,6 +35,8 @@ def error_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
     """Return the details of *fault*. *spec* is the group in the allocation's job version."""
     if fault.kind is Kind.OUT_OF_MEMORY or fault.reason in SIGKILLED:
         return TaskError(fault.kind, memory_limit=memory_limit_of(spec.task(fault.task) if spec else None))
+    if fault.kind is Kind.CHECK:
+        return TaskError(fault.kind, ran_seconds=fault.ran)
     if not fault.message or fault.allocation is None:
         return TaskError(fault.kind)
     return TaskError(

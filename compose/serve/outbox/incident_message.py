@@ -64,7 +64,7 @@ def _with_jobs(
     if len(in_title) > 1:
         message = replace(message, effect=_effect(lead, in_title))
         if _has_no_shared_cause(lead):
-            message = _as_example(message, lead)
+            message = _as_example(message, lead, in_title)
     affected = _affected(named, pending, has_job_in_title=bool(lead.job))
     is_counted = len(in_title) > NAMES_IN_TITLE or (len(in_title) > 1 and lead.job == lead.culprit)
     if not is_counted and len(affected) <= len(in_title):
@@ -79,12 +79,22 @@ def _has_no_shared_cause(lead: AlertRecord) -> bool:
     return bool(incident and incident.details and not incident.details.kind and lead.definition is JOB_DOWN)
 
 
-def _as_example(message: Message, lead: AlertRecord) -> Message:
+def _as_example(message: Message, lead: AlertRecord, jobs: Collection[Subject]) -> Message:
     """One job's error must not read as that of all jobs."""
     step = "They failed together, cause unknown. Look for something that they share."
     if lead.details and lead.details.revert_to is not None:
         step = f"They failed together. For {message.name}: {message.step}"
-    return replace(message, example=message.name, step=step)
+    return replace(message, example=message.name, step=step, other_causes=_other_causes(message, lead, jobs))
+
+
+def _other_causes(message: Message, lead: AlertRecord, jobs: Collection[Subject]) -> tuple[str, ...]:
+    """Return why the other *jobs* failed. Jobs with the same error share a line."""
+    details = lead.shared_incident.details if lead.shared_incident else None
+    jobs_by_line: dict[str, list[Subject]] = {}
+    for job, line in zip(details.jobs, details.first_lines, strict=False) if details else ():
+        if job in jobs and job != lead.job and line not in {"", message.cause}:
+            jobs_by_line.setdefault(line.replace("`", "'"), []).append(job)
+    return tuple(f"For {', '.join(map(job_name, alike))}: {line}" for line, alike in jobs_by_line.items())
 
 
 def _pending_jobs(lead: AlertRecord, records: Sequence[AlertRecord]) -> list[Subject]:

@@ -13,6 +13,7 @@ NAME_LETTERS_MAX = 100
 LATE_AND_OVER = "(late, now over)"
 """Begins the effect in a message that could not be sent before its outage ended."""
 
+_ACTS_ON_JOBS = frozenset({Ending.STOPPED, Ending.PURGED, Ending.SCALED_TO_ZERO})
 _SINGULAR = {"is": "is", "has": "has", "does": "does", "its": "its", "s": "s"}
 _PLURAL = {"is": "are", "has": "have", "does": "do", "its": "their", "s": ""}
 
@@ -46,6 +47,8 @@ class Message:
     command: str = ""
     affected: tuple[str, ...] = ()
     """The jobs of a shared incident, unless *effect* names them all."""
+    other_causes: tuple[str, ...] = ()
+    """If *cause* is only an example: a line for each other job that fails in another way."""
     evidence: str = ""
     since: float = 0.0
     """When the trouble began."""
@@ -113,6 +116,12 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     titles = first.definition.titles
     ending = first.ending or Ending.RECOVERED
     if ending is not Ending.RECOVERED:
+        if first.job and ending in _ACTS_ON_JOBS:
+            # The usual title after "STOPPED" would read as a new outage.
+            act = "purged" if ending is Ending.PURGED else "stopped"
+            return AlertEnd(
+                ending.word, f"{name} {'were' if is_plural else 'was'} {act}, not fixed", ending.explanation
+            )
         still = "still " if ending is Ending.TURNED_OFF else ""
         effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
         return AlertEnd(ending.word, effect, ending.explanation)

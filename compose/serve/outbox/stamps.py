@@ -71,7 +71,7 @@ def stamp_of(entry: OutboxEntry, description: str, place: tuple[str, str], signa
     record = entry.record
     incident = None
     if shared := record.shared_incident:
-        details = replace(shared.details or IncidentDetails(), jobs=(), has_more_jobs=False)
+        details = replace(shared.details or IncidentDetails(), jobs=(), has_more_jobs=False, first_lines=())
         incident = _Incident(shared.key, round(shared.since), shared.opened_at, shared.is_page, details)
     start = description.find(plain_text(record.cause))
     stamp = _Stamp(

@@ -25,6 +25,7 @@ from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.delays import READ_SECONDS
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.check_results import errors_of, passes_of
 from telemetry.nomad.job_bodies import Registration, decode_checks, decode_list
 
 log = logging.getLogger(__name__)
@@ -72,6 +73,7 @@ class NomadChecksReader:
         """Reads left in this second. Any excess is deducted from the next second."""
         self._silent: dict[str, float] = {}
         self._failing: set[str] = set()
+        self._errors: dict[GroupKey, dict[str, str]] = {}
         self._forwarding = Forwarding(reading.clock)
         """Separate from that of the probes, which must not take the room for checks."""
 
@@ -103,6 +105,8 @@ class NomadChecksReader:
                 lanes += (self._threads.submit(read, each) for each in self._lanes[1:])
             for lane in lanes:
                 lane.result()
+        self._errors = {key: self._errors[key] for key in keys if key in self._errors}
+        region_state.evidence.check_errors = self._errors.copy()
         overdue = {key[:2]: age for key, at in self._rota.read_at.items() if (age := began - at) > OVERDUE_SECONDS}
         region_state.visibility.checks_round_seconds = max([period, *overdue.values()]) if keys else None
         region_state.visibility.behind = Counter(key[0] for key in overdue)
@@ -132,7 +136,7 @@ class NomadChecksReader:
             passes = None
             if self._silent.get(client, 0.0) <= clock.monotonic():
                 reads += 1
-                passes = self._read(server, api, key[0], allocation, client)
+                passes = self._read(server, api, key, allocation, client)
             workload.checked(key, allocation, passes, clock.wall())
         return reads
 
@@ -141,13 +145,13 @@ class NomadChecksReader:
         address = address_of(self._settings, self._reading, target, client)
         return bool(address and is_alive(self._settings, address))
 
-    def _read(self, server: str, api: NomadApi, namespace: str, allocation: str, client: str) -> Passes | None:
+    def _read(self, server: str, api: NomadApi, key: GroupKey, allocation: str, client: str) -> Passes | None:
         try:
             path = f"/v1/client/allocation/{allocation}/checks"
             if self._forwarding.is_full(server) and not self._is_alive(server, client):
                 raise ApiUnreachable(f"{server} waits for many frozen clients, and this one does not answer directly")
             with self._forwarding.counting(server, client):
-                passes = decode_checks(api.get(path, {"namespace": namespace}, stale=True, decode=bytes).value or b"")
+                results = decode_checks(api.get(path, {"namespace": key[0]}, stale=True, decode=bytes).value or b"")
         except (ApiFailure, BodyError) as error:
             if isinstance(error, ApiUnreachable):
                 self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS
@@ -157,7 +161,9 @@ class NomadChecksReader:
             return None
         self._silent.pop(client, None)
         self._failing.discard(client)
-        return passes
+        if errors := errors_of(results):
+            self._errors[key] = self._errors.get(key, {}) | errors
+        return passes_of(results)
 
 
 class CatalogReader:

@@ -69,6 +69,7 @@ class VariablesReader:
             if variable.namespace in region_state.visibility.watched
         }
         found = RequiredVariables()
+        asked_at = self._reading.clock.wall()
         if needs:
             reader = Reader(self._settings.api_of(server, _WAIT_SECONDS))
             try:
@@ -76,7 +77,7 @@ class VariablesReader:
             except ApiFailure as error:
                 self._report(f"the variables cannot be listed: {error}")
         jobs = {job for variable in found.missing for job in needs[variable]}
-        region_state.evidence.required_variables = found._replace(jobs=jobs)
+        region_state.evidence.required_variables = found._replace(jobs=jobs, listed_at=asked_at)
         return ROUND_SECONDS
 
     def _compare(self, reader: Reader, needed: Collection[Variable]) -> RequiredVariables:

@@ -6,6 +6,7 @@ from telemetry.alerting.causes import Cause, CauseKind, short_sentence
 from telemetry.alerting.evidence import BadVersion
 from telemetry.alerting.records import Brief
 from telemetry.jobs.statements import Sentence, Statement
+from telemetry.nomad.quoting import FIRST_LINE_LETTERS
 
 _SETTINGS_MAX = 3
 
@@ -15,15 +16,26 @@ def never_worked(version: BadVersion) -> str:
     return f"Version {version.number} has never worked."
 
 
-def _with_changes(version: BadVersion) -> str:
-    """Return the sentence that blames a job version, with the settings that it changed."""
+def _changes(version: BadVersion) -> str:
+    """Return a clause about the settings that a job version changed, or "" if none has a name."""
     names = list(version.changed.names[:_SETTINGS_MAX])
     if not names:
-        return never_worked(version)
+        return ""
     if version.changed.has_unnamed or len(version.changed.names) > _SETTINGS_MAX:
         names.append("more")
     listed = names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"
-    return f"Version {version.number} changed {listed}, and has never worked."
+    return f"Version {version.number} changed {listed}"
+
+
+def _with_version(sentences: Sequence[str], version: BadVersion, *, is_vague: bool) -> list[str]:
+    """Blame *version* after the first of the *sentences*. If that *is_vague*, it must not hide the changed settings."""
+    lead, others = sentences[:1], sentences[1:]
+    changes = _changes(version)
+    if not changes:
+        return [*lead, never_worked(version), *others]
+    if is_vague and len(" ".join((*lead, changes))) > FIRST_LINE_LETTERS:
+        return [f"{changes}.", *lead, never_worked(version), *others]
+    return [*lead, f"{changes}, and has never worked.", *others]
 
 
 def _is_restated(cause: Cause, errors: Sequence[str]) -> bool:
@@ -44,15 +56,21 @@ def brief_of(
     statements = [sentence for sentence in sentences if isinstance(sentence, Statement)]
     first_line = [statement.short for statement in statements]
     evidence = [sentence for sentence in sentences if sentence and isinstance(sentence, str)]
+    is_vague = not statements or statements[0].is_vague
     if cause and not _is_restated(cause, first_line):
+        is_vague = False
         first_line.insert(0, short_sentence(cause, namespace))
     if not first_line and evidence:
         first_line.append(evidence.pop(0))
     if version:
-        first_line.append(_with_changes(version))
+        first_line = _with_version(first_line, version, is_vague=is_vague)
     if cause and cause.through:
         needed = "/".join(cause.through).removeprefix(f"{namespace}/")
         evidence.insert(0, f"This job depends on {needed:.200}.")
     steps = [cause.step if cause else "", *(statement.step for statement in statements)]
-    step = "" if may_revert else next(filter(None, steps), "")
+    step = next(filter(None, steps), "")
+    if may_revert:
+        # The revert comes first, but the next version still needs the repair.
+        evidence = list(filter(None, (step, *evidence)))
+        step = ""
     return Brief(cause=" ".join(first_line), step=step, evidence=" ".join(evidence))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from telemetry.alerting.causes import Cause, CauseKind, sentence
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.evidence import BadVersion, ClusterEvidence
+from telemetry.alerting.evidence import BadVersion, ClusterEvidence, Variable
 from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Ending, Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.thresholds import Thresholds
@@ -18,10 +18,10 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
 from telemetry.jobs.policies.shortfall import pending_seconds
-from telemetry.jobs.statements import Sentence, failure_statement, in_full
+from telemetry.jobs.statements import Sentence, Statement, failure_statement, in_full
 from telemetry.jobs.timeline.model import Timeline
 from telemetry.jobs.wording import task_failure, unplaced
-from telemetry.nomad.diagnosis import ABOUT_IMAGE
+from telemetry.nomad.diagnosis import ABOUT_IMAGE, missing_variable
 from telemetry.nomad.task_errors import NO_ERROR
 
 
@@ -171,6 +171,22 @@ class GroupCase(JobCase):
     def unplaced(self, *, names_group: bool = False) -> Sentence:
         """Return why a placement has failed, or ""."""
         return unplaced(f"Nomad cannot place group {self.name}", self.timeline, self.name if names_group else "")
+
+    @property
+    def check_errors(self) -> Mapping[str, str]:
+        """The last error of a check, by service."""
+        return self.moment.evidence.check_errors.get((*self.key, self.name), {})
+
+    def unreadable_variable(self) -> Sentence:
+        """Say that a template waits for a variable that exists, or return "". Nomad reports a denied read as "Missing"."""
+        variables = self.moment.evidence.required_variables
+        for allocation in self.timeline.allocations:
+            path = missing_variable(allocation.tasks.missing) if allocation.is_pending else ""
+            waits_since = allocation.changed_at if allocation.tasks.have_started else allocation.created_at
+            if variables.listed_at > waits_since and Variable(self.key[0], path) in variables.existing:
+                text = f"Variable {path} exists, but the task cannot read it."
+                return Statement(text, text, "Check the path, and that an ACL policy lets this job read it.")
+        return ""
 
     @property
     def room(self) -> str:

@@ -12,7 +12,7 @@ from telemetry.jobs.alerts.cases import GroupCase, Moment, WarningEvaluator
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.durations import OOM_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.failures import Loop
-from telemetry.jobs.statements import MORE_MEMORY, Sentence, Statement, first_line, stated, unless_only
+from telemetry.jobs.statements import MORE_MEMORY, Sentence, Statement, check_statement, first_line, stated, unless_only
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
 from telemetry.jobs.wording import not_replaced, templates_of, wait_sentence
 from telemetry.nomad.diagnosis import BY_VAULT
@@ -75,7 +75,8 @@ def _service_failing(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     if not services:
         return None
     text = f"The health checks for service {services[0]:.300} are failing on every allocation."
-    return case.found(stated(text), case.failure(), argument=case.failed_task, evidence=AlertEvidence(tuple(services)))
+    failing = check_statement(text, services, case.check_errors)._replace(step="")
+    return case.found(failing, case.failure(), argument=case.failed_task, evidence=AlertEvidence(tuple(services)))
 
 
 def _service_passes(case: GroupCase, record: AlertRecord) -> bool:
@@ -205,6 +206,7 @@ def _not_starting(case: GroupCase, record: AlertRecord | None) -> Finding | None
         return None
     sentences: list[Sentence] = [
         f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started.",
+        case.unreadable_variable(),
         wait_sentence(case.timeline),
     ]
     if case.job.lacks_secrets:

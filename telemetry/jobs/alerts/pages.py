@@ -3,6 +3,7 @@
 import math
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause
@@ -62,7 +63,8 @@ def evaluate_pages(
             continue
         cause = case.cause()
         if cause.cause or _may_go_on(case):
-            early.append(Candidate(_start(case.group), case.key, cause.cause, cause.version is not None))
+            first_line = partial(_first_line, case, cause.cause)
+            early.append(Candidate(_start(case.group), case.key, cause.cause, cause.version is not None, first_line))
         if case.group.status.state.is_overdue:
             results.append(_new_page(case, cause.cause))
     alert_store.evaluate({JOB_DOWN: [*results, *lost]}, moment.now, is_complete=is_complete, early=early)
@@ -76,11 +78,16 @@ def _may_go_on(case: GroupCase) -> bool:
     return bool(case.failures.streaks or case.timeline.services.failing) or not case.timeline.counts.serving
 
 
+def _first_line(case: GroupCase, cause: Cause | None) -> str:
+    return _new_page(case, cause).brief.cause
+
+
 def _new_page(case: GroupCase, cause: Cause | None) -> Finding:
     group = case.group
     now = case.moment.now
     finding = case.found(
-        *outage_sentences(case.timeline, group.status, cause),
+        case.unreadable_variable(),
+        *outage_sentences(case.timeline, group.status, cause, case.check_errors),
         case.room,
         missed_deadline(case.timeline, group.status.stopped_at),
         case.reverted,

@@ -1,7 +1,6 @@
 """What a person receives from `serve --notify`."""
 
 import random
-import re
 from itertools import groupby
 
 import pytest
@@ -158,11 +157,22 @@ def test_an_update_that_only_confirms_the_named_jobs_goes_only_to_a_program():
     assert ["CRITICAL", "CRITICAL"] == world.down("d", cause=DRIVER).wait(400).phone.states
 
 
+ENDS = {
+    Ending.STOPPED: "STOPPED: web was stopped, not fixed",
+    Ending.PURGED: "PURGED: web was purged, not fixed",
+    Ending.SCALED_TO_ZERO: "SCALED TO ZERO: web was stopped, not fixed",
+    Ending.TURNED_OFF: "ALERTS OFF: web is still down",
+    Ending.REMOVED: "REMOVED: web is down",
+    Ending.REPLACED: "REPLACED: web is down",
+    Ending.EXPIRED: "EXPIRED: web is down",
+}
+
+
 @pytest.mark.parametrize("ending", list(Ending)[1:], ids=str)
 def test_an_end_without_a_recovery_does_not_read_as_one(ending):
     end = World().down("web").wait(60).end("web", ending).wait(60).phone.got[-1]
 
-    assert re.fullmatch(r"(?!RESOLVED)[A-Z ]+: web is (still )?down", end.title)
+    assert ENDS[ending] == end.title
     assert end.lines[0].startswith("This is no recovery.")
 
 
@@ -233,3 +243,14 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
     assert set() == still_firing(world.chat.got)
     stored = decoded(world.file)
     assert ([], {}, []) == (stored.entries, stored.open_groups, stored.unsent)
+
+
+def test_the_first_message_about_jobs_that_fail_together_has_each_error():
+    world = World()
+    for job, cause in {"a": "Exit code 1.", "b": "No `image`.", "c": "No `image`.", "d": "Exit code 1."}.items():
+        world.down(job, brief=Brief(cause=cause, is_only_group=True))
+
+    [page] = world.wait(60).phone.got
+
+    assert "a: Exit code 1." == page.lines[0]
+    assert ["For b, c: No 'image'."] == [line for line in page.lines if line.startswith("For ")]

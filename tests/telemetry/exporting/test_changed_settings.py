@@ -7,7 +7,9 @@ import pytest
 from telemetry.alerting.evidence import BadVersion, ChangedSettings, ClusterEvidence
 from telemetry.explaining.changed_settings import changed_settings
 from telemetry.exporting.polling.version_reader import VersionReader
+from telemetry.jobs.alerts.briefs import brief_of
 from telemetry.jobs.alerts.suspects import Suspect
+from telemetry.jobs.statements import Statement, stated
 from telemetry.nomad.job_bodies import JobVersions
 from tests.compose.why import bodies
 from tests.telemetry.exporting.test_quotes import broken, crash, record_of
@@ -39,6 +41,11 @@ def diff_of(*parts, tasks=(), group="g"):
         (block("Config", field("auth[0][password]")), "the driver option auth"),
         (block("Config", field("hunter")), "the driver's config"),
         (block("Artifact", field("GetterSource", old=""), kind="Added"), "an artifact"),
+        (
+            block("Constraint", field("LTarget", "", "${attr.plugins.cni.version.bridge}"), field("Operand", "")),
+            "a constraint on CNI plugins",
+        ),
+        (block("Constraint", field("LTarget", "", "${meta.hunter}")), "the constraints"),
         (block("Service", field("Name", "a", "a"), block("Check", field("PortLabel"))), "a check's port"),
         (block("Service", block("Check", block("CheckRestart", field("Grace")))), "check_restart"),
     ],
@@ -99,3 +106,27 @@ def test_the_reader_takes_the_changes_from_the_versions_that_it_reads_anyway(mon
     reader.step()
 
     assert ("the env",) == state.evidence.bad_versions["prod", "web"]["g"].changed.names
+
+
+@pytest.mark.parametrize(
+    ("is_vague", "first_line"),
+    [
+        (True, "Version 1 changed the image. {error} Version 1 has never worked. Second."),
+        (False, "{error} Version 1 changed the image, and has never worked. Second."),
+    ],
+)
+def test_only_words_of_nomad_may_push_the_changes_off_the_lock_screen(is_vague, first_line):
+    error = f"{'Long ' * 14}error."
+    sentences = [Statement(error, error, is_vague=is_vague), stated("Second.")]
+
+    brief = brief_of(sentences, None, BadVersion(1, 0, 1, ChangedSettings(("the image",))), "default", may_revert=True)
+
+    assert first_line.format(error=error) == brief.cause
+
+
+def test_the_repair_follows_as_evidence_if_the_step_is_a_revert():
+    error = Statement("Error.", "Error.", step="Repair it.")
+
+    brief = brief_of([error, "More."], None, BadVersion(1, 0, 1), "default", may_revert=True)
+
+    assert ("", "Repair it. More.") == (brief.step, brief.evidence)

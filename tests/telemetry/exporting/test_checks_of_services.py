@@ -8,6 +8,7 @@ from telemetry.catalogue import workload as series
 from telemetry.exporting.polling.check_readers import CATALOG_SECONDS, CatalogReader
 from telemetry.jobs.workload import Workload
 from telemetry.nomad import job_bodies as bodies
+from telemetry.nomad.check_results import CheckResult, errors_of, passes_of
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import START
 from tests.telemetry.exporting.test_promises import KEY, Watcher
@@ -41,7 +42,7 @@ def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
     stage.nomad.check_passes = before
     stage.after(10)
     body = b'{"a": {"Service": "web", "Status": "pending"}, "b": {"Service": "web", "Status": "success"}}'
-    stage.nomad.check_passes = bodies.decode_checks(body)["web"]
+    stage.nomad.check_passes = passes_of(bodies.decode_checks(body))["web"]
 
     assert state == stage.state_after(100)[0]
 
@@ -163,3 +164,25 @@ def test_unreadable_jobs_do_not_block_reading_the_services_of_other_jobs(make):
 
     assert any("/v1/job/web/services" in path for path in server.seen)
     assert {"aaa": 3} == region_state.visibility.catalog_unread
+
+
+def test_a_replacement_that_runs_but_fails_its_check_is_not_called_stopped():
+    stage = Stage(has_check=True)
+    stage.nomad.replace(is_drain=False)
+    stage.nomad.check_passes = False
+
+    assert ("down", "The checks of service web fail on every allocation.") == stage.state_after(700)
+
+
+@pytest.mark.parametrize(
+    ("output", "status", "error"),
+    [
+        ('nomad: Get "http://me:pw@10.0.0.1:80/": dial tcp 10.0.0.1:80: connect: connection refused', 0, "connection refused"),
+        ("dial tcp 10.0.0.1:80: i/o timeout", 0, "i/o timeout"),
+        ("the body of the response", 503, "HTTP status 503"),
+    ],
+)  # fmt: skip
+def test_the_error_of_a_check_has_no_address_and_no_body(output, status, error):
+    results = [CheckResult("web", "failure", "a", output, status), CheckResult("db", "success", "b", "ok", 200)]
+
+    assert {"web": error} == errors_of(results)

@@ -249,3 +249,9 @@ def test_a_job_whose_own_page_has_just_ended_does_not_join_a_shared_incident(ear
     alert_store.evaluate({JOB_DOWN: found}, START + 200 + quiet)
 
     assert alone == sum(not each.shared_incident for each in alert_store.open(JOB_DOWN).values())
+
+
+def test_an_incident_without_a_cause_keeps_the_error_of_a_job_that_is_not_due_yet():
+    pages = live({"a": 100, "b": 105, "c": 110})
+
+    assert tuple(pages[job].brief.cause for job in "abc") == pages["a"].shared_incident.details.first_lines

@@ -377,3 +377,21 @@ def test_a_leaderless_minority_is_reported_as_an_unreachable_cluster(nomad):
     world.close()
 
     assert {("unreachable",): 1.0} == results(world, workload.BLIND)
+
+
+def test_the_page_has_the_error_of_the_failing_check(nomad, world, reader):
+    with_checks(nomad, 1)
+    reader.step()
+    checks = NomadChecksReader(world.settings, world.reading)
+    checks.step()
+    failing = b'{"a": {"Service": "web", "Status": "failure", "StatusCode": 503}}'
+    nomad.answers |= {path: (200, failing) for path in nomad.answers if path.endswith("/checks")}
+
+    for _ in range(15):
+        later(world, reader, 5.0)
+        checks.step()
+        world.region_state.workload.evaluate(world.clock.wall(), evidence=world.region_state.evidence)
+    checks.close()
+
+    [record] = (each for each in world.region_state.alert_store.records() if each.job)
+    assert ("NomadJobDown", "Service web fails its check: HTTP status 503.") == (record.alert, record.brief.cause)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.evidence import BadVersion, ClusterEvidence
+from telemetry.alerting.evidence import BadVersion, ClusterEvidence, RequiredVariables, Variable
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
 from tests.telemetry.exporting.workload_life import START, Life, moment
@@ -100,6 +100,8 @@ def test_a_missing_host_volume_is_named_with_its_client(kind):
     [
         ({"ExitCode": 1}, ["app"], "Exit code 1."),
         ({"ExitCode": 1}, ["app", "logs"], "Exit code 1 (task app)."),
+        ({"ExitCode": 0}, ["app"], "Exit code 0, but the task must keep running in the foreground."),
+        ({"ExitCode": 127}, ["app"], "Exit code 127: a command or a script was not found."),
         ({"ExitCode": 137}, ["app"], "Exit code 137 (SIGKILL), possibly out of memory (limit 32 MiB)."),
         (
             {"ExitCode": 137, "Details": {"oom_killed": "true"}},
@@ -297,3 +299,42 @@ def test_a_path_passes_only_as_far_as_it_is_the_command(command, path, shown):
     names = bodies.Task("app", Config={"command": command}).names
 
     assert f"fork/exec {shown}: permission denied" == quote(f"fork/exec {path}: permission denied", names)
+
+
+def test_a_port_label_that_only_the_task_names_passes():
+    names = bodies.Task("app", Config={"ports": ["admin", "a b"]}).names
+
+    assert "Port admin not found" == quote('Port "admin" not found', names)
+    assert "a b" not in names
+
+
+def test_a_kill_by_check_restart_says_how_long_the_task_had_run():
+    signal = event("Restart Signaled", 'healthcheck: check "alive" unhealthy')
+
+    brief = record_of(broken(event("Started", at=60), signal, *crash(ExitCode=137))).brief
+
+    assert "Killed by check_restart 40s after its start, because check alive failed." == brief.cause
+    assert "grace" in brief.step
+
+
+def test_a_task_that_never_started_is_not_asked_for_its_log():
+    brief = record_of(broken(event("Driver Failure", "volumes are not enabled", FailsTask=True))).brief
+
+    assert "The task could not start, so it has no log. Fix this error in the job file or on c1." == brief.step
+
+
+@pytest.mark.parametrize(
+    ("path", "listed_at", "first_words"),
+    [
+        ("nomad/jobs/shop", 110, "Variable nomad/jobs/shop exists, but the task cannot read it."),
+        ("nomad/jobs/shop", -10, "Missing: nomad.var.block(nomad/jobs/shop)."),
+        ("other", 110, "Missing: nomad.var.block(nomad/jobs/shop)."),
+    ],
+)
+def test_a_variable_that_was_listed_during_the_wait_is_not_called_missing(path, listed_at, first_words):
+    variables = RequiredVariables(existing={Variable("default", path)}, listed_at=START + listed_at)
+    waits = event("Template", "Missing: nomad.var.block(nomad/jobs/shop@default.global)")
+
+    life = broken(waits, status="pending", until=700, evidence=ClusterEvidence(required_variables=variables))
+
+    assert record_of(life).brief.cause.startswith(first_words)
