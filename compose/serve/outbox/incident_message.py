@@ -20,6 +20,8 @@ class IncidentMember(NamedTuple):
     record: AlertRecord
     is_page: bool
     is_down: bool
+    has_left: bool = False
+    """Whether its end has been reported. A later outage of its job then belongs to another incident."""
 
 
 def lead_of(members: Iterable[IncidentMember]) -> IncidentMember:
@@ -49,6 +51,8 @@ def incident_message(
     records = [member.record for member in members]
     message = replace(message, since=min(map(began_at, records)), is_of_incident=True)
     named = [member.record for member in members if member.is_down == lead.is_down]
+    if lead.is_down and not lead.has_left:
+        named = [member.record for member in members if member.is_down and not member.has_left]
     if not lead.is_down:
         message = replace(message, end=_end(named, lead.record))
     pending = _pending_jobs(lead.record, records) if is_first and lead.is_down else []

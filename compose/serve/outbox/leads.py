@@ -30,7 +30,9 @@ def incident_lead(
     """Return the lead of the incident with these *entries*. It is one of those that the next message has *shown*."""
 
     def member(entry: OutboxEntry) -> IncidentMember:
-        return IncidentMember(entry.record, entry.is_page, outbox.is_down(entry))
+        return IncidentMember(
+            entry.record, entry.is_page, outbox.is_down(entry), has_left=entry.resolved_at is not None
+        )
 
     chosen = lead_of(map(member, shown))
     lead = next(entry for entry in shown if entry.record is chosen.record)

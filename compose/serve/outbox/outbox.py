@@ -219,9 +219,11 @@ class Outbox:
         missing = []
         self._only_adopted = set()
         for entry in self.entries.values():
-            if entry.record.ended_at:
-                continue
             key = entry.record.key
+            if entry.record.ended_at:
+                if entry.resolved_at is None:
+                    entry.record = _with_last_end(entry.record, ended.get(key))
+                continue
             if key.alert not in self.messages.rules:
                 entry.record = replace(entry.record, ended_at=now, ending=Ending.TURNED_OFF)
             elif latest := _latest(entry.record, opened.get(key), ended.get(key)):
@@ -354,6 +356,13 @@ def _latest(sent: AlertRecord, opened: AlertRecord | None, ended: AlertRecord | 
         brief = replace(sent.brief, recovered_at=ended.brief.recovered_at)
         return replace(sent.with_brief(brief), ended_at=ended.ended_at, ending=ended.ending)
     return opened
+
+
+def _with_last_end(sent: AlertRecord, ended: AlertRecord | None) -> AlertRecord:
+    """An entry keeps firing through its subject's next outage. If that ends without a recovery, so does the entry."""
+    if ended is None or ended.ending is Ending.RECOVERED or ended.opened_at < sent.ended_at:
+        return sent
+    return replace(sent, ended_at=ended.ended_at, ending=ended.ending)
 
 
 def _notified(record: AlertRecord) -> Notified:

@@ -254,3 +254,19 @@ def test_the_first_message_about_jobs_that_fail_together_has_each_error():
 
     assert "a: Exit code 1." == page.lines[0]
     assert ["For b, c: No 'image'."] == [line for line in page.lines if line.startswith("For ")]
+
+
+def test_an_incident_does_not_resolve_for_a_job_whose_next_outage_ends_with_a_purge():
+    world = World().down("a", "b", cause=DRIVER).wait(700).up("a").wait(5).down("a").wait(60).up("b").wait(400)
+
+    ends = world.end("a", Ending.PURGED).wait(60).phone.got[-2:]
+
+    assert ["PURGED: a was purged, not fixed"] * 2 == [end.title for end in ends]
+
+
+def test_a_job_that_has_left_an_incident_is_not_listed_there_in_its_next_outage():
+    world = World().down("a", "b", "c", cause=DRIVER).wait(400).up("a").wait(400).down("a").wait(60)
+
+    got = world.up("b").wait(400).phone.got
+
+    assert ["CRITICAL: c is down"] == [update.title for update in got if "Over: b" in update.lines]
