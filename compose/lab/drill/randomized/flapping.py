@@ -1,6 +1,7 @@
 """Judges relapses: an alert that says "is flapping" must be a relapse, and then needs five minutes of health to end."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import pairwise
 
 from compose.lab.drill.randomized.incidents import Incident
@@ -40,6 +41,12 @@ def _lasting(spans: Spans) -> Spans:
     return Spans((start, end) for start, end in spans if end - start >= STEADY - MARGIN)
 
 
+def _from_claim(incident: Incident) -> Incident:
+    """Return *incident* from its first notice that says "is flapping". A relapse can continue a page that is still open."""
+    first = next(place for place, notice in enumerate(incident.notices) if notice.is_flapping)
+    return replace(incident, notices=incident.notices[first:])
+
+
 class Relapses:
     """The pages of one group that say "is flapping"."""
 
@@ -48,14 +55,15 @@ class Relapses:
         self._own = [each for each in incidents if each.subject == (JOB_DOWN, truth.job.key, truth.group.name)]
         long = (each for each in truth.possible if each.down.within(each.start + STEADY - MARGIN, each.end))
         self._outages = Spans((each.stopped, each.end) for each in long)
-        self._claimed = [each for each in self._own if each.is_flapping]
+        self._claimed = [_from_claim(each) for each in self._own if each.is_flapping]
         # Health that lasts 30 s within the margin may or may not have ended an outage.
         self._readings = self._outages, _lasting(self._outages - _lasting(truth.serving))
         self._true = [each for each in self._claimed if self._is_true(each)]
         self._steadying = until_steady(truth.doubtful.moved(0, STEADY + MARGIN), sight)
 
     def _is_true(self, claim: Incident | Page) -> bool:
-        return any(is_relapse(claim, self._own, each, self._truth.blind) for each in self._readings)
+        others = [each for each in self._own if not (isinstance(claim, Incident) and claim.first in each.notices)]
+        return any(is_relapse(claim, others, each, self._truth.blind) for each in self._readings)
 
     def held(self, pages: Sequence[Page] = ()) -> Spans:
         """Return when a true relapse may keep the group's page open for the receiver of *pages*.

@@ -42,6 +42,8 @@ class Page:
     is_listed: bool = False
     """Whether its first message is a list of jobs."""
     closed: float = math.inf
+    was_only_announced: bool = False
+    """Whether only an incident's first message named the job, and the update did not say that it is over."""
 
     @property
     def opened(self) -> float:
@@ -62,6 +64,7 @@ class Thread:
     named: dict[str, float] = field(default_factory=dict)
     pages: dict[Key, Page] = field(default_factory=dict)
     closed: float = math.inf
+    last: Message | None = None
 
     @property
     def first_join(self) -> float:
@@ -207,7 +210,11 @@ class Reader:
         thread.named = {job.key: message.at for job in announced} | thread.named
         thread.closed = math.inf if is_firing else min(thread.closed, message.at)
         for key in [key for key in thread.pages if all(key[1] != job.key for job in down)]:
-            self._closed.append(replace(thread.pages.pop(key), closed=message.at))
+            page = thread.pages.pop(key)
+            is_left_out = is_firing and typed(message) is not None and not is_about(message, page.job)
+            was_only_announced = is_left_out and page.first is thread.first and thread.last is thread.first
+            self._closed.append(replace(page, closed=message.at, was_only_announced=was_only_announced))
+        thread.last = message
         for job in (job for job in down if all(key[1] != job.key for key in thread.pages)):
             groups = [group for group in self._down(job, message.at) if (JOB_DOWN, job.key, group) not in self._firing]
             for group in groups or self._down(job, message.at) or [job.groups[0].name]:

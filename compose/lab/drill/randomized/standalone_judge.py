@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from compose.lab.drill.randomized.margins import MARGIN
-from compose.lab.drill.randomized.pages import is_about
+from compose.lab.drill.randomized.pages import is_about, names, typed, words
 from compose.lab.drill.randomized.record import CRITICAL, Kind, Message, Record
 from compose.lab.drill.randomized.truth import Sight, during, surely_during
 from compose.lab.drill.randomized.violations import Promise, Violation
@@ -53,12 +53,21 @@ def _without_confirmations(record: Record) -> list[Message]:
         alerts = {(each.key, each.alert, each.job, each.group) for each in notices if each.is_firing}
         key = next((notice.key for notice in notices), "")
         added = [job for _, _, job, _ in alerts - paged]
-        is_confirmation = added and key in earlier and all(job and is_about(earlier[key], job) for job in added)
+        is_confirmation = added and key in earlier and all(_was_named(job, copy, earlier[key]) for job in added)
         if not is_confirmation or any(_content(message) == _content(copy) for message in record.messages):
             kept.append(copy)
             earlier[key] = copy
         paged = {alert for alert in paged if alert[0] != key} | alerts
     return kept
+
+
+def _was_named(job: str, copy: Message, earlier: Message) -> bool:
+    """Return whether *earlier* has named what *copy* adds. Without a *job*, that is a server or a client."""
+    if job:
+        return is_about(earlier, job)
+    parts = typed(copy)
+    new = parts.lists.get("New", "") if parts else ""
+    return bool(new) and copy.title == earlier.title and names(words(earlier.text), *new.split(", "))
 
 
 def _repeats(record: Record, messages: Sequence[Message]) -> Iterator[Violation]:

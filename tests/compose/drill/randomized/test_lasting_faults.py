@@ -357,3 +357,13 @@ def test_a_record_without_the_newer_fields_is_read():
     }
 
     assert () == judge(msgspec.convert(old, Record)).violations
+
+
+@pytest.mark.parametrize(
+    ("lives", "is_true"), [([life(200, 235, crashed=True), life(300, END)], True), ([life(300, END)], False)]
+)
+def test_a_repeat_may_be_the_first_to_tell_of_a_relapse(lives, is_true):
+    first, *rest = paged("NomadJobDown", 142, 640, job=WEB.key, group="frontend")
+    notices = [first, replace(first, at=290, is_flapping=True), *rest]
+
+    assert is_true == (TEXT not in broken(WEB, [life(0, 100, crashed=True), *lives], notices))

@@ -402,3 +402,26 @@ def test_options_that_would_be_ignored_are_refused(arguments, error):
 
     assert 2 == result.exit_code
     assert error in result.output
+
+
+@pytest.mark.parametrize(
+    ("own_page_ends", "line", "is_false"), [(440, "", False), (440, "Over: prod/web\n", True), (170, "", True)]
+)
+def test_an_update_may_leave_out_a_job_that_stays_in_its_own_page(own_page_ends, line, is_false):
+    web = replace(WEB, name="web")
+    lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
+
+    def typed(at, title, lines, incident=""):
+        return Message(at, OPERATORS, title, f"{lines}Incident: http://s/?incident={incident}\nAlert: NomadJobDown")
+
+    messages = [
+        typed(142, "CRITICAL: prod/web is down", ""),
+        typed(165, "CRITICAL: 2 clients are down", "Affected: prod/web\n", "0123abcd"),
+        typed(own_page_ends, "RESOLVED: prod/web works again", ""),
+        typed(200, "CRITICAL: 2 clients are down", line, "0123abcd"),
+    ]
+    whole = record(lives, sorted(messages, key=lambda message: message.at), jobs=(web,))
+
+    found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
+
+    assert is_false == any(each.promise is RESOLVED and each.at == 200 for each in found)

@@ -54,3 +54,13 @@ def test_15_minutes_have_kills_a_refusal_and_a_cut(seed):
     kinds = {step.kind for step in draw(seed, 900, Abilities(), is_standalone=True).steps}
 
     assert {Kind.EXPORTER_KILLED, Kind.RECEIVER_REFUSES, Kind.MONITORING_CUT} <= kinds
+
+
+@pytest.mark.parametrize(("new", "expected"), [("c1", []), ("c2", ["missed page"])])
+def test_only_the_webhook_gets_the_alert_of_a_client_that_the_page_has_named(new, expected):
+    page = replace(PAGE, text="Client c1 is lost.\nAlert: NomadJobDown")
+    update = replace(page, at=70, text=f"Client c1 is lost.\nNew: {new}\nAlert: NomadJobDown", is_loud=False)
+    notices = (*GOOD.notices, Notice(at=70, alert="NomadClientDown"))
+    record = replace(GOOD, messages=(page, END), copies=(page, update, END), notices=notices)
+
+    assert expected == [found.promise.value for found in violations(record, Sight(record))]
