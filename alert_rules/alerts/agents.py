@@ -192,8 +192,8 @@ CERTIFICATE_EXPIRING = AlertSpec(
     special=Special(
         standalone=Wording(
             title="Certificate of $instance expires soon",
-            summary="Nomad server $instance of cluster $cluster has a certificate that expires soon.",
-            description=f"Renew the certificate, and reload the agent. {CAUSE} After the expiry, TLS connections to this server"
+            summary="Nomad agent $instance of cluster $cluster has a certificate that expires soon.",
+            description=f"Renew the certificate, and reload the agent. {CAUSE} After the expiry, TLS connections to this agent"
             " fail.",
         )
     ),
@@ -236,9 +236,9 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     special=Special(
         standalone=Wording(
             title="Certificate of $instance runs out",
-            summary="Nomad server $instance of cluster $cluster has a certificate that is about to expire.",
-            description=f"Renew the certificate now, and reload the agent. {CAUSE} Servers with expired certificates cannot"
-            " connect to each other, so the region can lose its quorum.",
+            summary="Nomad agent $instance of cluster $cluster has a certificate that is about to expire.",
+            description=f"Renew the certificate now, and reload the agent. {CAUSE} With an expired certificate, a client"
+            " goes down, and a server leaves the quorum.",
         )
     ),
     route_of_release="0.4",

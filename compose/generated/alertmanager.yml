@@ -577,5 +577,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-e51814e2
+- name: outrider/demo/built-2f176a28
   time_intervals: []

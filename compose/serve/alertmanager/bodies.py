@@ -193,6 +193,7 @@ def _printed(message: Message) -> dict[str, str]:
         "command": message.command,
         "affected": ", ".join(message.affected),
         "evidence": message.evidence,
+        "other_causes": " ".join(message.other_causes),
         "since": minute(message.since),
         "name": message.name,
         "leads": "yes" if message.is_of_incident else "",

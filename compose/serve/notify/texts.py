@@ -94,7 +94,7 @@ class NotificationWriter:
             _list("Also", (name_of(entry.record) for entry in others)),
         ]
         yield from lists if any(lists) else [lead.evidence]
-        yield from lead.other_causes if is_first else ()
+        yield from lead.other_causes
         yield f"{change.reminder} It began {short_duration(self.now - lead.since)} ago." if change.reminder else ""
         yield f"Since: {minute(lead.since)}"
 

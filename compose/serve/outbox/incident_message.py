@@ -45,8 +45,8 @@ def incident_message(
 ) -> Message:
     """Return the *message* of *lead*, widened to all *members*.
 
-    The first message also names the jobs that have failed, but whose own alerts are still pending. The last one leaves
-    out a job that is down again.
+    The first message also names the jobs that have failed, but whose own alerts are still pending, and has each
+    job's error. The last one leaves out a job that is down again.
     """
     records = [member.record for member in members]
     message = replace(message, since=min(map(began_at, records)), is_of_incident=True)
@@ -56,7 +56,8 @@ def incident_message(
     if not lead.is_down:
         message = replace(message, end=_end(named, lead.record))
     pending = _pending_jobs(lead.record, records) if is_first and lead.is_down else []
-    return _with_jobs(message, lead.record, named, [job for job in pending if job not in muted_jobs])
+    message = _with_jobs(message, lead.record, named, [job for job in pending if job not in muted_jobs])
+    return message if is_first else replace(message, other_causes=())
 
 
 def _with_jobs(

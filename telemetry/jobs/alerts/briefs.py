@@ -9,6 +9,8 @@ from telemetry.jobs.statements import Sentence, Statement
 from telemetry.nomad.quoting import FIRST_LINE_LETTERS
 
 _SETTINGS_MAX = 3
+_RESTATED_BY = {CauseKind.REGISTRY: ("pull", "docker auth"), CauseKind.CONSUL: ("consul",)}
+"""Some errors of these causes do not name them, such as a bare HTTP status. An error with one of these words does."""
 
 
 def never_worked(version: BadVersion) -> str:
@@ -39,10 +41,9 @@ def _with_version(sentences: Sequence[str], version: BadVersion, *, is_vague: bo
 
 
 def _is_restated(cause: Cause, errors: Sequence[str]) -> bool:
-    """Return whether Nomad's own *errors* say as much as *cause*. A registry's bare HTTP status does not."""
-    if cause.kind is CauseKind.REGISTRY and not any(
-        word in error for error in errors for word in ("pull", "docker auth")
-    ):
+    """Return whether Nomad's own *errors* say as much as *cause*."""
+    words = _RESTATED_BY.get(cause.kind)
+    if words and not any(word in error.lower() for error in errors for word in words):
         return False
     return cause.definition.restates_error and bool(errors) and not cause.through
 

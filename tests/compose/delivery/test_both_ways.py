@@ -31,6 +31,11 @@ def a_wave(world):
     world.down("shop", "admin", "api").wait(100).up("shop", "admin", "api").wait(100)
 
 
+def jobs_with_different_errors(world):
+    world.down("db", "shop", brief=NO_VOLUME).down("api", brief=Brief(cause="Exit code 1.", is_only_group=True))
+    world.wait(100)
+
+
 def a_job_that_others_need(world):
     world.down("db", "api", "shop", cause=DB).wait(100).up("db", "api", "shop").wait(100)
 
@@ -58,6 +63,7 @@ TITLES = {
     one_job: ["CRITICAL: db is down", "RESOLVED: db works again"],
     a_bad_version: ["CRITICAL: api is down", "ALERTS OFF: api is still down"],
     a_wave: ["CRITICAL: admin, api and shop are down", "RESOLVED: admin, api and shop work again"],
+    jobs_with_different_errors: ["CRITICAL: api, db and shop are down"],
     a_job_that_others_need: ["CRITICAL: db is down, and 2 jobs that need it", "RESOLVED: api, db and shop work again"],
     jobs_that_come_and_go: [
         "CRITICAL: a, b and 3 more are down",

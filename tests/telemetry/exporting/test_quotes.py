@@ -12,6 +12,8 @@ import pytest
 
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.evidence import BadVersion, ClusterEvidence, RequiredVariables, Variable
+from telemetry.jobs.alerts.briefs import brief_of
+from telemetry.jobs.statements import Statement
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
 from tests.telemetry.exporting.workload_life import START, Life, moment
@@ -133,6 +135,13 @@ def test_two_jobs_that_are_denied_their_images_share_an_incident():
     assert {"Images cannot be pulled from the default registry: 2 jobs"} == {
         record.about for record in life.workload.alert_store.records()
     }
+
+
+@pytest.mark.parametrize("error", ["Exit code 1.", "It cannot read from Consul: 403."])
+def test_consul_is_named_once_as_the_cause(error):
+    brief = brief_of([Statement(error, error)], Cause(CauseKind.CONSUL), None, "default", may_revert=False)
+
+    assert 1 == brief.cause.count("Consul")
 
 
 def test_a_cause_outside_the_job_comes_before_the_error():
