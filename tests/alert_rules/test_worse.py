@@ -78,7 +78,13 @@ def dying(case, at):
 def firing_case(alert):
     """Return a case of *alert* whose evidence is still there when it fires."""
     firing = (case for case in cases() if case.alert == alert and case.is_firing)
-    return max(firing, key=lambda case: (not case.table, _has_samples_when_it_fires(case)))
+    return max(
+        firing, key=lambda case: (not case.table, not _ends_within_a_minute(case), _has_samples_when_it_fires(case))
+    )
+
+
+def _ends_within_a_minute(case):
+    return any(0 < at - case.fires[0].at < 60 for at in case.silent)
 
 
 def _has_samples_when_it_fires(case):
