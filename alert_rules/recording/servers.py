@@ -85,6 +85,9 @@ _HEALTHY_VOTERS = lesser(
     f"(count by (cluster, region, instance) {growing('nomad_raft_replication_heartbeat_count')})",
 )
 
+_TARGETS = 'last_over_time(up{role="server"}[$range])'
+"""After a restart of Prometheus, a plain selector finds a removed target for five minutes."""
+
 _VOTERS = [
     Recorded(
         recorded.VOTERS_HEALTHY,
@@ -131,7 +134,7 @@ _VOTERS = [
         (
           {_HEALTHY_VOTERS}
           or (floor(outrider:servers_expected / 2) + 1 and on (cluster, region) outrider:leader_heard)
-          or (outrider:servers_expected unless on (cluster, region) up{{role="server"}})
+          or (outrider:servers_expected unless on (cluster, region) {_TARGETS})
           or (
             outrider:servers_expected
             and on (cluster, region) (
@@ -140,7 +143,7 @@ _VOTERS = [
             unless on (cluster, region) up{{role="server"}} == 1
           )
         )
-        - (sum by (cluster, region) (up{{role="server"}}) or 0 * outrider:servers_expected)
+        - (sum by (cluster, region) ({_TARGETS}) or 0 * outrider:servers_expected)
         """,
         why="The leader knows how many servers work. If only followers are scraped, a majority must work. All servers"
         " count if none is a target, or if only others reach them.",

@@ -375,11 +375,11 @@ groups:
         )
         or (
           outrider:servers_expected
-          unless on (cluster, region) up{role="server"}
+          unless on (cluster, region) last_over_time(up{role="server"}[3m])
         )
       )
       - (
-        sum by (cluster, region) (up{role="server"})
+        sum by (cluster, region) (last_over_time(up{role="server"}[3m]))
         or 0 * outrider:servers_expected
       )
 

@@ -569,7 +569,7 @@ groups:
         )
         or (
           outrider:servers_expected{cluster="demo"}
-          unless on (cluster, region) up{cluster="demo", role="server"}
+          unless on (cluster, region) last_over_time(up{cluster="demo", role="server"}[30s])
         )
         or (
           outrider:servers_expected{cluster="demo"}
@@ -581,7 +581,7 @@ groups:
         )
       )
       - (
-        sum by (cluster, region) (up{cluster="demo", role="server"})
+        sum by (cluster, region) (last_over_time(up{cluster="demo", role="server"}[30s]))
         or 0 * outrider:servers_expected{cluster="demo"}
       )
 

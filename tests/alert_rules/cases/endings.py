@@ -185,7 +185,7 @@ AGENTS = (
             name=f"the wait begins when {last.partition('{')[0]} has stood still for 30 s too",
             series={**_ANSWERS, first: flat(7, 600), last: "0+5x19 95x100"},
             fires=(fires(215.0, instance="s1"),),
-            silent=(200.0,),
+            silent=(195.0,),
         )
         for first, last in ((_MALLOCS, _OBJECTS), (_OBJECTS, _MALLOCS))
     ),

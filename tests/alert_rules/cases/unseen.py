@@ -44,7 +44,7 @@ CASES = (
         row("only the clients reach them", 3, _NO_SERVER, {of("outrider_client_servers_connected", "c1"): 1}),
         row("the clients have lost them too", None, _NO_SERVER, {of("outrider_client_servers_connected", "c1"): 0}),
         row("most are dead, and serve sees that", None, {S1: 0, S2: 0, _JUDGED: 1}),
-        row("no server is a target", 3, dict.fromkeys((S1, S2, S3), until(10))),
+        row("no server is a target", 3, dict.fromkeys((S1, S2, S3), until(35))),
     ),
     *table(
         "outrider:clients_unscraped",
