@@ -162,11 +162,13 @@ min by (cluster, region, instance) (
 and on (cluster, region, instance) (outrider:certificate_left_seconds or up)
 """
 _EXPIRED_LONG_AGO = worse.WorseFault("the agent has been down for a day", 0.0)
+_UNTIL_RECORDED = 1.5 * SLOW_SECONDS
+"""New rules need up to a minute for their first recording. An open alert must outlast that."""
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 
 CERTIFICATE_EXPIRING = AlertSpec(
     alert="NomadCertificateExpiring",
-    group=Group.USAGE,
+    group=Group.AGENTS,
     why="Less than `left` remains. A short-lived certificate must also be past its usual time of renewal. An agent with an"
     " expired certificate cannot be scraped, so its last value counts for a day while it is a target.",
     oldest_nomad="1.11.3",
@@ -176,6 +178,7 @@ CERTIFICATE_EXPIRING = AlertSpec(
     promise=Promise(300),
     hold_seconds=180.0,
     hold_why="An agent needs a moment to read a new certificate.",
+    keep_firing_seconds=_UNTIL_RECORDED,
     unit=Unit.SECONDS,
     numbers=(RENEWAL_LEFT, RENEWAL_SHARE),
     hidden_by=_EXPIRED_LONG_AGO,
@@ -202,15 +205,16 @@ CERTIFICATE_EXPIRING = AlertSpec(
 
 CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     alert="NomadCertificateAlmostExpired",
-    group=Group.USAGE,
+    group=Group.AGENTS,
     why="The same condition as NomadCertificateExpiring, with a shorter limit.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
     expr=_EXPIRES,
     onset=_RECORDED,
-    promise=Promise(135),
-    hold_seconds=60.0,
-    hold_why="Two evaluations.",
+    promise=Promise(155),
+    hold_seconds=80.0,
+    hold_why="Two recordings, which are a minute apart.",
+    keep_firing_seconds=_UNTIL_RECORDED,
     unit=Unit.SECONDS,
     numbers=(
         Number(

@@ -136,6 +136,8 @@ def with_details(text: str, dialect: Dialect) -> str:  # noqa: ARG001
 INCIDENT_NUMBER = replace(
     SERVERS_EXPECTED, name="outrider:incident", meaning="No rule records it: `serve` has the numbers."
 )
+CLIENT_PRESSURE = replace(SERVERS_EXPECTED, name="outrider:client_pressure_percent", meaning="No rule records it.")
+DISK_FILLING = replace(SERVERS_EXPECTED, name="outrider:disk_filling_percent", meaning="No rule records it.")
 
 
 def incident_number(settings: RuleSettings) -> str:  # noqa: ARG001

@@ -316,7 +316,9 @@ class AlertSpec:
         If `serve` decides the alert, the expression only names its labels, and the way of delivery completes the rule.
         """
         choice = settings.choices.get(self.alert, Choice())
-        words = self._words(settings) | {"hold": format_duration(hold_seconds), "hold_seconds": f"{hold_seconds:.15g}"}
+        # PromQL has no empty range.
+        hold_as_range = format_duration(max(hold_seconds, settings.times.scrape_interval_seconds))
+        words = self._words(settings) | {"hold": hold_as_range, "hold_seconds": f"{hold_seconds:.15g}"}
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))

@@ -106,6 +106,14 @@ def test_the_series_of_released_dashboards_are_recorded(settings):
     assert {f"outrider:{name}" for name in OF_RELEASED_DASHBOARDS.split()} <= recorded
 
 
+def test_a_rule_whose_for_is_a_range_can_be_set_to_fire_at_once():
+    at_once = {spec.alert: Choice(hold_seconds=0.0) for spec in SPECS if "$hold" in spec.expr}
+
+    found = rules_in(rule_files(replace(SHIPPED_DIRECT, choices=at_once))[NOMAD_FILE])
+
+    assert "NomadEvaluationsBlocked" in map(name_of, found)
+
+
 def test_the_mixin_needs_nothing_of_outrider():
     read = set().union(*map(inputs, rules("mixin").values()))
     texts = json.dumps([rule["annotations"] for rule in rules("mixin").values() if "alert" in rule])

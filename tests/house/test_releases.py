@@ -5,6 +5,7 @@ import json
 import pkgutil
 import re
 import tomllib
+from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 
@@ -44,6 +45,18 @@ HELPER_SERIES = re.compile(
     r"|(quorum_lost|no_leader)_by_verdict|allocations_missing|deployment_stuck_seconds|only_clients_down)"
 )
 """Recorded series with which the rules inhibited, numbered incidents, or decided what `outrider serve` decides."""
+
+
+def is_helper(name):
+    """Return whether *name* is a recorded series that may go. The changelog lists those that the plain rules do not need."""
+    return bool(HELPER_SERIES.fullmatch(name)) or any(fnmatchcase(name, each) for each in no_longer_recorded())
+
+
+@cache
+def no_longer_recorded():
+    changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text("utf-8")
+    item = changelog.partition("- These series are no longer recorded:")[2].partition("\n- ")[0]
+    return [f"outrider:{name.removeprefix('outrider:')}" for name in re.findall(r"`(.+?)`", item)]
 
 
 def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
@@ -125,9 +138,9 @@ def gone(released, found):
     """Return the names of *released* that *found* lacks, by their owner."""
     assert released
     released = {
-        owner: [name for name in names if not HELPER_SERIES.fullmatch(str(name))]
+        owner: [name for name in names if not is_helper(str(name))]
         for owner, names in released.items()
-        if not HELPER_SERIES.fullmatch(owner)
+        if not is_helper(owner)
     }
     lost = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
     return {owner: names for owner, names in lost.items() if names}

@@ -172,9 +172,9 @@ def test_certificates_of_a_drill_are_seen_to_end_and_renewed(stage):
     stage.observer.begin(SystemClock().wall())
 
     short.inject(stage)
-    pending = stage.until(lambda: "NomadCertificateAlmostExpired" in about_certificates(stage), 30)
+    pending = stage.until(lambda: "NomadCertificateAlmostExpired" in about_certificates(stage), 90)
     short.heal(stage)
-    over = stage.until(lambda: not about_certificates(stage), 30)
+    over = stage.until(lambda: not about_certificates(stage), 90)
     renewal.inject(stage)
     stage.jobs.register(job("after", count=1))
     runs = stage.until(lambda: len(stage.jobs.clients_of("after")) == 1, 30)

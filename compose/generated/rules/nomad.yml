@@ -1649,6 +1649,67 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '970548'
 
+  # The same condition as NomadCertificateExpiring, with a shorter limit.
+  - alert: NomadCertificateAlmostExpired
+    expr: |-
+      min by (cluster, region, instance) (
+        last_over_time(outrider:certificate_left_seconds{cluster="demo"}[1d]) < 86400
+        unless last_over_time(outrider:certificate_left_seconds{cluster="demo", of="agent"}[1d])
+          > on (cluster, region, instance) group_left () 0.02
+            * (
+              last_over_time(outrider:certificate_lifetime_seconds{cluster="demo"}[1d])
+              < 3024000
+            )
+      )
+      and on (cluster, region, instance) (
+        outrider:certificate_left_seconds{cluster="demo"}
+        or up{cluster="demo"}
+      )
+    for: 1m20s
+    keep_firing_for: 1m30s
+    labels:
+      severity: critical
+    annotations:
+      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.
+      description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      ends_also_if: the agent has been down for a day
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateAlmostExpired&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '307734'
+
+  # Less than `left` remains. A short-lived certificate must also be past its usual time of renewal. An agent with an
+  # expired certificate cannot be scraped, so its last value counts for a day while it is a target.
+  - alert: NomadCertificateExpiring
+    expr: |-
+      min by (cluster, region, instance) (
+        last_over_time(outrider:certificate_left_seconds{cluster="demo"}[1d]) < 1209600
+        unless last_over_time(outrider:certificate_left_seconds{cluster="demo", of="agent"}[1d])
+          > on (cluster, region, instance) group_left () 0.04
+            * (
+              last_over_time(outrider:certificate_lifetime_seconds{cluster="demo"}[1d])
+              < 3024000
+            )
+      )
+      and on (cluster, region, instance) (
+        outrider:certificate_left_seconds{cluster="demo"}
+        or up{cluster="demo"}
+      )
+    for: 3m
+    keep_firing_for: 1m30s
+    labels:
+      severity: warning
+    annotations:
+      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.
+      description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
+      ends_also_if: the agent has been down for a day
+      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateExpiring&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '307734'
+
   # Clients are read over a short range. A plain selector decodes five minutes of samples, which is slow for thousands
   # of clients.
   - alert: NomadFileDescriptorsLow
@@ -2115,66 +2176,6 @@ groups:
         or 0 * outrider:certificate_left_seconds{cluster="demo", of="agent"}
           + on (cluster, region) group_left () outrider:server_certificate_lifetime_seconds{cluster="demo"}
       )
-
-  # The same condition as NomadCertificateExpiring, with a shorter limit.
-  - alert: NomadCertificateAlmostExpired
-    expr: |-
-      min by (cluster, region, instance) (
-        last_over_time(outrider:certificate_left_seconds{cluster="demo"}[1d]) < 86400
-        unless last_over_time(outrider:certificate_left_seconds{cluster="demo", of="agent"}[1d])
-          > on (cluster, region, instance) group_left () 0.02
-            * (
-              last_over_time(outrider:certificate_lifetime_seconds{cluster="demo"}[1d])
-              < 3024000
-            )
-      )
-      and on (cluster, region, instance) (
-        outrider:certificate_left_seconds{cluster="demo"}
-        or up{cluster="demo"}
-      )
-    for: 1m
-    keep_firing_for: 20s
-    labels:
-      severity: critical
-    annotations:
-      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.
-      description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      ends_also_if: the agent has been down for a day
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateAlmostExpired&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
-      __dashboardUid__: outrider-telemetry
-      __panelId__: '307734'
-
-  # Less than `left` remains. A short-lived certificate must also be past its usual time of renewal. An agent with an
-  # expired certificate cannot be scraped, so its last value counts for a day while it is a target.
-  - alert: NomadCertificateExpiring
-    expr: |-
-      min by (cluster, region, instance) (
-        last_over_time(outrider:certificate_left_seconds{cluster="demo"}[1d]) < 1209600
-        unless last_over_time(outrider:certificate_left_seconds{cluster="demo", of="agent"}[1d])
-          > on (cluster, region, instance) group_left () 0.04
-            * (
-              last_over_time(outrider:certificate_lifetime_seconds{cluster="demo"}[1d])
-              < 3024000
-            )
-      )
-      and on (cluster, region, instance) (
-        outrider:certificate_left_seconds{cluster="demo"}
-        or up{cluster="demo"}
-      )
-    for: 3m
-    labels:
-      severity: warning
-    annotations:
-      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.
-      description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail. `outrider why -address http://server-1:4646 -region global -cluster demo` shows an overview of the cluster's problems.
-      ends_also_if: the agent has been down for a day
-      incident_url: http://127.0.0.1:4650/incident?alert=NomadCertificateExpiring&cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=307734
-      __dashboardUid__: outrider-telemetry
-      __panelId__: '307734'
 
   # The disk must be both filling and already well used, so that a burst on an empty disk does not fire. A full disk has
   # stopped filling. A read-only image is always full, and has no free inode or is a CD.

@@ -16,7 +16,7 @@ PROMISES: Mapping[str, Promise] = {
     "NomadBatchJobFailed": Promise(26),
     "NomadBatchJobNotStarting": Promise(16),
     "NomadBatchJobSlow": Promise(15),
-    "NomadCertificateAlmostExpired": Promise(135),
+    "NomadCertificateAlmostExpired": Promise(155),
     "NomadCertificateExpiring": Promise(300),
     "NomadClientDiskFilling": Promise(195),
     "NomadClientDown": Promise(67, without_serve=45),

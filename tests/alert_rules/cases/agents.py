@@ -189,7 +189,7 @@ CASES = (
             'up{role="client",instance="c1"}': flat(1, 900),
         },
         fires=(fires(300.0, instance="c1"),),
-        silent=(420.0, 880.0),
+        silent=(520.0, 880.0),
     ),
     Case(
         alert="NomadFileDescriptorsLow",

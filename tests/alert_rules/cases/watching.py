@@ -72,8 +72,8 @@ CASES = (
         interval=150,
         labels={"instance": "c1"},
     ),
-    *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=60, interval=60),
-    *_certificates("NomadCertificateExpiring", 14 * DAY, 0.04, seconds=240, interval=120),
+    *_certificates("NomadCertificateAlmostExpired", DAY, 0.02, severity="critical", seconds=180, interval=60),
+    *_certificates("NomadCertificateExpiring", 14 * DAY, 0.04, seconds=360, interval=120),
     *table(
         "outrider:denied_sources",
         {_DENIED: 1, _DENIED.replace("workload", "nodes"): 1, _DENIED.replace("workload", "self"): 0},
