@@ -51,7 +51,11 @@ def outlasting_seconds(messages: Messages, *, is_standalone: bool) -> dict[str, 
     An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too.
     """
     if is_standalone:
-        return {name: max(rule.keep_firing_seconds, SAVED_SECONDS) for name, rule in messages.rules.items()}
+        # A rule on metrics keeps firing to bridge gaps in its series, which `serve` does not have.
+        return {
+            name: max(rule.keep_firing_seconds if rule.is_judged else 0.0, SAVED_SECONDS)
+            for name, rule in messages.rules.items()
+        }
     times = messages.settings.times
     lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
     return {
