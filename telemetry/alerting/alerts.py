@@ -425,7 +425,7 @@ CERTIFICATE_EXPIRING = AlertDefinition(
     "NomadCertificateExpiring",
     ("agent",),
     titles=Titles("Certificate of {name} expires soon", "Certificate of {name} is renewed"),
-    for_seconds=240.0,
+    for_seconds=180.0,
     numbers={"left": WARNING_SECONDS, "share": WARNING_SHARE},
     role="server",
     is_standalone=True,

@@ -43,6 +43,7 @@ MAY_BE_LATE = frozenset(
     for name in (
         *("servers_expected", "servers_quorum", "clients_before", "clients_many"),  # known before the fault
         *("quorum_lost_disproved_seconds", "no_leader_disproved_seconds", "servers_and_exporter_gone"),  # wait anyway
+        *("certificate_left_seconds", "certificate_lifetime_seconds"),  # recorded once a minute, a day ahead
     )
 )
 OF_SERVERS = frozenset({"outrider:leader", "outrider:server_up", "outrider:servers_up"})

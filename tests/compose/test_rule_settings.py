@@ -137,7 +137,7 @@ replica_label: replica
     assert files["prometheus.yml"].count("10.0.0.2:9090") == 1
     assert files["prometheus.yml"].count("10.0.0.2:9093") == 2
     assert "alert_relabel_configs:\n  - action: labeldrop\n    regex: replica\n" in files["prometheus.yml"]
-    assert 'prometheus_notifications_alertmanagers_discovered{job="prometheus"}[22s]) ) < 2' in " ".join(
+    assert 'prometheus_notifications_alertmanagers_discovered{job="prometheus"}[30s]) ) < 2' in " ".join(
         files["rules/nomad.yml"].split()
     )
 

@@ -1,5 +1,6 @@
 """Cases of agents that work, but that Prometheus or the leader does not see."""
 
+from tests.alert_rules.case import Case, fires
 from tests.alert_rules.case_table import given, of, row, since, table, until
 
 
@@ -96,5 +97,19 @@ CASES = (
         row("a former leader finds its timers expired", False, {_MISSED.replace("s1", "s2"): 5}),
         row("two running clients stay unheard", 2, clients_gone=1, clients_unheard=2),
         row("the unheard client is starting", False, {_STARTING: 0}, clients_unheard=1),
+    ),
+    Case(
+        alert="NomadMetricsMissing",
+        name="three servers answer without Raft's series",
+        series=dict.fromkeys((S1, S2, S3), "1x60"),
+        fires=(fires(60.0, value=3),),
+        silent=(30.0,),
+    ),
+    Case(
+        alert="NomadHeartbeatsMissed",
+        name="the leader has no timer for a client that answers",
+        series={C1: "1x60", C2: "1x60", _TIMERS: "1x60", of("outrider:leader"): "1x60"},
+        fires=(fires(90.0, value=1),),
+        silent=(30.0,),
     ),
 )

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind, sentence
@@ -50,6 +51,11 @@ def test_details_survive_storage_and_an_incident_stores_them_once(cause):
     assert 1 == content.count(b'["payments","b"]')
 
 
+def without_first_lines(incident):
+    """An older peer does not pass these on. Only the first message has them."""
+    return replace(incident, details=replace(incident.details, first_lines=()))
+
+
 @pytest.mark.parametrize("cause", CAUSES)
 def test_older_records_keep_their_advice_and_incident(cause):
     records = opened(cause, revert_to=0)
@@ -57,7 +63,7 @@ def test_older_records_keep_their_advice_and_incident(cause):
     older = through_older_peer(records)
 
     assert "nomad job revert" in labels_of(older[0], PLACE)[-1]
-    assert [(labels_of(each, PLACE), each.shared_incident) for each in records] == [
+    assert [(labels_of(each, PLACE), without_first_lines(each.shared_incident)) for each in records] == [
         (labels_of(each, PLACE), each.shared_incident) for each in older
     ]
 

@@ -3,6 +3,7 @@
 import pytest
 
 from alert_rules.alerts import BY_NAME as SPECS
+from alert_rules.recording.slow import SLOW_SECONDS
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.exporting.polling.disks import _ClientDisks, _MountedDisk
@@ -18,7 +19,10 @@ def test_the_defaults_are_those_of_the_rule(alert):
     spec = SPECS[alert.name]
 
     assert spec.judged is None
-    assert (spec.hold_seconds, spec.severity.value == "critical") == (alert.for_seconds, alert.is_critical)
+    # The rule of the page also waits for a second recording.
+    recording_seconds = SLOW_SECONDS if alert is alerts.CERTIFICATE_ALMOST_EXPIRED else 0
+    assert spec.hold_seconds - recording_seconds == alert.for_seconds
+    assert (spec.severity.value == "critical") == alert.is_critical
     assert alert.numbers == {name: spec.number(name).default for name in alert.numbers}
 
 
