@@ -178,6 +178,7 @@ def _alerts(_clients: int) -> list[Series]:
 
     return [
         alert("Watchdog", "none", lambda _second: 1),
+        alert("NomadNoLeader", "critical", lambda second: None if _leader_answers(second) else 1),
         alert("NomadServerDown", "warning", lambda second: None if _leader_answers(second) else 1, instance="server-0"),
         alert(
             "NomadJobCrashLooping",
