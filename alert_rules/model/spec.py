@@ -400,7 +400,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     - `$turn` is the time until simultaneous changes on two servers are both visible.
     - `$overlap` is how old a judgement must be to end a record.
     - `$memory` is how long a record outlives `serve`.
-    - `$drains` lasts from a drain until the loss of that client no longer counts as recent.
+    - `$drains` is how long a drain excuses the loss of its client.
     """
     times = settings.times
     stored = format_duration(budget.stored_seconds(times))

@@ -70,8 +70,8 @@ NOT_NEW = {"outrider:region_forms": "_x1"}
 """Makes a region whose servers never have a leader one that had it before the first sample."""
 
 EVENTS = "_x6 2x5 5x5 stale _x1 5x9 stale _x3 5x4 1 2x5 stale"
-"""Eleven events of a counter: born at 30 s with 2, 3 more at 60 s; not there for 10 s, which is nothing; not there for
-20 s, so that its 5 count anew at 170 s; begun again at 195 s, and one more at 200 s."""
+"""A counter with eleven events. It appears at 30 s, and grows at 60 s. A gap of 10 s changes nothing. After a gap of
+20 s, its value of 5 counts again at 170 s. It resets at 195 s, and grows once more at 200 s."""
 
 EVENTS_IN_FINE_STEPS = "_x6 2x5 5x5 stale 5x10 stale _x2 5x5 1 2x5 stale"
 """The same; not there for 5 s, which is nothing in steps of a second."""

@@ -49,13 +49,13 @@ HELPER_SERIES = re.compile(
 
 def is_helper(name):
     """Return whether *name* is a recorded series that may go. The changelog lists those that the plain rules do not need."""
-    return bool(HELPER_SERIES.fullmatch(name)) or any(fnmatchcase(name, each) for each in no_longer_recorded())
+    return bool(HELPER_SERIES.fullmatch(name)) or any(fnmatchcase(name, each) for each in removed_series())
 
 
 @cache
-def no_longer_recorded():
+def removed_series():
     changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text("utf-8")
-    item = changelog.partition("- These series are no longer recorded:")[2].partition("\n- ")[0]
+    item = changelog.partition("- Removed recorded series:")[2].partition("\n- ")[0]
     return [f"outrider:{name.removeprefix('outrider:')}" for name in re.findall(r"`(.+?)`", item)]
 
 
