@@ -8,7 +8,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
 from telemetry.jobs.observations.checks import CheckSource, Instance
-from telemetry.jobs.policies.page import GroupStatus, without_boot_wait
+from telemetry.jobs.policies.page import GroupState, GroupStatus, without_boot_wait
 from telemetry.nomad.job_bodies import Deployment
 
 _CATALOG = "catalog"
@@ -52,8 +52,6 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
     """Return the state of *group* to keep."""
     observed = group.observed
     checks = observed.checks
-    failures = checks.failures_to_save(observed.allocations)
-    failing = [FailingService(instance.allocation, instance.service, since) for instance, since in failures.items()]
     unusable = [Unusable(source.allocation, source.provider, why) for source, why in checks.unusable.items()]
     unusable += (Unusable(allocation, _CATALOG, Barrier.CATALOG.value) for allocation in observed.catalog.absent)
     return StoredGroup(
@@ -61,13 +59,24 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
         index=group.evaluated_index,
         status=without_boot_wait(group.status),
         passed=tuple(sorted(checks.passed)),
-        failing=tuple(sorted(failing)),
+        failing=tuple(sorted(_failing_services(group))),
         unusable=tuple(unusable),
         floor=group.floor,
         failed=failed,
         failed_on=tuple(sorted(observed.placement.failed_on)),
         reported_at=group.reported_at,
     )
+
+
+def _failing_services(group: Group) -> list[FailingService]:
+    """No failure is saved for a time in which the group served. Nomad may collect the allocation that passed then."""
+    if group.status.state is GroupState.SERVING:
+        return []
+    failures = group.observed.checks.failures_to_save(group.observed.allocations)
+    return [
+        FailingService(instance.allocation, instance.service, max(since, group.status.stopped_at))
+        for instance, since in failures.items()
+    ]
 
 
 def restore_group(group: Group, stored: StoredGroup) -> None:

@@ -120,19 +120,27 @@ def _with_unwatched_start(account: Account, situation: Situation) -> Account:
 
 def _before_promotion(gap: Gap, timeline: Timeline) -> Gap:
     """Confirm an outage that was seen before a promotion. The timeline counts a promoted canary from its start."""
-    promoted_at = max((allocation.reach.promoted_at for allocation in timeline.allocations), default=0.0)
+    promoted_at = _promoted_at(timeline)
     if gap.rating is not Rating.DOWN or promoted_at <= gap.start:
         return gap
     return gap._replace(confirmed_until=max(gap.confirmed_until, min(gap.end, promoted_at)))
 
 
 def _runs_after(last: Gap | None, timeline: Timeline) -> Iterator[Interval]:
-    """Yield the runs. The timeline can forget old results of checks, and that must not erase a confirmed outage."""
+    """Yield the runs. Neither forgotten results of checks nor a promoted canary may erase a confirmed outage."""
+    if last is None or not last.confirmed_until:
+        yield from timeline.runs
+        return
+    doubted_until = max(last.start, _promoted_at(timeline))
     for run in timeline.runs:
-        if last is None or not last.confirmed_until or run.start > last.start:
+        if run.start > doubted_until:
             yield run
         elif run.end > last.confirmed_until:
-            yield Interval(last.confirmed_until, run.end)
+            yield Interval(max(run.start, last.confirmed_until), run.end)
+
+
+def _promoted_at(timeline: Timeline) -> float:
+    return max((allocation.reach.promoted_at for allocation in timeline.allocations), default=0.0)
 
 
 def _is_recovery(run: Interval, status: GroupStatus, timeline: Timeline) -> bool:

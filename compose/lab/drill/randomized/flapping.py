@@ -65,13 +65,19 @@ class Relapses:
         others = [each for each in self._own if not (isinstance(claim, Incident) and claim.first in each.notices)]
         return any(is_relapse(claim, others, each, self._truth.blind) for each in self._readings)
 
+    def _ends_as_relapse(self, page: Incident) -> bool:
+        """`serve --notify` sends no update for a relapse during an open page, so only the page's end may show it."""
+        if page.is_flapping or page.end is None or not page.end.is_flapping:
+            return False
+        return any(is_relapse(Incident([page.end]), (), each, self._truth.blind) for each in self._readings)
+
     def held(self, pages: Sequence[Page] = ()) -> Spans:
         """Return when a true relapse may keep the group's page open for the receiver of *pages*.
 
         A team gets its page at once. The pager may get the same alert only with the next update of a shared incident.
         """
         told = (each for each in pages if "flapping" in each.first.title and self._is_true(each))
-        true: list[Incident | Page] = [*self._true, *told]
+        true: list[Incident | Page] = [*self._true, *told, *filter(self._ends_as_relapse, self._own)]
         return self._steadying & Spans((page.opened - STEADY, page.closed) for page in true)
 
     def continues(self, named: float, outage: Outage) -> bool:

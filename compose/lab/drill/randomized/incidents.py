@@ -13,6 +13,8 @@ class Incident:
 
     notices: list[Notice] = field(default_factory=list)
     closed: float = math.inf
+    end: Notice | None = None
+    """The notice that closed it."""
 
     @property
     def first(self) -> Notice:
@@ -63,5 +65,6 @@ def incidents_of(notices: Iterable[Notice]) -> list[Incident]:
                 found.append(current[key])
             current[key].notices.append(notice)
         elif key in current and current[key].notices[-1].at < notice.at:
-            current.pop(key).closed = notice.at
+            ended = current.pop(key)
+            ended.closed, ended.end = notice.at, notice
     return found

@@ -367,3 +367,18 @@ def test_a_repeat_may_be_the_first_to_tell_of_a_relapse(lives, is_true):
     notices = [first, replace(first, at=290, is_flapping=True), *rest]
 
     assert is_true == (TEXT not in broken(WEB, [life(0, 100, crashed=True), *lives], notices))
+
+
+@pytest.mark.parametrize(
+    ("lives", "closed", "expected"),
+    [
+        ([life(200, 235, crashed=True), life(300, END)], 640, []),
+        ([life(200, 235, crashed=True), life(300, END)], 760, [ENDLESS]),
+        ([life(300, END)], 640, [ENDLESS]),
+    ],
+)
+def test_the_end_may_be_the_first_to_tell_of_a_relapse(lives, closed, expected):
+    first, end = paged("NomadJobDown", 142, closed, job=WEB.key, group="frontend")
+    notices, messages = [first, replace(end, is_flapping=True)], [page(142), over(closed)]
+
+    assert expected == broken(WEB, [life(0, 100, crashed=True), *lives], notices, messages=messages)
