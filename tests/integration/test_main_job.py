@@ -7,14 +7,16 @@ import time
 
 import pytest
 
+from compose.lab.drill.promises import PROMISES
 from compose.lab.local.links import Cut
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.integration.watch import OF_A_BUSY_MACHINE, Watch
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-QUORUM_LOST_SECONDS_MAX = 10
-LEADERLESS_SECONDS_MAX = 30
+QUORUM_LOST_SECONDS_MAX = PROMISES["NomadQuorumLost"].seconds
+LEADERLESS_SECONDS_MAX = PROMISES["NomadNoLeader"].seconds
+"""The manual's times for five-second intervals. With one second, the rules need up to 11 and 22 s on an idle machine."""
 RESOLVED_SECONDS_MAX = 150
 HEALTHY_SECONDS = 20
 """Before each fault: the rules see a healthy cluster, and a false page has time to arrive."""
