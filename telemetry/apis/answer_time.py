@@ -78,28 +78,26 @@ class _SecuredConnection(_Connection, HTTPSConnection):
         super().connect()
 
 
-class _Pool(HTTPConnectionPool):
+class TimelyPool(HTTPConnectionPool):
+    """A pool whose timeout covers the whole response."""
+
     ConnectionCls = _Connection
 
 
-class _SecuredPool(HTTPSConnectionPool):
+class TimelySecuredPool(HTTPSConnectionPool):
+    """The same with TLS."""
+
     ConnectionCls = _SecuredConnection
 
 
-_POOLS = {"http": _Pool, "https": _SecuredPool}
+_POOLS = {"http": TimelyPool, "https": TimelySecuredPool}
 
 
 class TimelyAdapter(HTTPAdapter):
-    """An adapter whose timeout covers the whole response. Verifies certificates against *server_name*, if set."""
-
-    def __init__(self, server_name: str = "") -> None:
-        self._server_name = server_name
-        super().__init__()
+    """An adapter whose timeout covers the whole response."""
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
-        """Create the pools. OpenSSL uses the server name for SNI and for hostname verification."""
-        if self._server_name:
-            kwargs["server_hostname"] = self._server_name
+        """Create the pools."""
         super().init_poolmanager(*args, **kwargs)
         self.poolmanager.pool_classes_by_scheme = _POOLS
 
@@ -111,15 +109,13 @@ class TimelyAdapter(HTTPAdapter):
         return manager
 
 
-def use_in(session: requests.Session, server_name: str = "") -> None:
+def use_in(session: requests.Session) -> None:
     """Make *session* send its requests through `TimelyAdapter`."""
     session.mount("http://", TimelyAdapter())
-    session.mount("https://", TimelyAdapter(server_name))
+    session.mount("https://", TimelyAdapter())
 
 
-def new_session(
-    authorities: str = "", cert_file: str = "", key_file: str = "", server_name: str = ""
-) -> requests.Session:
+def new_session(authorities: str = "", cert_file: str = "", key_file: str = "") -> requests.Session:
     """Return a session that uses `TimelyAdapter`.
 
     It ignores proxies and .netrc, whose password would replace a token.
@@ -129,7 +125,7 @@ def new_session(
     session.verify = authorities or True
     session.cert = (cert_file, key_file) if cert_file else None
     session.headers["User-Agent"] = "outrider"
-    use_in(session, server_name)
+    use_in(session)
     return session
 
 
@@ -159,19 +155,19 @@ def causes_of(error: BaseException) -> Iterator[BaseException]:
         pending += [getattr(found, "reason", None), found.__cause__, found.__context__, *found.args]
 
 
-def take_slowly(answer: requests.Response) -> None:
+def take_slowly(answer: urllib3.BaseHTTPResponse) -> None:
     """Remove the limit for the whole body of *answer*: from now on, the time limit starts again with every byte."""
-    cast("_Connection", answer.raw.connection).reader.wait_as_usual()
+    cast("_Connection", answer.connection).reader.wait_as_usual()
 
 
-def body_of(answer: requests.Response, bytes_max: int) -> bytes:
+def body_of(answer: urllib3.BaseHTTPResponse, bytes_max: int) -> bytes:
     """Return the decompressed body of a streamed *answer*.
 
-    Raises AnswerTooLarge above *bytes_max*. Read errors from `requests` and urllib3 propagate.
+    Raises AnswerTooLarge above *bytes_max*. Read errors from urllib3 propagate.
     """
     parts: list[bytes] = []
     size = 0
-    while part := answer.raw.read1(PART_BYTES, decode_content=True):
+    while part := answer.read1(PART_BYTES, decode_content=True):
         parts.append(part)
         size += len(part)
         if size > bytes_max:

@@ -28,10 +28,10 @@ from http.client import LineTooLong
 from typing import Any, BinaryIO, Self
 from urllib.parse import urlencode, urlsplit
 
-import requests
 import urllib3
 
 from telemetry.apis import answer_time
+from telemetry.apis.endpoint import ClientTls, Endpoint
 from telemetry.apis.tokens import can_be_sent, token_in, without_token
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -199,7 +199,7 @@ class NomadApi:
         self.settings = settings or ApiSettings.from_environment()
         self._clock = clock or SystemClock()
         self._pause = pause or threading.Event().wait
-        self._session = _session(self.settings)
+        self._endpoint = _endpoint(self.settings)
 
     def __enter__(self) -> Self:
         return self
@@ -209,7 +209,7 @@ class NomadApi:
 
     def close(self) -> None:
         """Close the connections."""
-        self._session.close()
+        self._endpoint.close()
 
     def get(
         self,
@@ -274,7 +274,7 @@ class NomadApi:
     def _verified_parts(self, path: str, query: dict[str, str | int]) -> Generator[bytes, None, None]:
         with self._transfer("GET", path, query, None) as response:
             digest = hashlib.sha256()
-            while part := response.raw.read1(answer_time.PART_BYTES):
+            while part := response.read1(answer_time.PART_BYTES):
                 yield part
                 digest.update(part)
             stated = response.headers.get("Digest", "")
@@ -290,14 +290,14 @@ class NomadApi:
         """
         with self._transfer("GET", path, dict(params or {}), None, silence_seconds) as response:
             # Nomad compresses a stream whose first part is large.
-            while part := response.raw.read1(answer_time.PART_BYTES, decode_content=True):
+            while part := response.read1(answer_time.PART_BYTES, decode_content=True):
                 yield part
 
     def follow_for(self, path: str, params: Params, seconds: float) -> Generator[bytes, None, None]:
         """Yield chunks of the stream at *path* for *seconds* in total, even if it is silent. Raises ApiFailure."""
         try:
             with self._transfer("GET", path, dict(params), None, seconds, is_total=True) as response:
-                while part := response.raw.read1(answer_time.PART_BYTES, decode_content=True):
+                while part := response.read1(answer_time.PART_BYTES, decode_content=True):
                     yield part
         except ApiUnreachable as error:
             if not any(isinstance(cause, TimeoutError) for cause in answer_time.causes_of(error)):
@@ -375,12 +375,14 @@ class NomadApi:
     ) -> "_Raw":
         url = self.settings.address.rstrip("/") + path
         try:
-            with self._request(method, url, query, data, answer_time.within(timeout)) as response:
+            with self._endpoint.request(
+                method, _with_query(path, query), data, answer_time.within(timeout)
+            ) as response:
                 body = self._body(response, f"{method} {url}")
-                return _Raw(response.status_code, response.headers, body, f"{method} {url}")
-        except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
+                return _Raw(response.status, response.headers, body, f"{method} {url}")
+        except (urllib3.exceptions.HTTPError, OSError) as error:
             reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)
-            raise ApiUnreachable(f'{method.capitalize()} "{_full_url(url, query)}": {reason}') from error
+            raise ApiUnreachable(f'{method.capitalize()} "{_with_query(url, query)}": {reason}') from error
 
     @contextmanager
     def _transfer(
@@ -392,43 +394,30 @@ class NomadApi:
         timeout_seconds: float = TRANSFER_SECONDS,
         *,
         is_total: bool = False,
-    ) -> Iterator[requests.Response]:
+    ) -> Iterator[urllib3.BaseHTTPResponse]:
         """Yield the streaming response of a successful file transfer. Raises ApiFailure."""
         if self.settings.region:
             query["region"] = self.settings.region
         url = self.settings.address.rstrip("/") + path
         timeout = answer_time.within(timeout_seconds) if is_total else timeout_seconds
         try:
-            with self._request(method, url, query, file, timeout) as response:
-                if response.status_code != 200:
+            with self._endpoint.request(method, _with_query(path, query), file, timeout) as response:
+                if response.status != 200:
                     body = self._body(response, f"{method} {url}")
-                    raise ApiError(response.status_code, body.decode("utf-8", "replace"))
+                    raise ApiError(response.status, body.decode("utf-8", "replace"))
                 if not is_total:
                     answer_time.take_slowly(response)
                 yield response
-        except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
+        except (urllib3.exceptions.HTTPError, OSError) as error:
             reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)
-            raise ApiUnreachable(f'{method.capitalize()} "{_full_url(url, query)}": {reason}') from error
+            raise ApiUnreachable(f'{method.capitalize()} "{_with_query(url, query)}": {reason}') from error
 
-    def _request(
-        self, method: str, url: str, query: Params, data: bytes | BinaryIO | None, timeout: Any
-    ) -> requests.Response:
-        """Call the adapter directly: cookies, redirects and settings in `Session.request` cost 20 % of the CPU."""
-        session, request = self._session, requests.PreparedRequest()
-        request.prepare_method(method)
-        request.prepare_url(url, urlencode(query))
-        request.headers = requests.structures.CaseInsensitiveDict(session.headers)  # type: ignore[arg-type]
-        request.prepare_body(data, None)
-        request.prepare_auth(session.auth, url)
-        adapter = session.get_adapter(url)
-        return adapter.send(request, stream=True, timeout=timeout, verify=session.verify or False, cert=session.cert)
-
-    def _body(self, response: requests.Response, request: str) -> bytes:
+    def _body(self, response: urllib3.BaseHTTPResponse, request: str) -> bytes:
         try:
             body = answer_time.body_of(response, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
             raise ApiMalformed(f"{request}: {error}") from error
-        if response.status_code == 200:
+        if response.status == 200:
             return body
         # A proxy may echo the token in an error.
         return without_token(body.decode("latin-1"), self.settings.token).encode("latin-1")
@@ -509,16 +498,18 @@ def _unseen(items: Sequence[Any], seen: set[_Key]) -> Iterator[Any]:
             seen.add(key)
 
 
-def _session(settings: ApiSettings) -> requests.Session:
-    session = answer_time.new_session(
-        settings.ca_cert or settings.ca_path, settings.client_cert, settings.client_key, settings.tls_server_name
-    )
+def _endpoint(settings: ApiSettings) -> Endpoint:
     if settings.tls_skip_verify:
         # The user turned verification off, so do not warn on every request.
         urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
-        session.verify = False
-    session.headers.update(settings.credentials)
-    return session
+    tls = ClientTls(
+        authorities=settings.ca_cert or settings.ca_path,
+        cert_file=settings.client_cert,
+        key_file=settings.client_key,
+        server_name=settings.tls_server_name,
+        verifies=not settings.tls_skip_verify,
+    )
+    return Endpoint(settings.address, settings.credentials, tls)
 
 
 def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], Any] = json.loads) -> ApiAnswer:
@@ -554,14 +545,18 @@ def _number(text: str | None) -> int:
     return int(text) if text and text.isascii() and text.isdigit() else 0
 
 
-def _full_url(url: str, query: Mapping[str, str | int]) -> str:
-    prepared = requests.Request("GET", url, params=dict(query)).prepare().url
-    return prepared or url
+def _with_query(url: str, query: Params) -> str:
+    if not query:
+        return url
+    separator = "&" if "?" in url else "?"
+    return url + separator + urlencode(query)
 
 
 def _reason(error: BaseException, url: str) -> str:
     """Return why there was no answer, in the words of Nomad's client."""
-    if isinstance(error, requests.Timeout | urllib3.exceptions.TimeoutError):
+    # urllib3 counts every failure to connect as a timeout.
+    has_failed_to_connect = isinstance(error, urllib3.exceptions.NewConnectionError)
+    if isinstance(error, urllib3.exceptions.TimeoutError) and not has_failed_to_connect:
         return "context deadline exceeded"
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)

@@ -5,8 +5,10 @@ rate-limited.
 """
 
 import logging
+import math
 import threading
 from collections import Counter, deque
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
 from itertools import islice
@@ -47,7 +49,7 @@ SERVER_READS_MAX = 250
 """Reads per second per responding server. A client gets at most one read per allocation every 4 s."""
 LANES = 8
 LANE_SECONDS = 0.25
-"""If one second's reads take longer than this, more threads join in. Extra threads cost more CPU per read."""
+"""How often the pace of one second's reads is checked. More threads join only if needed, because each costs CPU."""
 CATALOG_SECONDS = 30.0
 CATALOG_READS = 5
 """Each job is read every `CATALOG_SECONDS`, at no more than `CATALOG_READS` reads per second."""
@@ -55,6 +57,19 @@ READS_IN_A_TURN = 10
 """Maximum reads of one group before moving to the next."""
 CLIENT_PAUSE_SECONDS = 15.0
 """How long to skip a client that did not respond, because each attempt delays other reads."""
+
+
+def lanes_needed(lanes: int, *, done: int, left: float, seconds: float) -> int:
+    """Return how many threads finish the reads that are *left* in *seconds*.
+
+    The present *lanes* have *done* that many in the last `LANE_SECONDS`. One more such interval is kept in reserve.
+    """
+    if left <= 0:
+        return lanes
+    expected = done * (seconds / LANE_SECONDS - 1)
+    if expected <= 0:
+        return LANES
+    return min(math.ceil(lanes * left / expected), LANES)
 
 
 class NomadChecksReader:
@@ -100,17 +115,26 @@ class NomadChecksReader:
             read = partial(
                 self._read_groups, workload, due, servers if self._budget > SERVER_READS_MAX else servers[:1], began
             )
-            lanes = [self._threads.submit(read, self._lanes[0])]
-            if wait(lanes, LANE_SECONDS).not_done:
-                lanes += (self._threads.submit(read, each) for each in self._lanes[1:])
-            for lane in lanes:
-                lane.result()
+            self._read_in_lanes(read, due, began + TICK_SECONDS)
         self._errors = {key: self._errors[key] for key in keys if key in self._errors}
         region_state.evidence.check_errors = self._errors.copy()
         overdue = {key[:2]: age for key, at in self._rota.read_at.items() if (age := began - at) > OVERDUE_SECONDS}
         region_state.visibility.checks_round_seconds = max([period, *overdue.values()]) if keys else None
         region_state.visibility.behind = Counter(key[0] for key in overdue)
         return max(0.0, began + (TICK_SECONDS if keys else READ_SECONDS) - clock.monotonic())
+
+    def _read_in_lanes(self, read: Callable[[Sessions], None], due: deque[GroupKey], deadline: float) -> None:
+        """Run *read* in as many threads as it takes to finish before *deadline*."""
+        lanes = [self._threads.submit(read, self._lanes[0])]
+        left = len(due)
+        while len(lanes) < LANES and wait(lanes, LANE_SECONDS).not_done:
+            done = left - len(due)
+            left = len(due)
+            seconds = deadline - self._reading.clock.monotonic()
+            needed = lanes_needed(len(lanes), done=done, left=min(left, self._budget), seconds=seconds)
+            lanes += [self._threads.submit(read, apis) for apis in self._lanes[len(lanes) : needed]]
+        for lane in lanes:
+            lane.result()
 
     def _read_groups(
         self, workload: Workload, due: deque[GroupKey], servers: list[str], began: float, apis: Sessions

@@ -1,5 +1,7 @@
 """A read on an open connection gives the answers and errors of the first read."""
 
+import base64
+import io
 import socket
 from contextlib import closing
 
@@ -76,3 +78,37 @@ def test_a_read_that_hangs_is_not_repeated_and_its_connection_is_not_reused(secu
 
     assert server.seen.count("/hangs") <= 1
     assert 2 == len(server.connections)
+
+
+def test_the_path_and_the_login_of_the_address_are_used(secured):
+    server, connect = secured
+    with connect(address=f"https://me:p%40w@{server.target.address}/nomad/", http_auth="a:b") as api:
+        outcome(api, "/v1/a?b=c")
+
+    assert ["/nomad/v1/a?b=c&namespace=a+b"] == server.seen
+    assert f"Basic {base64.b64encode(b'me:p@w').decode()}" == server.requests[0][1]["Authorization"]
+
+
+def test_a_missing_file_is_named(secured):
+    with secured[1](ca_cert="absent.pem") as api:
+        assert outcome(api, "/small")[1].endswith(": the CA certificate absent.pem does not exist")
+
+
+def test_a_file_is_sent_with_its_length(secured):
+    server, connect = secured
+    file = io.BytesIO(b"a snapshot")
+    file.seek(2)
+    with connect() as api:
+        api.upload("/small", file)
+
+    _, headers, body = server.requests[0]
+    assert ("8", b"snapshot") == (headers["Content-Length"], body)
+
+
+def test_a_closed_session_connects_again(secured):
+    server, connect = secured
+    with connect() as api:
+        api.get("/small")
+        api.close()
+
+        assert ({}, 2) == (api.get("/small").value, len(server.connections))

@@ -7,7 +7,6 @@ from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from email.utils import formatdate
 from functools import lru_cache, partial
-from types import SimpleNamespace
 from unittest.mock import patch
 from urllib.parse import unquote
 
@@ -69,7 +68,6 @@ class Network:
         pooling = [each for each in modules if vars(each).get("ThreadPoolExecutor") is ThreadPoolExecutor]
         replacements = [
             (socket.socket, "connect", _refuse_sockets),
-            (nomad_api, "_session", lambda _: SimpleNamespace(close=lambda: None)),
             (NomadApi, "_send_once", lambda api, _, path, query, *__: self._send(api.settings.address, path, query)),
             (Prometheus, "query_now", lambda *_: self._of_prometheus()),
             (job_reader, "Stream", lambda api, namespace, _: _Stream(self, api.settings.address, namespace)),
