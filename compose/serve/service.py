@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.serve.alertmanager.region import RegionDelivery
+from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.certificate import Certificate
 from compose.serve.evidence.collector import SnapshotCollector
 from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
@@ -91,6 +92,7 @@ class WatchedRegion:
         clock: Clock,
         version: str,
         *,
+        statuses: Statuses,
         is_standalone: bool = False,
     ) -> None:
         self.exporter = RegionExporter(replace(plan.exporter, saved_state=state.saved_state()), clock, version)
@@ -98,7 +100,7 @@ class WatchedRegion:
         if is_standalone:
             self.delivery = RegionNotifications(self.exporter, state, settings, clock)
         else:
-            self.delivery = RegionDelivery(self.exporter, state, settings, clock)
+            self.delivery = RegionDelivery(self.exporter, state, settings, clock, statuses)
         self.history = JobHistory(HistoryStore(state.history_file), clock)
         self.month = MonthReader(self.history, clock)
         self.last_verified = LastVerified(state.acls_file)
@@ -226,6 +228,7 @@ class WatchedRegions:
         """How often a reload has renamed a cluster."""
         self._clock = clock
         self._version = version
+        self._statuses = Statuses()
         self._token_errors: dict[Path, str] = {}
         self._logged_gaps: set[str] = set()
         self.certificate = Certificate()
@@ -265,7 +268,13 @@ class WatchedRegions:
         regions = {}
         for key, each in plan.regions.items():
             regions[key] = self.regions.get(key) or WatchedRegion(
-                each, plan.settings, states[key], self._clock, self._version, is_standalone=plan.standalone is not None
+                each,
+                plan.settings,
+                states[key],
+                self._clock,
+                self._version,
+                statuses=self._statuses,
+                is_standalone=plan.standalone is not None,
             )
         deliveries = [each.delivery for each in regions.values() if isinstance(each.delivery, RegionDelivery)]
         for delivery in deliveries:

@@ -9,6 +9,7 @@ from functools import partial
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.sender import RETRY_SECONDS, Sender
+from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.damaged_state import read_state
 from compose.serve.logins import in_this_process
 from compose.serve.outbox.entries import Fingerprint, decoded, encoded
@@ -39,7 +40,10 @@ ENTRIES_SAVED_PER_SECOND = 500
 class RegionDelivery:
     """Sends the alerts of *exporter*. One thread calls `follow` and `stop`."""
 
-    def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings, clock: Clock) -> None:
+    def __init__(
+        self, exporter: RegionExporter, state: RegionFiles, settings: Settings, clock: Clock, statuses: Statuses
+    ) -> None:
+        self._statuses = statuses
         self._exporter = exporter
         self._state = state
         self._settings = settings
@@ -65,7 +69,7 @@ class RegionDelivery:
         earlier = self._senders
         senders = {}
         for url, api in apis.items():
-            senders[url] = earlier.get(url) or Sender(feed, url, api)
+            senders[url] = earlier.get(url) or Sender(feed, url, api, self._statuses)
             senders[url].api = api
         self._senders = senders
         for url in senders.keys() - earlier.keys():

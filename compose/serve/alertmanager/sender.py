@@ -5,11 +5,11 @@ import math
 from contextlib import suppress
 from typing import NamedTuple
 
-from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
 from compose.serve.alertmanager.bodies import AlertWriter
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.serve.alertmanager.mirror import Mirror, Post
+from compose.serve.alertmanager.statuses import Status, Statuses
 from compose.serve.outbox.entries import fingerprint_of
 from compose.serve.outbox.feed import ENTRIES_PER_SECOND, STEP_SECONDS, OutboxFeed
 from telemetry.alerting.records import Ending
@@ -20,6 +20,8 @@ log = logging.getLogger("outrider.serve")
 RETRY_SECONDS = 1.0
 STATUS_SECONDS = 2.0
 """How soon a restart of the Alertmanager is noticed."""
+IDLE_STATUS_SECONDS = 5.0
+"""The same for a region without alerts, which has nothing to send again."""
 COMPARE_SECONDS = 10.0
 """How often its alerts are read while nothing changes."""
 ALERTS_PER_SECOND = 100
@@ -40,7 +42,7 @@ class Refusal(NamedTuple):
 class Sender:
     """Keeps the Alertmanager behind *api* up to date."""
 
-    def __init__(self, feed: OutboxFeed, url: str, api: Alertmanagers) -> None:
+    def __init__(self, feed: OutboxFeed, url: str, api: Alertmanagers, statuses: Statuses) -> None:
         self.api = api
         self.problem = ""
         """Why the last exchange failed, or ""."""
@@ -48,7 +50,7 @@ class Sender:
         self._mirror = Mirror(url)
         self._inhibitors = Inhibitors()
         self._knows_inhibitors = False
-        """Whether the Alertmanager has a route for them. Otherwise they could notify somebody."""
+        self._statuses = statuses
         self._worked_at = feed.clock.monotonic()
         self._compared_at = -math.inf
 
@@ -71,12 +73,12 @@ class Sender:
             size = len(feed.outbox.entries)
         elapsed = feed.clock.monotonic()
         is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
+        status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
             if has_news or is_stale or self.problem:
                 self._exchange()
-            elif elapsed - self._worked_at >= STATUS_SECONDS:
-                self._probe()
-                self._worked_at = feed.clock.monotonic()
+            elif elapsed - self._worked_at >= status_seconds:
+                self._probe(status_seconds)
         except AlertmanagerError as error:
             if not self.problem:
                 log.warning("cannot send alerts error=%r", str(error))
@@ -189,22 +191,27 @@ class Sender:
             self.api.post_alerts([writer.short_alert(post.entry)])
             log.warning("only the labels of an alert were accepted labels=%r", post.entry.labels)
 
-    def _probe(self) -> None:
+    def _probe(self, max_age_seconds: float) -> None:
         """Notice a restart of the Alertmanager, and renew the inhibitors."""
         feed = self._feed
-        if self._started_at() != self._mirror.started_at:
+        began = feed.clock.monotonic()
+        status = self._status(max_age_seconds)
+        if status.started_at != self._mirror.started_at:
             self._exchange()
             return
+        age = max(0.0, began - status.asked_at)
         with feed.lock:
-            self._mirror.confirm(feed.outbox, feed.clock.wall())
+            self._mirror.confirm(feed.outbox, feed.clock.wall() - age)
         self._post_inhibitors(self._writer(), [])
+        self._worked_at = feed.clock.monotonic() - age
 
-    def _started_at(self) -> str:
-        process = self.api.process()
-        self._knows_inhibitors = INHIBITOR in process.config.original
-        if process.started_at != self._mirror.started_at:
+    def _status(self, max_age_seconds: float = 0.0) -> Status:
+        now = self._feed.clock.monotonic()
+        status = self._statuses.get(self._mirror.url, self.api, now, max_age_seconds=max_age_seconds)
+        self._knows_inhibitors = status.knows_inhibitors
+        if status.started_at != self._mirror.started_at:
             self._inhibitors.forget_all()
-        return process.started_at
+        return status
 
     def _exchange(self) -> None:
         """Read before posting, because a peer or Prometheus may have just reported the same outage."""
@@ -212,14 +219,14 @@ class Sender:
         if self.problem:
             # Otherwise a network that returns while the list times out would look like a slow list.
             with suppress(AlertmanagerRefused):
-                self._started_at()
+                self._status()
         refusal: AlertmanagerError | None = None
         try:
             self._compare()
         except AlertmanagerRefused as error:
             refusal = error  # A proxy may allow only posts, and a page must not depend on more.
         except AlertmanagerError as error:
-            self._started_at()  # If this answers, only the list of alerts is too slow.
+            self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
             feed.update()
@@ -238,7 +245,7 @@ class Sender:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         listed = self.api.alerts_named("(Nomad|Outrider).*")
-        started_at = self._started_at()
+        started_at = self._status(0.0 if feed.outbox.entries else IDLE_STATUS_SECONDS).started_at
         with feed.lock:
             now = feed.clock.wall()
             feed.update()

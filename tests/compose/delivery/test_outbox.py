@@ -7,12 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, PostedAlert
+from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox.stamps import STAMP
 from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertEvidence
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import SETTINGS, START, World
+from tests.compose.delivery.world import SETTINGS, START, Serve, World
 
 LOST = Cause(CauseKind.CLIENTS, "c1", START)
 
@@ -373,3 +374,31 @@ def test_a_page_keeps_its_full_text_after_a_single_refusal():
 
     [alert] = world.down("a").wait(1).alertmanager.firing()
     assert "It failed." in alert.annotations["description"]
+
+
+def regions_of_one_process(count):
+    """Return a world in which only the first region sees the faults."""
+    world, statuses = World(), Statuses()
+    world.serves += [Serve(world, "serve", set()) for _ in range(count - 1)]
+    world.is_split = True
+    for region in world.serves:
+        region.start(statuses=statuses)
+        region.can_see = region is world.serve
+        region.outbox.is_of_other_region = lambda _, is_other=not region.can_see: is_other
+    return world
+
+
+@pytest.mark.parametrize("count", [1, 10])
+def test_quiet_regions_share_one_status_every_five_seconds(count):
+    world = regions_of_one_process(count).wait(100)
+
+    assert 20 == world.alertmanager.status_reads
+    assert [0.0] * count == [region.senders[0].failing_seconds for region in world.serves]
+
+
+@pytest.mark.parametrize("phase", range(5))
+def test_a_shared_status_does_not_delay_the_alerts_after_a_restart(phase):
+    world = regions_of_one_process(3).down("a").wait(30 + phase)
+    world.alertmanager.restart()
+
+    assert 1 == len(world.wait(2).alertmanager.firing())

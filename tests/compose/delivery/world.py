@@ -8,6 +8,7 @@ import msgspec
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, AlertStatus, ListedAlert
 from compose.serve.alertmanager.sender import Sender
+from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox import entries
 from compose.serve.outbox.entries import fingerprint_of
 from compose.serve.outbox.feed import OutboxFeed
@@ -59,6 +60,7 @@ class Alertmanager:
         self.is_up = self.allows_reads = True
         self.silenced = set()
         self.served_at = None
+        self.status_reads = 0
         self.notifications, self.posts = [], []
         self._log = {}
         self.restart()
@@ -69,6 +71,7 @@ class Alertmanager:
 
     def process(self):
         self._admit(is_read=True)
+        self.status_reads += 1
         return SimpleNamespace(started_at=self.started, config=SimpleNamespace(original=""))
 
     def alerts_named(self, _):
@@ -163,7 +166,8 @@ class Serve:
         self.sees_no_fault = False
         self.start(keeps_state=False)
 
-    def start(self, *, keeps_state=True, text=SETTINGS):
+    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None):
+        statuses = statuses or Statuses()
         world, settings = self.world, parse_settings(text)
         stored = entries.decoded(entries.encoded(self.outbox.entries.values())) if keeps_state else ()
         exporter = ExporterSettings(
@@ -178,7 +182,7 @@ class Serve:
         feed = OutboxFeed(
             outbox=self.outbox, region_state=self.region_state, clock=world, host_clock=world, alertmanagers=urls
         )
-        self.senders = [Sender(feed, url, api) for url, api in zip(urls, world.alertmanagers, strict=True)]
+        self.senders = [Sender(feed, url, api, statuses) for url, api in zip(urls, world.alertmanagers, strict=True)]
         self.is_running = self.can_see = True
 
     def tick(self):

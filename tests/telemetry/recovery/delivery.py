@@ -1,6 +1,7 @@
 """The product's outbox, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
 from compose.serve.alertmanager.sender import Sender
+from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.notify import notifications
 from compose.serve.notify.apprise_service import AppriseService
 from compose.serve.notify.notifier import Notifier
@@ -38,7 +39,7 @@ class Direct:
             host_clock=process.host,
             alertmanagers=["only"],
         )
-        self._sender = Sender(feed, "only", alertmanager)
+        self._sender = Sender(feed, "only", alertmanager, Statuses())
 
     def step(self):
         self._sender.step()

@@ -1,0 +1,32 @@
+"""The last status of each Alertmanager, shared by all regions, because the answer holds its whole configuration."""
+
+from typing import NamedTuple
+
+from alert_rules.queries.dialect import INHIBITOR
+from compose.alertmanager.api import Alertmanagers
+
+
+class Status(NamedTuple):
+    """What a sender needs to know about a running Alertmanager."""
+
+    asked_at: float
+    """When the request began, in monotonic seconds."""
+    started_at: str
+    knows_inhibitors: bool
+    """Whether it has a route for them. Otherwise they could notify somebody."""
+
+
+class Statuses:
+    """Thread-safe without a lock, so that a hung request delays no other region. Two regions may ask at once."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, Status] = {}
+
+    def get(self, url: str, api: Alertmanagers, now: float, *, max_age_seconds: float) -> Status:
+        """Return a status of the Alertmanager at *url* that is younger than *max_age_seconds*. Raises AlertmanagerError."""
+        status = self._last.get(url)
+        if status is None or abs(now - status.asked_at) >= max_age_seconds:
+            process = api.process()
+            status = Status(now, process.started_at, knows_inhibitors=INHIBITOR in process.config.original)
+            self._last[url] = status
+        return status
