@@ -1,9 +1,16 @@
 """What the README and the pages that it leads to say is so."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from alert_rules.alerts import BY_NAME
+from alert_rules.choices.settings import SHIPPED, Delivery
+from alert_rules.rule_set import rule_set
+from compose.lab.drill.judge import promised
+from compose.lab.drill.matrix import find
 from compose.settings.file import load_settings, parse_settings
 
 ROOT = Path(__file__).parents[2]
@@ -40,6 +47,26 @@ def test_the_times_are_the_promised_ones():
 
     assert {alert: str(BY_NAME[alert].promise.direct or BY_NAME[alert].promise.seconds) for alert in printed} == printed
     assert f"within {printed['NomadQuorumLost']} seconds" in README
+
+
+@pytest.mark.parametrize(
+    ("row", "faults"),
+    [
+        ("two servers die or hang", "kill-majority kill-majority-with-leader pause-majority"),
+        ("the servers answer, but elect no leader", "cut-all"),
+        ("one server dies or hangs", "kill-leader kill-follower pause-leader pause-follower"),
+        ("a client dies", "kill-client"),
+        ("all tasks of a working service fail", "job-down"),
+    ],
+)
+def test_the_drill_grades_each_fault_against_the_printed_time(row, faults):
+    alert, seconds = re.search(rf"\| {row} \| (\w+), .*\| (\d+) \|", README).groups()
+    settings = replace(SHIPPED, has_serve=True, delivery=Delivery.DIRECT)
+
+    for name in faults.split():
+        [arrival] = find(name).arrives[3]
+        expected = promised(arrival, rule_set(settings), settings.times, "global", settings)
+        assert (name, (alert,), int(seconds)) == (name, expected.alerts, expected.within_seconds)
 
 
 def test_the_pictures_are_small():

@@ -84,8 +84,6 @@ SHRUNK = one("NomadClusterShrunk", needs_seconds=_PRUNED_SECONDS)
 DOWN = one("NomadServerDown")
 UNHEALTHY = one("NomadServerUnhealthy")
 LOST = one("NomadQuorumLost")
-LOSS = one("NomadQuorumLost", "NomadNoLeader")
-"""No leader, but the processes run. Which alert fires depends on how many servers answer a scrape in time."""
 CLIENTS_DOWN = one("NomadManyClientsDown")
 _HEARTBEATS_MISSED = SideEffect("NomadHeartbeatsMissed", "node TTL expired")
 _STRANDED_CLIENTS = (_HEARTBEATS_MISSED, SideEffect("NomadManyClientsDown", "node TTL expired", times=2))
@@ -239,7 +237,7 @@ PAUSED = (
         name="pause-majority",
         what="A majority of followers stops in its tracks.",
         action=Pause(MAJORITY),
-        arrives=on(SIZES, LOSS),
+        arrives=on(SIZES, LOST),
         in_containers=True,
     ),
 )
@@ -270,7 +268,7 @@ CUT = (
         name="cut-all",
         what="Every server is cut from every other.",
         action=Isolate(ALL_SERVERS),
-        arrives=on(SIZES, LOSS),
+        arrives=on(SIZES, one("NomadNoLeader")),
     ),
     Fault(
         name="leader-unreachable",
@@ -310,7 +308,8 @@ CUT = (
         name="unplug-majority",
         what="A majority of followers is cut from everybody, Prometheus included.",
         action=Unplug(MAJORITY),
-        arrives=on(SIZES, LOSS),
+        # Outside containers, `serve` still reaches these servers, and finds that they elect no leader.
+        arrives=on(SIZES, one("NomadQuorumLost", "NomadNoLeader")),
         in_containers=True,
     ),
     Fault(

@@ -10,9 +10,6 @@ from alert_rules.choices.settings import SHIPPED, RuleSettings, Times
 from alert_rules.rule_set import RuleSet, deadline_seconds
 from compose.lab.drill.promises import PROMISES
 
-MACHINE_SECONDS = 3.0
-"""Allowance for network and machine load, which the promises exclude."""
-
 
 class Grade(Enum):
     """The outcome of a fault or of one notification. The value is shown on the scoreboard."""
@@ -210,6 +207,6 @@ def _verdict(one: Expected, trace: Trace | None, healed_at: float) -> Grade:
         return Grade.UNEXPECTED
     if trace.resolved_at is None:
         return Grade.UNRESOLVED
-    if trace.received_at[0] > one.within_seconds + MACHINE_SECONDS:
+    if trace.received_at[0] > one.within_seconds:
         return Grade.LATE
     return Grade.OK

@@ -6,7 +6,6 @@ from alert_rules.choices.settings import SHIPPED, Times
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.rule_set import rule_set
 from compose.lab.drill.judge import (
-    MACHINE_SECONDS,
     Arrival,
     Expected,
     Grade,
@@ -42,8 +41,8 @@ def observed(*traces, quiet=260.0):
     [
         ([], observed(), Grade.OK),
         ([expected("A")], observed(trace("A", 90.0)), Grade.OK),
-        ([expected("A")], observed(trace("A", 95.0 + MACHINE_SECONDS)), Grade.OK),
-        ([expected("A")], observed(trace("A", 95.1 + MACHINE_SECONDS)), Grade.LATE),
+        ([expected("A")], observed(trace("A", 95.0)), Grade.OK),
+        ([expected("A")], observed(trace("A", 95.1)), Grade.LATE),
         ([expected("A")], observed(trace("A", 90.0, resolved=99.0)), Grade.UNEXPECTED),
         ([expected("A", ends_by_itself=True)], observed(trace("A", 90.0, resolved=99.0)), Grade.OK),
         ([expected("A")], observed(), Grade.MISSING),
