@@ -9,6 +9,9 @@ LOWEST := .venv/lowest
 LOWEST_TESTS := tests/compose/lowest_versions.py tests/integration/test_both_pages.py tests/integration/test_standalone.py \
 	tests/telemetry/apis tests/agent/http/test_http_server.py
 VERSION := 1.11.3
+# Some shells export a NAME, which must not choose a proof.
+NAME :=
+PROOFS := $(shell awk -F : '/^[a-z-]+:.*\#\# / {print $$1}' tests/proofs.mk)
 # The modules that write a reference page. They run in one process, because their imports take longer than their work.
 PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page \
 	alert_rules.output.receivers_page compose.inspection.check.checks tests.house.commands_page tests.agent.compatibility.pages
@@ -51,6 +54,15 @@ test-lowest: lowest-venv programs ## Run the main job on the lowest versions tha
 
 gate: $(TESTS) programs newer-tools ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
 	@$(BIN)/python -m tests.gate $(ONLY)
+
+proof: ## List the long proofs: drills, installations, simulations and benchmarks. To run one: NAME=stories
+ifeq ($(NAME),)
+	@echo "To run a proof with its variables: make proof NAME=stories SEED=7"
+	@awk -F ':.*## ' '/^# --- / {printf "\n%s\n", substr($$0, 7)} /^[a-z-]+:.*## / {printf "  %-19s %s\n", $$1, $$2}' tests/proofs.mk
+else
+	@$(if $(filter $(NAME),$(PROOFS)),,$(error no proof is called $(NAME); `make proof` lists them))
+	@$(MAKE) --no-print-directory $(NAME)
+endif
 
 lint: $(TESTS) ## Check style, types and import rules.
 	@$(BIN)/ruff check .

@@ -31,7 +31,7 @@ STOP_SECONDS = 60
 """For a step to stop its clusters after an interrupt."""
 POLL_SECONDS = 0.05
 OK, LIMIT, FAILED, CANNOT_RUN, NOT_RUN = "ok", "limit", "FAILED", "cannot run", "not run"
-_HEAD = """\
+HEAD = """\
 # Scoreboard
 
 The last result of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
@@ -274,7 +274,8 @@ def _fault(run):
     told = []
     for line in run.judgement.lines:
         if line.trace and line.trace.received_at:
-            due = f"/{line.within_seconds:.0f} s" if line.expected else " s (not expected)"
+            remark = "a side effect that Nomad logged" if line.verdict is Grade.OK else "not expected"
+            due = f"/{line.within_seconds:.0f} s" if line.expected else f" s ({remark})"
             told.append(f"{received_text(line)} {line.trace.received_at[0]:.0f}{due}")
         else:
             told.append(f"no {expected_text(line)}")
@@ -333,7 +334,7 @@ def main(arguments, steps=STEPS, minutes=MINUTES):
             results[step] = result
     print(f"\n{table({step: results[step] for step in chosen})}")
     if all(each.outcome != NOT_RUN for each in results.values()):
-        PAGE.write_text(f"{_HEAD}\n{table(results)}\n", "utf-8")
+        PAGE.write_text(f"{HEAD}\n{table(results)}\n", "utf-8")
     if failed := [step.name for step in chosen if results[step].outcome not in {OK, LIMIT}]:
         print(f'The logs are in {FOLDER}. To repeat the steps that did not pass: make gate ONLY="{" ".join(failed)}"')
     return int(bool(failed))

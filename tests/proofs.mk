@@ -1,4 +1,4 @@
-# The long proofs, included by the Makefile. `make NAME` runs one, with the variables that its description names.
+# The long proofs, included by the Makefile. `make proof` lists them. `make proof NAME=sim` and `make sim` run one.
 # tests/gate.py lists those that a release needs. docs/contributing/tests.md says which change calls for each other one.
 
 MINUTES := 60

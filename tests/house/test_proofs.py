@@ -1,5 +1,6 @@
 """`make gate` reports every step that did not pass, and goes on where it stopped. No proof is forgotten."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -114,6 +115,38 @@ def test_the_gate_names_real_faults_and_the_manual_says_when_to_run_each_other_p
 
     assert all(find(name) for names in re.findall(r"ONLY='(.*?)'", commands) for name in names.split())
     assert proofs - set(commands.split()) <= set(re.findall(r"`make ([a-z-]+)", table)) <= proofs
+
+
+def make(*arguments, **variables):
+    environment = {"PATH": os.environ["PATH"], **variables}
+    return subprocess.run(["make", *arguments], cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+
+
+def test_one_target_lists_every_proof():
+    proofs = re.findall(r"^([a-z-]+):.* ## ", (ROOT / "tests/proofs.mk").read_text(), re.MULTILINE)
+
+    assert proofs == re.findall(r"^  (\S+) ", make("proof", NAME="my-laptop").stdout, re.MULTILINE)
+
+
+def test_that_target_runs_a_proof_as_its_own_name_does():
+    long, short = (make("--dry-run", *words, "SEED=77").stdout for words in (["proof", "NAME=month"], ["month"]))
+
+    assert "--seed 77" in short
+    assert long.endswith(short)
+
+
+def test_that_target_refuses_another_name():
+    refused = make("proof", "NAME=down")
+
+    assert (2, True) == (refused.returncode, "no proof is called down" in refused.stderr)
+
+
+def test_the_scoreboard_has_only_what_the_gate_writes():
+    head, _, rest = (ROOT / gate.PAGE).read_text("utf-8").partition("\n| step ")
+    _, _, total = rest.partition("\n\n")
+
+    assert gate.HEAD == head
+    assert re.fullmatch(r"\d+ of \d+ steps passed, in \d+ minutes on \d+ cores\.\n", total)
 
 
 def test_every_program_among_the_tests_has_a_command():
