@@ -238,7 +238,7 @@ class Alertmanagers:
                         verify=session.verify,
                     )
                     with answer:
-                        data = body_of(answer.raw, ANSWER_BYTES_MAX)
+                        data = body_of(answer, ANSWER_BYTES_MAX)
             except PrometheusFailure as error:
                 raise AlertmanagerError(str(error)) from None
             except LossyRedirect as error:

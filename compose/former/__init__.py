@@ -38,6 +38,7 @@ FORMER_NAMES = {
     "drill.disks:Disks.environments": "former.preloaded_disk",
     "drill.drill:Drill.look_at": "former.rebuilt",
     "drill.jobs:endless_batch_job": "former.rebuilt",
+    "drill.judge:MACHINE_SECONDS": "former.rebuilt",
     "drill.judge:Verdict": "lab.drill.judge:Grade",
     "drill.local_stage:ZONES": "lab.drill.jobs:DATACENTERS",
     "drill.matrix:WITHOUT_FAULT": "former.rebuilt",

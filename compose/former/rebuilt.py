@@ -12,6 +12,8 @@ from compose.lab.drill.jobs import SLEEP, Body, batch_job
 from compose.lab.drill.matrix import FAULTS
 from compose.lab.drill.runner import Watched
 
+MACHINE_SECONDS = 0.0
+"""The drill adds nothing to a promised time."""
 WITHOUT_FAULT: Mapping[str, str] = {spec.alert: spec.no_fault for spec in SPECS if spec.no_fault}
 
 

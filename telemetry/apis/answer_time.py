@@ -94,10 +94,16 @@ _POOLS = {"http": TimelyPool, "https": TimelySecuredPool}
 
 
 class TimelyAdapter(HTTPAdapter):
-    """An adapter whose timeout covers the whole response."""
+    """An adapter whose timeout covers the whole response. Verifies certificates against *server_name*, if set."""
+
+    def __init__(self, server_name: str = "") -> None:
+        self._server_name = server_name
+        super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
-        """Create the pools."""
+        """Create the pools. OpenSSL uses the server name for SNI and for hostname verification."""
+        if self._server_name:
+            kwargs["server_hostname"] = self._server_name
         super().init_poolmanager(*args, **kwargs)
         self.poolmanager.pool_classes_by_scheme = _POOLS
 
@@ -109,10 +115,10 @@ class TimelyAdapter(HTTPAdapter):
         return manager
 
 
-def use_in(session: requests.Session) -> None:
+def use_in(session: requests.Session, server_name: str = "") -> None:
     """Make *session* send its requests through `TimelyAdapter`."""
     session.mount("http://", TimelyAdapter())
-    session.mount("https://", TimelyAdapter())
+    session.mount("https://", TimelyAdapter(server_name))
 
 
 def new_session(authorities: str = "", cert_file: str = "", key_file: str = "") -> requests.Session:
@@ -155,13 +161,18 @@ def causes_of(error: BaseException) -> Iterator[BaseException]:
         pending += [getattr(found, "reason", None), found.__cause__, found.__context__, *found.args]
 
 
-def take_slowly(answer: urllib3.BaseHTTPResponse) -> None:
+def read_slowly(answer: urllib3.BaseHTTPResponse) -> None:
     """Remove the limit for the whole body of *answer*: from now on, the time limit starts again with every byte."""
     cast("_Connection", answer.connection).reader.wait_as_usual()
 
 
-def body_of(answer: urllib3.BaseHTTPResponse, bytes_max: int) -> bytes:
-    """Return the decompressed body of a streamed *answer*.
+def body_of(answer: requests.Response, bytes_max: int) -> bytes:
+    """Return `read_body` for a streamed response of `requests`."""
+    return read_body(answer.raw, bytes_max)
+
+
+def read_body(answer: urllib3.BaseHTTPResponse, bytes_max: int) -> bytes:
+    """Return the decompressed body of *answer*.
 
     Raises AnswerTooLarge above *bytes_max*. Read errors from urllib3 propagate.
     """

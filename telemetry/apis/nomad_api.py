@@ -406,7 +406,7 @@ class NomadApi:
                     body = self._body(response, f"{method} {url}")
                     raise ApiError(response.status, body.decode("utf-8", "replace"))
                 if not is_total:
-                    answer_time.take_slowly(response)
+                    answer_time.read_slowly(response)
                 yield response
         except (urllib3.exceptions.HTTPError, OSError) as error:
             reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)
@@ -414,7 +414,7 @@ class NomadApi:
 
     def _body(self, response: urllib3.BaseHTTPResponse, request: str) -> bytes:
         try:
-            body = answer_time.body_of(response, BODY_BYTES_MAX)
+            body = answer_time.read_body(response, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
             raise ApiMalformed(f"{request}: {error}") from error
         if response.status == 200:

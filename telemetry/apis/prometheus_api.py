@@ -136,7 +136,7 @@ class Prometheus:
                 allow_redirects=False,
                 **sent,  # type: ignore[arg-type]
             ) as answer:
-                status, text = answer.status_code, answer_time.body_of(answer.raw, BODY_BYTES_MAX)
+                status, text = answer.status_code, answer_time.body_of(answer, BODY_BYTES_MAX)
         except answer_time.AnswerTooLarge as error:
             raise ResultTooLarge(
                 f"Prometheus at {self.shown}: {error}; ask for fewer series, or a shorter time"

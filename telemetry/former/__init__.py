@@ -2,6 +2,7 @@
 
 FORMER_NAMES = {
     "answer_time": "apis.answer_time",
+    "answer_time:take_slowly": "former.rebuilt",
     "bounded_http": "former.bounded_http",
     "catalogue.deviations:AFTER_A_START": "former.rebuilt",
     "catalogue.deviations:HOOKS": "former.rebuilt",

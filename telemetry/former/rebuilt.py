@@ -1,10 +1,13 @@
-"""Former names of `telemetry`: a constant for each deviation from Nomad's metrics, and a helper for moved modules."""
+"""Former names of `telemetry`: a constant for each deviation from Nomad's metrics, and two helpers."""
 
 from collections.abc import Callable
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
 
+import requests
+
+from telemetry.apis.answer_time import read_slowly
 from telemetry.catalogue import broker, client, leader, memberlist, raft, rpc, serf, state
 from telemetry.catalogue.deviations import DEVIATIONS, Deviation
 from telemetry.catalogue.metric import Metric
@@ -38,3 +41,8 @@ def attributes_of(module: str) -> Callable[[str], Any]:
         return import_module(own) if find_spec(own) else getattr(import_module(module), name)
 
     return attribute
+
+
+def take_slowly(answer: requests.Response) -> None:
+    """Call `read_slowly` for a streamed response of `requests`."""
+    read_slowly(answer.raw)

@@ -84,6 +84,8 @@ SHRUNK = one("NomadClusterShrunk", needs_seconds=_PRUNED_SECONDS)
 DOWN = one("NomadServerDown")
 UNHEALTHY = one("NomadServerUnhealthy")
 LOST = one("NomadQuorumLost")
+LOSS = one("NomadQuorumLost", "NomadNoLeader")
+"""Prometheus is cut off from the servers. Outside containers `serve` still reaches them, and finds no leader."""
 CLIENTS_DOWN = one("NomadManyClientsDown")
 _HEARTBEATS_MISSED = SideEffect("NomadHeartbeatsMissed", "node TTL expired")
 _STRANDED_CLIENTS = (_HEARTBEATS_MISSED, SideEffect("NomadManyClientsDown", "node TTL expired", times=2))
@@ -308,8 +310,7 @@ CUT = (
         name="unplug-majority",
         what="A majority of followers is cut from everybody, Prometheus included.",
         action=Unplug(MAJORITY),
-        # Outside containers, `serve` still reaches these servers, and finds that they elect no leader.
-        arrives=on(SIZES, one("NomadQuorumLost", "NomadNoLeader")),
+        arrives=on(SIZES, LOSS),
         in_containers=True,
     ),
     Fault(
