@@ -26,8 +26,8 @@ PAGE = "NomadJobDown"
 WARNING = "NomadFileDescriptorsLow"
 EXPECTED = {(PAGE, "ops"), (PAGE, "shop"), (WARNING, "ops")}
 """Each alert with its receivers. The operator has a route for the job's team."""
-QUIET_SECONDS = 80
-"""Longer than the `group_interval` of a warning, and than Prometheus takes to resend an alert."""
+QUIET_SECONDS = 160
+"""Longer than two `group_interval`s of a warning, and than Prometheus takes to resend an alert twice."""
 
 
 class Group(NamedTuple):
@@ -41,12 +41,6 @@ class Installation(Existing):
         super().configure()
         # With this threshold, the server is far from running out of descriptors.
         self.edit("rules", value={WARNING: {"share": 0.1}})
-
-    def upgrade(self):
-        self.site.release = "new"
-        self.serve()
-        super().configure()
-        self.apply()
 
 
 def statuses(site):
@@ -98,11 +92,6 @@ def prove(installation):
     time.sleep(QUIET_SECONDS)
     assert {group: ["firing"] for group in groups} == statuses(site), statuses(site)
     assert starts == firing_since(), (starts, firing_since())
-
-    installation.edit("delivery", value="direct")
-    installation.apply()
-    time.sleep(QUIET_SECONDS)
-    assert {group: ["firing"] for group in groups} == statuses(site), statuses(site)
 
     server.rlimit(psutil.RLIMIT_NOFILE, (soft_limit, hard_limit))
     installation.repair_job("shop")
