@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+
+import msgspec
 
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.observations.allocation import ENDED
@@ -10,7 +11,7 @@ from telemetry.jobs.offers import Offer, offers_of
 from telemetry.nomad.job_bodies import Registration
 
 
-class Home(NamedTuple):
+class Home(msgspec.Struct, frozen=True, gc=False):
     """The job of an allocation, and the ID of its client."""
 
     job: JobKey
@@ -24,6 +25,7 @@ class Residents:
     live: dict[str, Home] = field(default_factory=dict)
     """The allocations whose end no client has reported. That includes those in their `shutdown_delay`."""
     offers: set[Offer] = field(default_factory=set)
+    """What the groups with services offer."""
     muted: set[JobKey] = field(default_factory=set)
     """The jobs whose alerts are turned off."""
 
@@ -35,7 +37,8 @@ def residents_of(jobs: Mapping[JobKey, JobState]) -> Residents:
         if not known.owner.alerts:
             found.muted.add(key)
         for group in known.groups.values():
-            found.offers.update(offers_of(key, group.spec, group.registered))
+            if group.spec.main_services:
+                found.offers.update(offers_of(key, group.spec, group.registered))
             for allocation in group.observed.allocations.values():
                 if allocation.client_status not in ENDED and not allocation.end.is_collected:
                     found.live[allocation.id] = Home(key, allocation.node)

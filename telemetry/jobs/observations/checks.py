@@ -297,16 +297,16 @@ _NEVER_ASKED = Results()
 def _always_read(serving: Mapping[str, Results]) -> list[str]:
     """Return the allocations that prove each service, or all if one is unproven, or none if nothing fails."""
     unproven = {service for results in serving.values() for service in results.passes}
+    all_pass = all(results.unreadable_since == OPEN and all(results.passes.values()) for results in serving.values())
+    if unproven and all_pass:
+        return []
     proving = []
     for name, results in serving.items():
         proven = {service for service in unproven if results.passes.get(service)}
         if proven and results.unreadable_since == OPEN:
             proving.append(name)
             unproven -= proven
-    if unproven or not proving:
-        return list(serving)
-    all_pass = all(results.unreadable_since == OPEN and all(results.passes.values()) for results in serving.values())
-    return [] if all_pass else proving
+    return list(serving) if unproven or not proving else proving
 
 
 def _is_pending_again(results: Results, allocation: ObservedAllocation, passes: Passes, now: float) -> bool:
