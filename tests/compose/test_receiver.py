@@ -13,8 +13,11 @@ from compose.lab.local.receiver import (
     BODY_LIMIT_BYTES,
     KEPT_NOTIFICATIONS,
     SHOWN_ALERTS,
+    Alert,
+    Notification,
     Receiver,
     ReceiverServer,
+    describe,
     read_records,
 )
 from telemetry.shared.address import split_address
@@ -87,6 +90,28 @@ def test_a_notification_is_printed_readably(receiver, out):
         "labels       cluster=prod",
     ):
         assert expected in printed
+
+
+@pytest.mark.parametrize(
+    ("status", "end", "expected"),
+    [
+        ("firing", {}, ["CRITICAL: api and db are down", "    Exit code 1.", "    Fix db first."]),
+        (
+            "resolved",
+            {"ending": "STOPPED", "outcome": "db was stopped, not fixed", "ended": "This is no recovery."},
+            ["STOPPED: db was stopped, not fixed", "    This is no recovery."],
+        ),
+        ("resolved", {}, ["EXPIRED: api and db are down"]),
+    ],
+)
+def test_a_message_of_serve_begins_as_on_a_phone(status, end, expected):
+    labels = {"alertname": "NomadJobDown", "severity": "critical"}
+    fields = {"effect": "api and db are down", "cause": "Exit code 1.", "next_step": "Fix db first.", "leads": "yes"}
+    alerts = [Alert(status, labels, {"effect": "api is down"}), Alert(status, labels, fields | end)]
+
+    message, _, _ = describe(Notification(status, alerts), AT).partition("UTC  ")[2].partition("\n2023")
+
+    assert expected == message.splitlines()
 
 
 def test_a_resolved_alert_says_until_when(receiver, out):

@@ -35,7 +35,7 @@ OUTCOMES = {
     "outrider ok-to-stop server-3": Outcome("Yes: 2 of 3 voters"),
     "outrider ok-to-stop client-1 client-2": Outcome("No: .*default/billing .*default/db .*default/shop ", codes=(1,)),
     "outrider var put -force demo/db cache=huge": Outcome(
-        notification=f"{_CULPRIT}.*affected +default/billing, default/db, default/shop\n"
+        notification="UTC  CRITICAL: billing, db and shop are down\n    Variable demo/db was changed"
     ),
     "outrider why billing": Outcome("depends on default/db", codes=(1,)),
     "outrider why db": Outcome(f"{_CULPRIT}.*FATAL: the setting cache", codes=(1,)),

@@ -80,11 +80,7 @@ def read_records(path: Path) -> list[Record]:
 def describe(notification: Notification, received_at: float) -> str:
     """Return the notification as text for people, ending in a newline; *received_at* is in Unix seconds."""
     at = datetime.fromtimestamp(received_at, UTC).strftime("%Y-%m-%d %H:%M:%S")
-    shared = {each.labels.get("about", ""): each for each in notification.alerts if each.labels.get("together")}
-    lines = [
-        f"{at} UTC  INCIDENT  {_cut(title)}\n    {'affected':12} {_cut(alert.annotations.get('affected_jobs', ''))}"
-        for title, alert in list(shared.items())[:1]
-    ]
+    lines = _message(notification, at) or _shared_incident(notification, at)
     for alert in notification.alerts[:SHOWN_ALERTS]:
         severity = alert.labels.get("severity", "none").upper()
         name = alert.labels.get("alertname", "?")
@@ -94,6 +90,35 @@ def describe(notification: Notification, received_at: float) -> str:
     if hidden:
         lines.append(f"{at} UTC  and {hidden} more alerts in this notification")
     return "\n".join(lines) + "\n"
+
+
+def _message(notification: Notification, at: str) -> list[str]:
+    """Return the title and the first lines that a phone would show. Only the alerts that `serve` sends have them."""
+    written = [
+        each for each in notification.alerts if each.status == notification.status and "effect" in each.annotations
+    ]
+    if not written:
+        return []
+    lead = next((each for each in written if "leads" in each.annotations), written[0])
+    fields = lead.annotations
+    if lead.status == "firing":
+        title = f"{lead.labels.get('severity', 'none').upper()}: {fields['effect']}"
+        texts = [fields.get(name) for name in ("cause", "next_step", "command")]
+    else:
+        title = f"{fields.get('ending', 'EXPIRED')}: {fields.get('outcome', fields['effect'])}"
+        texts = [fields.get("ended")]
+    return [f"{at} UTC  {_cut(title)}", *(f"    {_cut(text)}" for text in texts if text)]
+
+
+def _shared_incident(notification: Notification, at: str) -> list[str]:
+    """Return the heading of a shared incident that came through the relay."""
+    alert = next((each for each in notification.alerts if each.labels.get("together")), None)
+    if alert is None:
+        return []
+    return [
+        f"{at} UTC  INCIDENT  {_cut(alert.labels.get('about', ''))}",
+        f"    {'affected':12} {_cut(alert.annotations.get('affected_jobs', ''))}",
+    ]
 
 
 def _details(alert: Alert) -> list[str]:
