@@ -18,7 +18,7 @@ nav:
       - One command: start/standalone.md
       - Only rules and dashboards: start/mixin.md
       - Install on a real Nomad: start/install.md
-      - Install without monitoring: start/deploy.md
+      - Install as a Nomad job: start/deploy.md
   - On call:
       - When you are paged: on-call/paged.md
       - Read a message: on-call/messages.md

@@ -30,7 +30,7 @@ from tests.harness.waiting import wait_until
 from tests.install import stage
 from tests.integration import paging
 
-HEADING = "No monitoring yet"
+HEADING = "As a Nomad job"
 CLIENT = "client-1"
 AFTER_RESTART_SECONDS = 150
 """Alertmanager's start delay and one group interval: a false "resolved" would have been sent by then."""
