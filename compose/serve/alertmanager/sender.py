@@ -258,4 +258,6 @@ class Sender:
         record = post.entry.record
         if post.entry.is_firing or record.ending is Ending.EXPIRED or outbox.is_down(post.entry):
             return []
-        return [alert for alert in outbox.fallbacks_of(post.entry) if alert.is_muted]
+        fallbacks = [alert for alert in outbox.fallbacks_of(post.entry) if alert.is_muted]
+        # The entry of a later outage still inhibits them, and must see them to wait for their end.
+        return [] if fallbacks and outbox.has_firing_entry_like(post.entry) else fallbacks

@@ -193,6 +193,11 @@ class Outbox:
         """Return the alerts that Prometheus has sent about the subject of *entry*."""
         return self._fallbacks.get(self.subject_of(entry.labels), [])
 
+    def has_firing_entry_like(self, entry: OutboxEntry) -> bool:
+        """Return whether any entry about the subject of *entry* fires."""
+        subject = self.subject_of(entry.labels)
+        return any(each.is_firing and self.subject_of(each.labels) == subject for each in self.entries.values())
+
     def subject_of(self, labels: Mapping[str, str]) -> Fingerprint:
         """Return the labels that all alerts about one fault share."""
         name = labels.get("alertname", "")

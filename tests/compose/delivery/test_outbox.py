@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, PostedAlert
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox.stamps import STAMP
-from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, QUORUM_LOST
+from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertEvidence
 from telemetry.alerting.results import Finding
@@ -181,6 +181,35 @@ def test_the_fallback_of_a_frozen_prometheus_does_not_page_after_the_recovery(wo
     world.wait(15).findings[QUORUM_LOST].clear()
 
     assert ["NomadQuorumLost/", "/NomadQuorumLost"] == world.wait(100).got() == world.wait(300).got()
+
+
+@pytest.mark.parametrize("pause", [25, 42, 50])
+@pytest.mark.parametrize("second", [QUORUM_LOST, NO_LEADER], ids=["the same alert", "another alert"])
+def test_the_end_of_an_earlier_outage_leaves_the_fallback_of_the_next_one_inhibited(world, pause, second):
+    """Prometheus keeps its alert firing for up to 45 s after each recovery, and sends it again every 15 s."""
+
+    def run(seconds, *, fallback_fires):
+        for _ in range(seconds):
+            if fallback_fires and world.now % 15 == 0:
+                world.alertmanager.post_alerts([from_prometheus(world, "NomadQuorumLost", decided_by="prometheus")])
+            world.wait(1)
+
+    for alert, seconds in ((QUORUM_LOST, 30), (second, 20)):
+        world.findings[alert][0] = Finding()
+        run(5, fallback_fires=False)
+        run(seconds - 5, fallback_fires=True)
+        world.findings[alert].clear()
+        run(pause if seconds == 30 else 45, fallback_fires=True)
+    world.wait(300)
+
+    notified = [
+        alert["labels"]
+        for each in world.alertmanager.notifications
+        for alert in each.data["alerts"]
+        if alert["status"] == "firing"
+    ]
+    assert [] == [labels for labels in notified if "decided_by" in labels]
+    assert [] == world.alertmanager.firing()
 
 
 def test_serve_joins_the_group_of_a_fallback_that_has_paged(world):
