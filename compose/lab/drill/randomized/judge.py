@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import partial
 from itertools import chain
 
 from compose.lab.drill.promises import PROMISES
@@ -30,7 +31,7 @@ from compose.lab.drill.randomized.pages import (
     typed,
     words,
 )
-from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
+from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Act, Job, Kind, Record
 from compose.lab.drill.randomized.scenes import ROUND_SECONDS
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import (
@@ -137,7 +138,11 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
         return []
 
     is_careful = Excuse.LATE_RESOLVED in sight.excuses
-    readers = {name: Reader(record.jobs, may_page, is_careful=is_careful) for name in (OPERATORS, OWNERS)}
+    is_removed = partial(_is_removed, record.acts)
+    readers = {
+        name: Reader(record.jobs, may_page, is_careful=is_careful, is_removed=is_removed)
+        for name in (OPERATORS, OWNERS)
+    }
     for message in sorted(record.messages, key=lambda message: message.at):
         readers[message.receiver].read(message)
     got = {name: reader.pages for name, reader in readers.items()}
@@ -173,6 +178,7 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
                 record.ends_later,
                 held | {truth: relapses[truth].held(its)} if receiver == OWNERS else held,
                 relapses[truth],
+                record.acts,
             )
             violations += case.violations()
             if receiver == OPERATORS:
@@ -211,6 +217,12 @@ def _may_page(outage: Outage) -> float | None:
     return next((start for start, _ in outage.down.within(outage.start + DUE - MARGIN, outage.end)), None)
 
 
+def _is_removed(acts: Sequence[Act], job: str, group: str, time: float) -> bool:
+    """Return whether *group* may have been missing from *job* when a message that arrives at *time* was written."""
+    removals = (act for act in acts if act.kind is Kind.REMOVE_GROUP and (act.target, act.group) == (job, group))
+    return any(act.began <= time <= act.ended + _DELIVERY for act in removals)
+
+
 def _true_pages(truth: GroupTruth, delivery: float) -> Spans:
     """Return the periods in which a page about the group is justified, allowing *delivery* seconds to arrive."""
     true = Spans(
@@ -238,13 +250,16 @@ class _Case:
     held: Mapping[GroupTruth, Spans]
     """When a true relapse keeps each group's page open."""
     relapses: flapping.Relapses
+    acts: Sequence[Act]
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
         for page in self.pages:
             yield from self._false(page)
             yield from self._falsely_resolved(page)
-            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth, self.sight, self.slower))):
+            if not page.is_listed and (
+                lacks := "; ".join(_lacks(page, self.truth, self.sight, self.slower, self.acts))
+            ):
                 yield self._violation(Promise.NAMES_WHAT_BROKE, page.opened - PAGED_WITHIN, page.opened, lacks)
 
     def fates(self) -> Iterator[Fate]:
@@ -391,13 +406,14 @@ class _Case:
         return page.is_listed and (others or not self._is_about(page, outage) or later.is_shared(outage, page.closed))
 
 
-def _lacks(page: Page, truth: GroupTruth, sight: Sight, slower: float) -> Iterator[str]:
+def _lacks(page: Page, truth: GroupTruth, sight: Sight, slower: float, acts: Sequence[Act]) -> Iterator[str]:
     """Yield the details that are missing from a notification about one job."""
     job, text = truth.job, words(page.first.text)
     parts = typed(page.first)
     if not is_about(page.first, job.key, in_title=True):
         yield "the title does not name the job"
-    if parts and len(job.groups) > 1 and not names(parts.subjects, page.group):
+    groups = [group for group in job.groups if not _is_removed(acts, job.key, group.name, page.opened)]
+    if parts and len(groups) > 1 and not names(parts.subjects, page.group):
         yield "the message does not name the group"
     if not parts and not names(text, job.namespace, page.group):
         yield "the text does not name the namespace and the group"

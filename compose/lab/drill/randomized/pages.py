@@ -106,7 +106,15 @@ class Reader:
     time)` returns, which are the groups that may page at that time.
     """
 
-    def __init__(self, jobs: Sequence[Job], down: Callable[[Job, float], list[str]], *, is_careful: bool) -> None:
+    def __init__(
+        self,
+        jobs: Sequence[Job],
+        down: Callable[[Job, float], list[str]],
+        *,
+        is_careful: bool,
+        is_removed: Callable[[str, str, float], bool] = lambda _job, _group, _time: False,
+    ) -> None:
+        self._is_removed = is_removed
         self._is_careful = is_careful
         """Whether the reader notices that a "resolved" is about an earlier incident."""
         self._jobs = jobs
@@ -165,9 +173,17 @@ class Reader:
             self._set([(parts.alert, "", "")], message, is_firing=is_firing)
         else:
             self._set(self._keys(parts.over), message, is_firing=False)
-            self._set(self._keys(parts.subjects), message, is_firing=is_firing)
-            if is_firing and not self._keys(parts.subjects):
+            keys = self._keys(parts.subjects)
+            if is_firing:
+                keys = [key for key in keys if self._is_meant(key, parts.subjects, message.at)]
+            self._set(keys, message, is_firing=is_firing)
+            if is_firing and not keys:
                 self.nameless.append(message)
+
+    def _is_meant(self, key: Key, text: str, time: float) -> bool:
+        """A job's name alone does not stand for a group that has been removed from the job."""
+        _, job, group = key
+        return names(text, group) or not self._is_removed(job, group, time)
 
     def _keys(self, text: str) -> list[Key]:
         return [(JOB_DOWN, job.key, group) for job in self._jobs for group in groups_named(text, job)]

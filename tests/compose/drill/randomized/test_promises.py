@@ -425,3 +425,22 @@ def test_an_update_may_leave_out_a_job_that_stays_in_its_own_page(own_page_ends,
     found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
 
     assert is_false == any(each.promise is RESOLVED and each.at == 200 for each in found)
+
+
+@pytest.mark.parametrize(("removed_at", "expected"), [(110, set()), (400, {FALSE, Promise.NAMES_WHAT_BROKE})])
+def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
+    web = replace(WEB, name="web", groups=(Group(name="frontend"), Group(name="backend")))
+    lives = [
+        life(0, 100, job=web, crashed=True),
+        life(200, job=web),
+        life(0, removed_at, job=web, group="backend", alloc="two"),
+    ]
+    removal = act(Kind.REMOVE_GROUP, removed_at, END, target=web.key, group="backend")
+    titles = {138: "CRITICAL: prod/web is down", 240: "RESOLVED: prod/web works again"}
+    messages = [Message(at, OPERATORS, title, "Task app failed.\nAlert: NomadJobDown") for at, title in titles.items()]
+
+    found = judge(
+        replace(record(lives, messages, [removal], jobs=(web,)), is_direct=True, is_standalone=True)
+    ).violations
+
+    assert expected == {each.promise for each in found if each.at == 138}
