@@ -10,6 +10,9 @@ from typing import Any
 
 from telemetry.shared.clock import Clock
 
+_TOLERANCE_SECONDS = 0.02
+"""A read may outlast the deadline by this much. Most then need no change of the timeout, which takes two system calls."""
+
 
 class TimedReader(io.RawIOBase):
     """Reads from *sock*, and raises TimeoutError with the message *late* after *seconds*. None means no deadline.
@@ -40,6 +43,8 @@ class TimedReader(io.RawIOBase):
         if left <= 0:
             raise TimeoutError(self._late)
         usual = self._sock.gettimeout()
+        if usual is not None and usual <= left + _TOLERANCE_SECONDS:
+            return self._raw.readinto(buffer)
         self._sock.settimeout(left)
         try:
             return self._raw.readinto(buffer)

@@ -438,9 +438,8 @@ def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
     removal = act(Kind.REMOVE_GROUP, removed_at, END, target=web.key, group="backend")
     titles = {138: "CRITICAL: prod/web is down", 240: "RESOLVED: prod/web works again"}
     messages = [Message(at, OPERATORS, title, "Task app failed.\nAlert: NomadJobDown") for at, title in titles.items()]
+    whole = replace(record(lives, messages, [removal], jobs=(web,)), copies=tuple(messages))
 
-    found = judge(
-        replace(record(lives, messages, [removal], jobs=(web,)), is_direct=True, is_standalone=True)
-    ).violations
+    found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
 
     assert expected == {each.promise for each in found if each.at == 138}
