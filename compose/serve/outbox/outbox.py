@@ -45,6 +45,7 @@ class Outbox:
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
+        self._has_peer = False
         self._only_adopted: set[RecordKey] = set()
         self._down_jobs: set[Subject] = set()
         self._signed_by_peers: dict[RecordKey, Signature] = {}
@@ -71,6 +72,8 @@ class Outbox:
         self._open = opened.keys() | self._open_elsewhere(open_at_peers, now)
         self._open |= {key for key in self._recovered_groups() if is_interrupted(key.subject)}
         self._down_jobs = {key.subject[: len(alerts.JOB)] for key in self._open if key.alert == alerts.JOB_DOWN.name}
+        self._has_peer = open_at_peers is not None
+        self._drop_renumbered(opened)
         missing = self._update_records(opened, ended, now)
         # After a switch to the relay, the outbox only ends the alerts that it has begun.
         if self.messages.settings.is_direct:
@@ -125,6 +128,7 @@ class Outbox:
             down_jobs=self._down_jobs,
             outlasting_seconds=timing.outlasting_seconds(self.messages, is_standalone=self._is_standalone),
             is_paced=self._has_our_routes or self._is_standalone,
+            has_peer=self._has_peer,
             has_fallback=lambda entry: bool(self.fallbacks_of(entry)),
             is_muted=self.is_muted,
         )
@@ -216,6 +220,16 @@ class Outbox:
         if open_at_peers is None:
             open_at_peers = [key for key, signature in self._signed_by_peers.items() if signature.confirms]
         return {key for key in open_at_peers if key.alert in self.messages.rules and not _is_of_process(key)}
+
+    def _drop_renumbered(self, opened: Mapping[RecordKey, AlertRecord]) -> None:
+        """Forget the unsent entries of an incident that a peer had opened first. They are added again with its labels."""
+        for fingerprint, entry in list(self.entries.items()):
+            mine = entry.record
+            if not entry.is_waiting or mine.ended_at or mine.shared_incident is None:
+                continue
+            winner = opened.get(mine.key)
+            if winner is not None and winner.opened_at < mine.opened_at and winner.incident != mine.incident:
+                del self.entries[fingerprint]
 
     def _update_records(
         self, opened: Mapping[RecordKey, AlertRecord], ended: Mapping[RecordKey, AlertRecord], now: float

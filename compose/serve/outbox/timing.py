@@ -17,6 +17,8 @@ from telemetry.alerting.records import RecordKey, Subject
 
 FIRST_MESSAGE_SECONDS = 1.5
 """Alerts that open this soon after the first one are in time for the first message. The route waits for 2 s."""
+AGREED_SECONDS = 1.5
+"""Two processes can open one incident under two numbers. Each reads the other every second, and the earlier one wins."""
 EARLY_UPDATE_SECONDS = 30.0
 """The wait of an update with news. With the route's interval, it arrives within a minute."""
 UPDATE_SECONDS = 300.0
@@ -39,6 +41,8 @@ class OutboxSituation:
     down_jobs: Collection[Subject]
     outlasting_seconds: Mapping[str, float]
     is_paced: bool
+    has_peer: bool
+    """Whether another `serve` answers."""
     has_fallback: Callable[[OutboxEntry], bool]
     """Whether the fall-back of an entry fires in Alertmanager."""
     is_muted: Callable[[OutboxEntry], bool]
@@ -95,7 +99,9 @@ def first_message_at(members: Iterable[OutboxEntry]) -> float:
 def _may_start(entry: OutboxEntry, situation: OutboxSituation) -> bool:
     """An entry that has ended while it waited is reported as over, which must still be true."""
     is_down_again = bool(entry.record.ended_at) and entry.record.key in situation.open
-    return entry.is_waiting and not is_down_again
+    shared = entry.record.shared_incident
+    may_get_other_number = shared is not None and _is_within(shared.opened_at, AGREED_SECONDS, situation.now)
+    return entry.is_waiting and not is_down_again and not (situation.has_peer and may_get_other_number)
 
 
 def _may_end(entry: OutboxEntry, situation: OutboxSituation) -> bool:

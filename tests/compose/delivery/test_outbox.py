@@ -431,3 +431,20 @@ def test_a_shared_status_does_not_delay_the_alerts_after_a_restart(phase):
     world.alertmanager.restart()
 
     assert 1 == len(world.wait(2).alertmanager.firing())
+
+
+@pytest.mark.parametrize("earlier", [0, 1])
+def test_two_processes_that_open_an_incident_in_the_same_moment_page_once(earlier):
+    """Each has dated the loss by its own probe, and neither finds the other's alert in Alertmanager in time."""
+    world = World(serves=2).wait(20)
+    world.alertmanager.allows_reads = False
+    for number, serve in enumerate(world.serves):
+        world.down("a", cause=Cause(CauseKind.CLIENTS, "c1", START + number))
+        findings = list(world.findings[JOB_DOWN].values())
+        serve.region_state.alert_store.evaluate({JOB_DOWN: findings}, world.now - 0.2 * (number == earlier))
+    for serve in world.serves:
+        serve.senders[0].step()
+    world.alertmanager.allows_reads = True
+
+    assert ["a/"] == world.wait(5).got()
+    assert ["a/", "/a"] == world.wait(60).up("a").wait(60).got()
