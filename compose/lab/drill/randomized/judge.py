@@ -395,10 +395,8 @@ class _Case:
 
         This is allowed because a job that goes down again gets a separate notification.
         """
-        if page.was_only_announced and any(
-            each.opened < page.opened < page.closed < each.closed for each in self.pages
-        ):
-            return True  # The job stays in the page that it already had.
+        if page.was_only_announced and any(each.opened < page.closed < each.closed for each in self.pages):
+            return True  # Nothing says that the job works, and it stays in another open page.
         if Excuse.LATE_RESOLVED not in self.sight.excuses:
             return False
         others = any(each is not page and each.opened < page.closed < each.closed for each in self.pages)

@@ -443,3 +443,23 @@ def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
     found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
 
     assert expected == {each.promise for each in found if each.at == 138}
+
+
+@pytest.mark.parametrize(("other_page_at", "is_false"), [(170, False), (230, True)])
+def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at, is_false):
+    web = replace(WEB, name="web")
+    lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
+    said = [
+        (142, "CRITICAL: 2 clients are down", "Affected: prod/web\n", "0123abcd"),
+        (other_page_at, "CRITICAL: prod/web is down", "", ""),
+        (200, "CRITICAL: 2 clients are down", "", "0123abcd"),
+        (440, "RESOLVED: prod/web works again", "", ""),
+    ]
+    messages = [
+        Message(at, OPERATORS, title, f"{lines}Incident: http://s/?incident={incident}\nAlert: NomadJobDown")
+        for at, title, lines, incident in sorted(said)
+    ]
+
+    found = judge(replace(record(lives, messages, jobs=(web,)), is_direct=True, is_standalone=True)).violations
+
+    assert is_false == any(each.promise is RESOLVED and each.at == 200 for each in found)
