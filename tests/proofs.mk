@@ -3,7 +3,7 @@
 
 MINUTES := 60
 SEEDS := 100
-SEED := 1
+SEED ?= 1
 SECONDS := 300
 DRIVERS := docker exec
 AGENTS := nomad outrider
