@@ -235,10 +235,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
         draining += node.Drain
     zeros = dict.fromkeys(((status, word) for status in NODE_STATUSES for word in ELIGIBILITIES), 0)
     alive = [node for node in nodes if node.Status not in GONE]
-    gone_names = {node.Name for node in nodes if node.Status in GONE}
-    namesakes = [node for node in nodes if node.Name in gone_names]
-    namesakes.sort(key=lambda node: (node.CreateIndex, node.Status not in GONE))
-    newest = {node.Name: node for node in namesakes}
+    newest = {node.Name: node for node in sorted(nodes, key=lambda node: (node.CreateIndex, node.Status not in GONE))}
     down = frozenset(
         node.client for node in newest.values() if node.Status in GONE and node.SchedulingEligibility != "ineligible"
     )

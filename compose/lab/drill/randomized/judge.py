@@ -128,23 +128,7 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
     incidents = incidents_of(record.notices)
     relapses = {truth: flapping.Relapses(truth, sight, incidents) for truth in chain.from_iterable(truths.values())}
     held = {truth: each.held() for truth, each in relapses.items()}
-
-    def may_page(job: Job, time: float) -> list[str]:
-        # A list can also arrive just after the end of an outage.
-        for delivery in (record.slower, record.slower + _DELIVERY):
-            paging = [each for each in truths.get(job.key, ()) if (_true_pages(each, delivery) | held[each]).has(time)]
-            if paging:
-                return [truth.group.name for truth in paging]
-        return []
-
-    is_careful = Excuse.LATE_RESOLVED in sight.excuses
-    is_removed = partial(_is_removed, record.acts)
-    readers = {
-        name: Reader(record.jobs, may_page, is_careful=is_careful, is_removed=is_removed)
-        for name in (OPERATORS, OWNERS)
-    }
-    for message in sorted(record.messages, key=lambda message: message.at):
-        readers[message.receiver].read(message)
+    readers = _read_messages(record, sight, truths, held)
     got = {name: reader.pages for name, reader in readers.items()}
     cluster = ClusterJudge(record, sight, incidents)
     violations = [
@@ -194,6 +178,30 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
         blind_seconds=sight.blind.within(0.0, record.seconds).seconds,
         cluster_pages=cluster.seconds_to_page(),
     )
+
+
+def _read_messages(
+    record: Record, sight: Sight, truths: Mapping[str, Sequence[GroupTruth]], held: Mapping[GroupTruth, Spans]
+) -> dict[str, Reader]:
+    """Return a reader for each receiver that has read all its messages."""
+
+    def may_page(job: Job, time: float) -> list[str]:
+        # A list can also arrive just after the end of an outage.
+        for delivery in (record.slower, record.slower + _DELIVERY):
+            paging = [each for each in truths.get(job.key, ()) if (_true_pages(each, delivery) | held[each]).has(time)]
+            if paging:
+                return [truth.group.name for truth in paging]
+        return []
+
+    is_careful = Excuse.LATE_RESOLVED in sight.excuses
+    is_removed = partial(_is_removed, record.acts)
+    readers = {
+        name: Reader(record.jobs, may_page, is_careful=is_careful, is_removed=is_removed)
+        for name in (OPERATORS, OWNERS)
+    }
+    for message in sorted(record.messages, key=lambda message: message.at):
+        readers[message.receiver].read(message)
+    return readers
 
 
 def _deadline(sight: Sight, truth: GroupTruth, outage: Outage, slower: float) -> float | None:
