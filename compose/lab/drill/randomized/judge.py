@@ -395,8 +395,15 @@ class _Case:
                 and (is_due or is_its_page)
                 and not self._is_superseded(page, outage)
             ):
-                what = f"the page ended during the outage that began at {outage.start:.0f} s"
-                yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
+                yield self._ended_early(page, outage)
+
+    def _ended_early(self, page: Page, outage: Outage) -> Violation:
+        """A job that was only announced has had no page of its own, and nothing has said that it works."""
+        during = f"during the outage that began at {outage.start:.0f} s"
+        if page.was_only_announced:
+            what = f"an update left the job out {during}"
+            return self._violation(Promise.NO_MISSED_PAGE, outage.stopped, page.closed, what)
+        return self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, f"the page ended {during}")
 
     def _is_superseded(self, page: Page, outage: Outage) -> bool:
         """Return whether *page* is a job list that may resolve during *outage*.

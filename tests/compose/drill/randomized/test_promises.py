@@ -405,9 +405,9 @@ def test_options_that_would_be_ignored_are_refused(arguments, error):
 
 
 @pytest.mark.parametrize(
-    ("own_page_ends", "line", "is_false"), [(440, "", False), (440, "Over: prod/web\n", True), (170, "", True)]
+    ("own_page_ends", "line", "expected"), [(440, "", []), (440, "Over: prod/web\n", [RESOLVED]), (170, "", [MISSED])]
 )
-def test_an_update_may_leave_out_a_job_that_stays_in_its_own_page(own_page_ends, line, is_false):
+def test_an_update_may_leave_out_only_a_job_that_stays_in_its_own_page(own_page_ends, line, expected):
     web = replace(WEB, name="web")
     lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
 
@@ -424,7 +424,7 @@ def test_an_update_may_leave_out_a_job_that_stays_in_its_own_page(own_page_ends,
 
     found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
 
-    assert is_false == any(each.promise is RESOLVED and each.at == 200 for each in found)
+    assert expected == [each.promise for each in found if each.job and each.at == 200]
 
 
 @pytest.mark.parametrize(("removed_at", "expected"), [(110, set()), (400, {FALSE, Promise.NAMES_WHAT_BROKE})])
@@ -445,8 +445,8 @@ def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
     assert expected == {each.promise for each in found if each.at == 138}
 
 
-@pytest.mark.parametrize(("other_page_at", "is_false"), [(170, False), (230, True)])
-def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at, is_false):
+@pytest.mark.parametrize(("other_page_at", "is_missed"), [(170, False), (230, True)])
+def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at, is_missed):
     web = replace(WEB, name="web")
     lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
     said = [
@@ -462,4 +462,4 @@ def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at
 
     found = judge(replace(record(lives, messages, jobs=(web,)), is_direct=True, is_standalone=True)).violations
 
-    assert is_false == any(each.promise is RESOLVED and each.at == 200 for each in found)
+    assert is_missed == any(each.promise is MISSED and each.job and each.at == 200 for each in found)
