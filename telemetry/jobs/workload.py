@@ -281,6 +281,11 @@ class Workload(JobTable):
         with self._lock:
             return key in self._jobs and not self._jobs[key].owner.alerts
 
+    @property
+    def has_evaluated(self) -> bool:
+        """Whether the groups have had their first evaluation. It does not wait for the lock."""
+        return self._last is not None
+
     def is_interrupted(self, subject: Subject) -> bool:
         """Return whether a group that has served is not known to serve now. It does not wait for the lock."""
         namespace, job, name = subject

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.stored import packed, unpacked
 
 Fingerprint = frozenset[tuple[str, str]]
@@ -51,6 +52,12 @@ class OutboxEntry(msgspec.Struct, kw_only=True, omit_defaults=True):
     def is_late(self) -> bool:
         """Whether it fires only because nobody has been notified of its ended outage."""
         return self.is_firing and self.is_owed and bool(self.record.ended_at)
+
+    @property
+    def is_recovered_group(self) -> bool:
+        """Whether it is about an outage of a task group that has ended with a recovery."""
+        record = self.record
+        return record.alert == JOB_DOWN.name and bool(record.ended_at) and record.ending is Ending.RECOVERED
 
     @property
     def is_page(self) -> bool:

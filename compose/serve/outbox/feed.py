@@ -32,6 +32,8 @@ class OutboxFeed:
         now = self.clock.wall()
         alert_store = self.region_state.alert_store
         open_at_peers = self.region_state.peers.open_records(now)
+        workload = self.region_state.workload
+        self.outbox.knows_jobs = workload is not None and workload.has_evaluated
         missing = self.outbox.follow(alert_store.records(), open_at_peers, self._is_interrupted, now)
         self.outbox.settle(self.region_state.peers.notified())
         if self.outbox.other_instances:

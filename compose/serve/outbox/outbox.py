@@ -42,6 +42,8 @@ class Outbox:
         self.instance = ""
         """The label `instance` of this process."""
         self.other_instances: Collection[str] = ()
+        self.knows_jobs = False
+        """Whether this process has evaluated the jobs."""
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
@@ -129,6 +131,7 @@ class Outbox:
             outlasting_seconds=timing.outlasting_seconds(self.messages, is_standalone=self._is_standalone),
             is_paced=self._has_our_routes or self._is_standalone,
             has_peer=self._has_peer,
+            knows_jobs=self.knows_jobs,
             has_fallback=lambda entry: bool(self.fallbacks_of(entry)),
             is_muted=self.is_muted,
         )
@@ -265,9 +268,8 @@ class Outbox:
 
     def _recovered_groups(self) -> Iterator[RecordKey]:
         for entry in self.entries.values():
-            record = entry.record
-            if record.alert == alerts.JOB_DOWN.name and record.ended_at and record.ending is Ending.RECOVERED:
-                yield record.key
+            if entry.is_recovered_group:
+                yield entry.record.key
 
     def _add(self, record: AlertRecord, audiences: set[str]) -> None:
         whole = OutboxEntry(

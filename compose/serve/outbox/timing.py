@@ -12,7 +12,7 @@ from alert_rules.alertmanager.routes import TEAM
 from alert_rules.alerts import INHIBITING
 from compose.serve.outbox.entries import OutboxEntry
 from compose.serve.outbox.messages import Messages
-from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.records import RecordKey, Subject
 
 FIRST_MESSAGE_SECONDS = 1.5
@@ -43,6 +43,8 @@ class OutboxSituation:
     is_paced: bool
     has_peer: bool
     """Whether another `serve` answers."""
+    knows_jobs: bool
+    """Whether this process has evaluated the jobs. Until then, a group that had recovered may be down again."""
     has_fallback: Callable[[OutboxEntry], bool]
     """Whether the fall-back of an entry fires in Alertmanager."""
     is_muted: Callable[[OutboxEntry], bool]
@@ -120,6 +122,8 @@ def _may_end(entry: OutboxEntry, situation: OutboxSituation) -> bool:
     if situation.has_fallback(entry):
         # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
         wait = max(FALLBACK_SECONDS, 2 * wait)
+    if entry.is_recovered_group and not situation.knows_jobs:
+        wait = RETENTION_SECONDS
     return not _is_within(record.ended_at, wait, situation.now)
 
 

@@ -11,8 +11,9 @@ from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox.stamps import STAMP
 from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.records import AlertEvidence
+from telemetry.alerting.records import AlertEvidence, Ending
 from telemetry.alerting.results import Finding
+from telemetry.jobs.workload import Workload
 from tests.compose.delivery.world import SETTINGS, START, Serve, World
 
 LOST = Cause(CauseKind.CLIENTS, "c1", START)
@@ -321,6 +322,29 @@ def test_an_update_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_pa
     assert ["a b/"] == world.wait(300).got()
     interrupted.clear()
     assert ["a b/", "b/a"] == world.wait(20).got()
+
+
+@pytest.mark.parametrize("unevaluated", [None, Workload()], ids=["unread", "just read"])
+def test_a_restart_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_page_yet(unevaluated):
+    world = World().down("a").wait(60)
+    interrupted = {("default", "a", "g")}
+    workload = world.serve.region_state.workload = Mock(is_interrupted=interrupted.__contains__)
+    world.up("a").wait(60)
+
+    world.serve.start()
+    world.serve.region_state.workload = unevaluated
+    assert ["a/"] == world.wait(60).got()
+    world.serve.region_state.workload = workload
+    assert ["a/"] == world.wait(60).got()
+    interrupted.clear()
+    assert ["a/", "/a"] == world.wait(20).got()
+
+
+def test_the_stop_of_a_job_is_sent_before_the_jobs_are_read_again():
+    world = World().down("a").wait(60)
+    world.serve.region_state.workload = None
+
+    assert ["a/", "/a"] == world.end("a", Ending.STOPPED).wait(60).got()
 
 
 @pytest.mark.parametrize(("attribute", "value"), [("can_see", False), ("sees_no_fault", True)])

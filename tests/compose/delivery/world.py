@@ -22,6 +22,7 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.jobs.workload import Workload
 
 SETTINGS = """\
 cluster: demo
@@ -50,6 +51,13 @@ class Notification(NamedTuple):
 
 def name_of(labels):
     return labels.get("exported_job", labels["alertname"])
+
+
+def evaluated_workload(now):
+    """The worlds make up their findings, so it has no jobs."""
+    workload = Workload()
+    workload.evaluate(now)
+    return workload
 
 
 class Alertmanager:
@@ -176,6 +184,7 @@ class Serve:
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)}), end_wait_seconds=0),
         )
         self.region_state = RegionState(exporter, world.now, world.now)
+        self.region_state.workload = evaluated_workload(world.now)
         self.outbox = Outbox(Messages(settings.rules, "demo", "global", settings.description.external_labels), stored)
         self.outbox.instance, self.outbox.other_instances = self.name, self.others
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]

@@ -74,6 +74,7 @@ class World(world.World):
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, end_wait_seconds=0),
         )
         self.region_state = RegionState(exporter, self.now, self.now)
+        self.region_state.workload = world.evaluated_workload(self.now)
         stored = decoded(self.file) if self.file else StoredNotifications()
         outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
         self.notifier = Notifier(
