@@ -1,8 +1,8 @@
 """Tracks the servers and clients of live clusters, and keeps the last good lists while no server responds.
 
 One thread calls `Discovery.round`. Any thread may read, because the state is replaced atomically. Servers are tried in
-turn, listed servers first, with stale reads that need no leader. Source: Nomad, HTTP API /v1/agent/members (policy
-agent:read), /v1/nodes and /v1/node/:id (policy node:read).
+turn, listed servers first. Source: Nomad, HTTP API /v1/agent/members (policy agent:read), /v1/nodes and /v1/node/:id
+(policy node:read).
 """
 
 import logging
@@ -194,8 +194,8 @@ class Discovery:
             with self._connect[servers.cluster](region.name, address) as api:
                 for place, ask in list(missing.items()):
                     try:
-                        found, left = ask(api, place)
                         knows_leader = _knows_leader(api, region.name)
+                        found, left = ask(api, place, knows_leader=knows_leader)
                     except (ApiFailure, LookupError, TypeError, ValueError) as failure:
                         problems[place] = f"{address}: {failure or type(failure).__name__}"
                         if isinstance(failure, ApiUnreachable):
@@ -226,11 +226,17 @@ class Discovery:
         for target in beside_listed(known.targets.values(), region, AgentRole.SERVER):
             yield target.address
 
-    def _servers(self, api: NomadApi, place: Place) -> tuple[list[Target], frozenset[str]]:
+    def _servers(self, api: NomadApi, place: Place, **_: bool) -> tuple[list[Target], frozenset[str]]:
         return servers_in(api.get("/v1/agent/members").value["Members"], self._regions[place])
 
-    def _clients(self, api: NomadApi, place: Place) -> tuple[list[Target], frozenset[str]]:
-        stubs = typed(api.get("/v1/nodes", {"region": place.region}, stale=True).value or [], list[Node])
+    def _clients(self, api: NomadApi, place: Place, *, knows_leader: bool) -> tuple[list[Target], frozenset[str]]:
+        """A server that has restarted replays its log, and meanwhile lists clients that are long gone.
+
+        So only the leader's list changes the targets. Without a leader, a stale list is better than none.
+        """
+        stubs = typed(api.get("/v1/nodes", {"region": place.region}, stale=not knows_leader).value or [], list[Node])
+        if not knows_leader and self._states[place].known.targets:
+            return [], frozenset()
         before = self._addresses.get(place, {})
         now = {stub.ID: _address_of(api, place, stub, before) for stub in stubs}
         self._addresses[place] = now

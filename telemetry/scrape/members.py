@@ -9,8 +9,7 @@ Which agents are targets:
                                       yes, as for servers, until an operator purges it or Nomad
                                       garbage-collects it a day later
             not in the list           yes, until it is missing from three consecutive responses
-            down after a completed drain
-                                      no: it was taken out of service, for example by an autoscaler
+            down and ineligible       no, unless it is still draining: an operator or an autoscaler took it out of service
             down, and a newer client has its name or address
                                       no: the machine was reinstalled
 
@@ -46,7 +45,7 @@ class Node:
     status: str
     create_index: int
     has_left: bool = False
-    """Whether the client was drained, went down, and is still ineligible."""
+    """Whether the client is down and ineligible, and not being drained."""
 
 
 def servers_in(
@@ -75,14 +74,14 @@ def servers_in(
 def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> Node:
     """Convert one entry of /v1/nodes. *address* is its HTTP address, because the list has no port."""
     node = bodies.typed(stub, bodies.Node)
-    is_drained = node.LastDrain is not None and node.LastDrain.Status == "complete"
-    has_left = is_drained and (node.Status, node.SchedulingEligibility) == ("down", "ineligible")
+    is_draining = node.LastDrain is not None and node.LastDrain.Status == "draining"
+    has_left = not is_draining and (node.Status, node.SchedulingEligibility) == ("down", "ineligible")
     address = address or join_host_port(node.Address, DEFAULT_PORT)
     return Node(node.ID, node.Name, address, node.Datacenter, node.Status, node.CreateIndex, has_left)
 
 
 def left_among(nodes: Iterable[Node]) -> frozenset[str]:
-    """Return the names of the clients that were drained and then went down."""
+    """Return the names of the clients that were taken out of service."""
     return frozenset(node.name for node in nodes if node.has_left)
 
 

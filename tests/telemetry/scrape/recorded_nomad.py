@@ -31,6 +31,8 @@ class RecordedNomad(FakeNomad):
     def __init__(self, members: list[dict[str, Any]], nodes: list[dict[str, Any]]) -> None:
         super().__init__("s1")
         self.members, self.nodes = members, nodes
+        self.replayed: list[dict[str, Any]] = []
+        """The nodes that only a stale read lists."""
         self.http_port = 4646
         self.forbidden: set[str] = set()
 
@@ -47,7 +49,7 @@ class RecordedNomad(FakeNomad):
         """Its host:port."""
         return self.target.address
 
-    def answer(self, path: str, query: object) -> tuple[int, dict[str, str], bytes]:
+    def answer(self, path: str, query: dict[str, list[str]]) -> tuple[int, dict[str, str], bytes]:
         """Return status, headers and body."""
         if path in self.forbidden:
             return 403, {}, b"Permission denied"
@@ -56,7 +58,7 @@ class RecordedNomad(FakeNomad):
         }
         bodies |= {
             "/v1/agent/members": {"Members": self.members},
-            "/v1/nodes": self.nodes,
+            "/v1/nodes": self.nodes + self.replayed * ("stale" in query),
             "/v1/status/leader": self.leader,
         }
         return (200, {}, json.dumps(bodies[path]).encode()) if path in bodies else (404, {}, b"")

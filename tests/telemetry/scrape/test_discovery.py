@@ -109,6 +109,29 @@ def test_an_answer_without_a_leader_removes_nobody(nomad):
     assert ["s1", "s2", "s3"] == names(discovery.groups(SERVERS))
 
 
+@pytest.mark.parametrize("has_leader", [True, False])
+def test_a_server_that_replays_its_log_brings_back_no_client(nomad, has_leader):
+    """The fall-backs would take such targets for dead clients."""
+    before = follow(nomad)
+    before.round()
+    restarted = follow(nomad, earlier={CLIENTS: before.states[CLIENTS].known})
+    nomad.replayed = [stub(7), stub(8, "down")]
+    nomad.leader *= has_leader
+
+    assert restarted.round()
+
+    assert ["c1", "c2"] == names(restarted.groups(CLIENTS))
+
+
+def test_the_first_list_of_clients_needs_no_leader(nomad):
+    nomad.leader = ""
+    discovery = follow(nomad)
+
+    assert discovery.round()
+
+    assert ["c1", "c2"] == names(discovery.groups(CLIENTS))
+
+
 def test_a_token_without_node_read_costs_the_clients_alone(nomad, caplog):
     """The servers are found all the same, and why the clients are not is logged once."""
     nomad.forbidden.add("/v1/nodes")

@@ -72,6 +72,8 @@ DRAINING = {"SchedulingEligibility": "ineligible", "LastDrain": {"Status": "drai
         ([stub(1, "initializing"), stub(2), stub(3, "down")], {"c1": 1, "c2": 2, "c3": 3}, set()),
         # An autoscaler took the first away; one that is drained and lives, or died while it was, is still watched.
         ([stub(1, "down", **DRAINED), stub(2, **DRAINED), stub(3, "down", **DRAINING)], {"c2": 2, "c3": 3}, {"c1"}),
+        # This is how an operator ends the alert about a dead client.
+        ([stub(1, "down", SchedulingEligibility="ineligible"), stub(2)], {"c2": 2}, {"c1"}),
         ([stub(1, Address=""), stub(2, "disconnected")], {"c2": 2}, set()),
         # Of a machine that was installed anew the old node is down, by the same name, at the same address or another.
         ([stub(2, Name="c1-new", Address="127.0.0.21"), stub(1, "down")], {"c1-new": 1}, set()),
@@ -79,7 +81,15 @@ DRAINING = {"SchedulingEligibility": "ineligible", "LastDrain": {"Status": "drai
         # Two series with the same labels would spoil each other.
         ([stub(1, Name="same"), stub(2, Name="same")], {"same-00000001": 1, "same-00000002": 2}, set()),
     ],
-    ids=["in every state", "drained", "without an address", "a new name", "a new address", "two of one name"],
+    ids=[
+        "in every state",
+        "drained",
+        "ineligible",
+        "without an address",
+        "a new name",
+        "a new address",
+        "two of one name",
+    ],
 )
 def test_which_clients_are_targets(stubs, expected, left):
     """By name, at an address that is made of the default port where it is not told."""
