@@ -31,7 +31,7 @@ from compose.lab.drill.randomized.pages import (
     typed,
     words,
 )
-from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Act, Job, Kind, Record
+from compose.lab.drill.randomized.record import OPERATORS, OWNERS, TEAM, Act, Group, Job, Kind, Record
 from compose.lab.drill.randomized.scenes import ROUND_SECONDS
 from compose.lab.drill.randomized.spans import Spans
 from compose.lab.drill.randomized.truth import (
@@ -434,8 +434,13 @@ def _lacks(page: Page, truth: GroupTruth, sight: Sight, slower: float, acts: Seq
     if not sight.is_standalone and (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
         yield "the silence link is not for this job alone"
     cause = _only_cause(truth, page.opened, slower)
-    if cause and not names(text, cause):
+    is_left_out = parts is not None and _is_only_task(cause, truth.group)
+    if cause and not is_left_out and not names(text, cause):
         yield f"the text does not name the cause, {cause}"
+
+
+def _is_only_task(name: str, group: Group) -> bool:
+    return group.tasks == (name,) and not group.has_sidecar and not group.has_prestart
 
 
 def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:

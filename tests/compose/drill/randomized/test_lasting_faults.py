@@ -199,6 +199,14 @@ def test_the_drill_waits_only_for_a_resolved_that_can_come():
     assert [] == still_open(whole(WEB, [], client + paged(MANY, 130, 200) + warned(BATCH, 100, 200)))
 
 
+@pytest.mark.parametrize(("is_fall_back", "is_lost"), [(True, True), (False, False)])
+def test_only_its_own_repeat_shows_that_a_warning_has_outlasted_its_inhibitor(is_fall_back, is_lost):
+    (first,) = warned("NomadClientDown", 120, job="", client="a")
+    notices = [first, *paged(MANY, 130, 200), replace(first, at=250, is_fall_back=is_fall_back)]
+
+    assert is_lost == (not still_open(whole(WEB, [], notices, listings=ready("a"))))
+
+
 def test_a_canary_that_waits_does_not_serve():
     """The live allocation is dead from 100 to 200 s."""
     lives = [life(0, 100, crashed=True), life(200, 310), life(60, END, alloc="canary", release=7)]

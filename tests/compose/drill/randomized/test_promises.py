@@ -463,3 +463,15 @@ def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at
     found = judge(replace(record(lives, messages, jobs=(web,)), is_direct=True, is_standalone=True)).violations
 
     assert is_missed == any(each.promise is MISSED and each.job and each.at == 200 for each in found)
+
+
+@pytest.mark.parametrize(("has_sidecar", "expected"), [(False, []), (True, [Promise.NAMES_WHAT_BROKE])])
+def test_a_page_need_not_name_the_only_task_of_a_group(has_sidecar, expected):
+    web = replace(WEB, name="web", groups=(replace(WEB.groups[0], has_sidecar=has_sidecar),))
+    lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
+    crash = replace(of_web(Kind.CRASH, 100, 390), target=web.key)
+    messages = [Message(138, OPERATORS, "CRITICAL: prod/web is down", "Exit code 3.\nAlert: NomadJobDown")]
+
+    found = judge(replace(record(lives, messages, [crash], jobs=(web,)), is_direct=True, is_standalone=True)).violations
+
+    assert expected == [each.promise for each in found if each.job and each.at == 138]
