@@ -107,7 +107,7 @@ STEPS = (
     ),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random mixin"),
     Step("installs", "clusters", 15, "install-clusters", beside="random mixin"),
-    Step("installs", "from-last-release", 12, "install-upgrade", beside="random mixin"),
+    Step("installs", "from-last-release", 15, "install-upgrade", beside="random mixin"),
     Step(
         "installs",
         "deploy",
