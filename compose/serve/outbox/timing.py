@@ -98,9 +98,18 @@ def first_message_at(members: Iterable[OutboxEntry]) -> float:
     return min((entry.announced_at for entry in members if entry.announced_at is not None), default=math.inf)
 
 
+def _may_be_down_again(entry: OutboxEntry, situation: OutboxSituation) -> bool:
+    """A process that never gets to see the jobs gives up its doubt after a day."""
+    record = entry.record
+    if record.key in situation.open:
+        return True
+    is_unchecked = entry.is_recovered_group and not situation.knows_jobs
+    return is_unchecked and _is_within(record.ended_at, RETENTION_SECONDS, situation.now)
+
+
 def _may_start(entry: OutboxEntry, situation: OutboxSituation) -> bool:
     """An entry that has ended while it waited is reported as over, which must still be true."""
-    is_down_again = bool(entry.record.ended_at) and entry.record.key in situation.open
+    is_down_again = bool(entry.record.ended_at) and _may_be_down_again(entry, situation)
     shared = entry.record.shared_incident
     may_get_other_number = shared is not None and _is_within(shared.opened_at, AGREED_SECONDS, situation.now)
     return entry.is_waiting and not is_down_again and not (situation.has_peer and may_get_other_number)
@@ -112,7 +121,7 @@ def _may_end(entry: OutboxEntry, situation: OutboxSituation) -> bool:
         return False
     if entry.is_owed:
         return False
-    if record.key in situation.open:
+    if _may_be_down_again(entry, situation):
         return False  # A "resolved" must not arrive during the subject's next outage.
     if entry.incident and record.alert == JOB_DOWN.name and record.job in situation.down_jobs:
         return False  # An incident lists jobs, so a job stays in it while another of its groups is down.
@@ -122,8 +131,6 @@ def _may_end(entry: OutboxEntry, situation: OutboxSituation) -> bool:
     if situation.has_fallback(entry):
         # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
         wait = max(FALLBACK_SECONDS, 2 * wait)
-    if entry.is_recovered_group and not situation.knows_jobs:
-        wait = RETENTION_SECONDS
     return not _is_within(record.ended_at, wait, situation.now)
 
 

@@ -340,6 +340,17 @@ def test_a_restart_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_pa
     assert ["a/", "/a"] == world.wait(20).got()
 
 
+def test_an_update_after_a_restart_calls_no_job_over_before_the_jobs_are_read():
+    world = World().down("a", "b", cause=LOST).wait(10).down("c", cause=LOST).wait(5).up("c").wait(1)
+    workload = world.serve.region_state.workload
+
+    world.serve.start()
+    world.serve.region_state.workload = None
+    assert ["a b/"] == world.wait(400).got()
+    world.serve.region_state.workload = workload
+    assert ["a b/", "a b/c"] == world.wait(20).got()
+
+
 def test_the_stop_of_a_job_is_sent_before_the_jobs_are_read_again():
     world = World().down("a").wait(60)
     world.serve.region_state.workload = None
