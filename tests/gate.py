@@ -116,7 +116,7 @@ STEPS = (
         beside="random mixin",
     ),
     Step("code", "upgrade", 20, "upgrade", beside="deploy"),
-    Step("code", "stories", 11, "stories SEED={seed}"),
+    Step("code", "stories", 13, "stories SEED={seed}"),
     Step("code", "sim", 7, "sim ARGS='--first {seed}'", beside="stories"),
     Step(
         "code",
@@ -125,7 +125,7 @@ STEPS = (
         "histories SEED={seed} SECONDS=120 ARGS='--history {out}/history.json'",
         beside="stories",
     ),
-    Step("code", "properties", 12, "properties SEED={seed} SEEDS=60"),
+    Step("code", "properties", 20, "properties SEED={seed} SEEDS=60", beside="stories"),
 )
 
 
