@@ -21,6 +21,7 @@ from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
+from tests.compose.delivery.world import evaluated_workload
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -68,7 +69,9 @@ class Chain:
 
     def start(self, state):
         self.server.service = WatchedRegions(self.plan(), self.folder / state, SystemClock())
-        self.alert_store = self.server.service.regions["demo", "global"].exporter.region_state.alert_store
+        region_state = self.server.service.regions["demo", "global"].exporter.region_state
+        region_state.workload = evaluated_workload(time.time())
+        self.alert_store = region_state.alert_store
 
     def stop(self):
         self.server.service.stop()
