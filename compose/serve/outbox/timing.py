@@ -99,7 +99,7 @@ def first_message_at(members: Iterable[OutboxEntry]) -> float:
 
 
 def _may_be_down_again(entry: OutboxEntry, situation: OutboxSituation) -> bool:
-    """A process that never gets to see the jobs gives up its doubt after a day."""
+    """Until this process has evaluated the jobs, any group that recovered within the last day may be down again."""
     record = entry.record
     if record.key in situation.open:
         return True

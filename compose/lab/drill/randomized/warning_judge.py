@@ -65,7 +65,7 @@ def still_open(record: Record) -> list[Incident]:
 
 def _end_is_lost_at(warning: Incident, incidents: Sequence[Incident], sight: Sight, certain: Spans) -> float:
     inhibitors = (each for each in incidents if each.alert in _INHIBITORS and warning.alert == CLIENT_DOWN)
-    # The fall-back of a later moment does not show that the alert of `serve` was still open.
+    # A fall-back that fires later does not show that the alert of `serve` was still open.
     last = max(notice.at for notice in warning.notices if warning.is_fall_back or not notice.is_fall_back)
     inhibited = (each.opened for each in inhibitors if each.closed > last)
     return min([sight.end_is_lost_at(warning.opened, certain), *inhibited])
