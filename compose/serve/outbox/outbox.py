@@ -185,9 +185,13 @@ class Outbox:
         return bool(self._muted) and fingerprint_of(entry.labels) in self._muted
 
     def is_down(self, entry: OutboxEntry) -> bool:
-        """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is."""
+        """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is.
+
+        A group whose alert still fires counts as down until this process has evaluated the jobs.
+        """
         record = entry.record
-        return not record.ended_at or record.key in self._open or record.job in self._down_jobs
+        is_unchecked = entry.is_firing and entry.is_recovered_group and not self.knows_jobs
+        return not record.ended_at or record.key in self._open or record.job in self._down_jobs or is_unchecked
 
     def incidents_going_on(self) -> set[str]:
         """Return the shared incidents with a member or a culprit that is down."""

@@ -351,6 +351,23 @@ def test_an_update_after_a_restart_calls_no_job_over_before_the_jobs_are_read():
     assert ["a b/", "a b/c"] == world.wait(20).got()
 
 
+def test_an_update_about_a_new_job_marks_no_other_job_as_over_before_the_jobs_are_read():
+    world = World().down("a", "b", cause=LOST).wait(60).up("b").wait(20)
+    workload = world.serve.region_state.workload
+
+    def over():
+        firing = world.alertmanager.firing()
+        return [each.labels["exported_job"] for each in firing if each.annotations.get("change") == "over"]
+
+    world.serve.start()
+    world.serve.region_state.workload = None
+    assert ["a b/", "a b c/"] == world.down("c", cause=LOST).wait(45).got()
+    assert [] == over()
+    world.serve.region_state.workload = workload
+    world.wait(70)
+    assert ["b"] == over()
+
+
 def test_the_stop_of_a_job_is_sent_before_the_jobs_are_read_again():
     world = World().down("a").wait(60)
     world.serve.region_state.workload = None
