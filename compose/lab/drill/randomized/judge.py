@@ -129,11 +129,11 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
     relapses = {truth: flapping.Relapses(truth, sight, incidents) for truth in chain.from_iterable(truths.values())}
     held = {truth: each.held() for truth, each in relapses.items()}
     readers = _read_messages(record, sight, truths, held)
-    got = {name: reader.pages for name, reader in readers.items()}
+    pages = readers[OPERATORS].pages
     cluster = ClusterJudge(record, sight, incidents)
     violations = [
         # In Slack, the late "resolved" of an earlier incident looks like the end of the current one.
-        *_silent_blindness(record, sight, [*got[OPERATORS], *incidents]),
+        *_silent_blindness(record, sight, [*pages, *incidents]),
         *cluster.violations(),
         *_wrong_grouping(record, sight, readers),
         *warning_judge.violations(record, sight, incidents),
@@ -143,41 +143,52 @@ def _judge(record: Record, excuses: frozenset[Excuse]) -> Judgement:
         violations += DirectJudge(record, sight, incidents, cluster, held).violations()
     if record.is_standalone:
         violations += standalone_judge.violations(record, sight)
-    fates: list[Fate] = []
-    delays: list[float] = []
-    for truth in chain.from_iterable(truths.values()):
+    for truth, its_relapses in relapses.items():
         violations += job_incidents.violations(record, truth, incidents)
-        violations += relapses[truth].violations()
-        for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM and not record.is_standalone else (OPERATORS,):
-            its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
-            case = _Case(
-                record.seconds,
-                sight,
-                truth,
-                receiver,
-                its,
-                truths[truth.job.key],
-                record.slower,
-                [*readers[receiver].threads.values()],
-                record.ends_later,
-                held | {truth: relapses[truth].held(its)} if receiver == OWNERS else held,
-                relapses[truth],
-                record.acts,
-            )
-            violations += case.violations()
-            if receiver == OPERATORS:
-                fates += case.fates()
-                delays += case.seconds_to_page()
-    down = [page for page in got[OPERATORS] if page.alert == JOB_DOWN]
+        violations += its_relapses.violations()
+    cases = list(_cases(record, sight, truths, relapses, held, readers))
+    violations += chain.from_iterable(case.violations() for case in cases)
+    of_operators = [case for case in cases if case.receiver == OPERATORS]
+    down = [page for page in pages if page.alert == JOB_DOWN]
     return Judgement(
         violations=tuple(sorted(violations, key=lambda violation: violation.at)),
-        fates=tuple(fates),
+        fates=tuple(chain.from_iterable(case.fates() for case in of_operators)),
         pages=len(down),
         resolved=sum(page.closed <= record.seconds for page in down),
-        seconds_to_page=tuple(delays),
+        seconds_to_page=tuple(chain.from_iterable(case.seconds_to_page() for case in of_operators)),
         blind_seconds=sight.blind.within(0.0, record.seconds).seconds,
         cluster_pages=cluster.seconds_to_page(),
     )
+
+
+def _cases(
+    record: Record,
+    sight: Sight,
+    truths: Mapping[str, Sequence[GroupTruth]],
+    relapses: Mapping[GroupTruth, flapping.Relapses],
+    held: Mapping[GroupTruth, Spans],
+    readers: Mapping[str, Reader],
+) -> Iterator["_Case"]:
+    """Yield a case for each group and each receiver that should be paged about it."""
+    for truth, its_relapses in relapses.items():
+        has_owners = truth.job.team == TEAM and not record.is_standalone
+        for receiver in (OPERATORS, OWNERS) if has_owners else (OPERATORS,):
+            reader = readers[receiver]
+            pages = [page for page in reader.pages if (page.job, page.group) == (truth.job.key, truth.group.name)]
+            yield _Case(
+                end=record.seconds,
+                sight=sight,
+                truth=truth,
+                receiver=receiver,
+                pages=pages,
+                of_job=truths[truth.job.key],
+                slower=record.slower,
+                threads=[*reader.threads.values()],
+                ends_later=record.ends_later,
+                held={**held, truth: its_relapses.held(pages)} if receiver == OWNERS else held,
+                relapses=its_relapses,
+                acts=record.acts,
+            )
 
 
 def _read_messages(
