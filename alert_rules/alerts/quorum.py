@@ -11,6 +11,7 @@ from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording, decided
+from alert_rules.recording.phrases import LEADING
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.alerting import alerts
@@ -166,7 +167,7 @@ TWO_LEADERS = decided(
     alerts.TWO_LEADERS,
     group=Group.QUORUM,
     fallback=Fallback(
-        expr="count by (cluster, region) (outrider:leader) > 1",
+        expr=f"count by (cluster, region) ({LEADING}) > 1",
         why="Two leaders at once mean that the servers have split into two clusters. `for` is longer than a former"
         " leader can still look like one.",
         onset=budget.FROZEN,

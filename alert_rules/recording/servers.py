@@ -3,7 +3,17 @@
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import Recorded
 from alert_rules.queries import series as recorded
-from alert_rules.recording.phrases import ALIVE, OF_THE_LEADER, counted, growing, lesser, mean, own
+from alert_rules.recording.phrases import (
+    ALIVE,
+    HEARING_A_LEADER,
+    LEADING,
+    OF_THE_LEADER,
+    counted,
+    growing,
+    lesser,
+    mean,
+    own,
+)
 
 _LEADERSHIP = [
     Recorded(recorded.SERVER_UP, Group.QUORUM, 'max by (cluster, region, instance) (up{role="server"})'),
@@ -15,31 +25,28 @@ _LEADERSHIP = [
     Recorded(
         recorded.LEADER,
         Group.QUORUM,
-        f"""
-        group by (cluster, region, instance) (
-          {growing("nomad_raft_leader_lastContact_count")} or {growing("nomad_nomad_eval_dequeue_count")}
-        )
-        """,
+        LEADING,
         why="Only a leader measures its contact with followers and hands out evaluations, several times a second."
         " A single server has no followers.",
     ),
     Recorded(
         recorded.LEADER_HEARD,
         Group.QUORUM,
-        f"""
-        group by (cluster, region, instance) (
-          {growing("nomad_raft_rpc_processHeartbeat_count")}
-          or {growing("nomad_raft_leader_lastContact_count")}
-          or {growing("nomad_nomad_eval_dequeue_count")}
-        )
-        """,
+        HEARING_A_LEADER,
         why="These counters stop within a second when the leader is lost. Nomad's gauges keep their values for a minute.",
     ),
     Recorded(
         recorded.LEADER_SIGNALS,
         Group.QUORUM,
-        "count by (cluster, region) (outrider:leader_heard) or 0 * outrider:servers_expected offset $range",
-        why="The offset gives a new Prometheus time for its first scrapes.",
+        f"""
+        count by (cluster, region) (
+          {HEARING_A_LEADER}
+          or (outrider:leader_heard unless on (cluster, region) count_over_time(up{{role="server"}}[$range]) > 2)
+        )
+        or 0 * outrider:servers_expected offset $range
+        """,
+        why="A restarted Prometheus still returns `outrider:leader_heard` from before, which counts only until the third"
+        " scrape. The offset gives a new Prometheus time for its first scrapes.",
     ),
     Recorded(
         recorded.SERVERS_BLIND,

@@ -60,6 +60,53 @@ def server(name="s1", zone="a"):
     return of("up", name, role="server", datacenter=zone)
 
 
+def rising(ago):
+    return 1_000 - ago
+
+
+def after_a_restart_of_prometheus():
+    """It stopped 20 s ago, and has marked none of its series stale."""
+    heartbeats = of("nomad_raft_rpc_processHeartbeat_count", role="server", datacenter="a")
+    return table(
+        "outrider:leader_signals",
+        {server(): 1, heartbeats: rising, of("outrider:leader_heard"): until(20, then=GAP)},
+        row("the server still hears a leader", 1),
+        row("it hears none any more", 0, {heartbeats: lambda ago: rising(max(ago, 20))}),
+        row(
+            "it has died",
+            0,
+            {server(): since(15, 0, before=1), heartbeats: lambda ago: rising(ago) if ago >= 20 else GAP},
+        ),
+        row(
+            "it has been scraped only once after a minute",
+            1,
+            {
+                server(): lambda ago: GAP if 0 < ago < 60 else 1,
+                heartbeats: lambda ago: GAP if 0 < ago < 60 else rising(ago),
+                of("outrider:leader_heard"): until(60, then=GAP),
+            },
+        ),
+        seconds=120,
+    )
+
+
+def two_leaders():
+    one, other = (of("nomad_nomad_eval_dequeue_count", name, role="server", datacenter="a") for name in ("s1", "s2"))
+    return table(
+        "NomadTwoLeaders",
+        {server(): 1, server("s2"): 1, one: rising, other: rising},
+        row("both lead", 2),
+        row(
+            "one led before a restart of Prometheus",
+            False,
+            {one: lambda ago: rising(max(ago, 90)), of("outrider:leader"): until(90, then=GAP)},
+            {of("outrider:leader", "s2"): 1},
+        ),
+        seconds=120,
+        severity="critical",
+    )
+
+
 def warning_beside_serve():
     series = overruled("NomadClientDown")
     drained = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
@@ -175,6 +222,8 @@ def without_samples():
     "cases",
     [
         page_beside_serve,
+        after_a_restart_of_prometheus,
+        two_leaders,
         warning_beside_serve,
         drained_long_ago,
         without_raft_metrics,

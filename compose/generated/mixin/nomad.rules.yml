@@ -36,13 +36,16 @@ groups:
     expr: |-
       group by (cluster, region, instance) (
         (
-          irate(nomad_raft_leader_lastContact_count[3m]) > 0
-          and nomad_raft_leader_lastContact_count
+          (
+            irate(nomad_raft_leader_lastContact_count[3m]) > 0
+            and nomad_raft_leader_lastContact_count
+          )
+          or (
+            irate(nomad_nomad_eval_dequeue_count[3m]) > 0
+            and nomad_nomad_eval_dequeue_count
+          )
         )
-        or (
-          irate(nomad_nomad_eval_dequeue_count[3m]) > 0
-          and nomad_nomad_eval_dequeue_count
-        )
+        and on (cluster, region, instance) up{role="server"} == 1
       )
 
   # 1 for each server that is the leader or receives heartbeats from the leader. These counters stop within a second
@@ -51,24 +54,50 @@ groups:
     expr: |-
       group by (cluster, region, instance) (
         (
-          irate(nomad_raft_rpc_processHeartbeat_count[3m]) > 0
-          and nomad_raft_rpc_processHeartbeat_count
+          (
+            irate(nomad_raft_rpc_processHeartbeat_count[3m]) > 0
+            and nomad_raft_rpc_processHeartbeat_count
+          )
+          or (
+            irate(nomad_raft_leader_lastContact_count[3m]) > 0
+            and nomad_raft_leader_lastContact_count
+          )
+          or (
+            irate(nomad_nomad_eval_dequeue_count[3m]) > 0
+            and nomad_nomad_eval_dequeue_count
+          )
         )
-        or (
-          irate(nomad_raft_leader_lastContact_count[3m]) > 0
-          and nomad_raft_leader_lastContact_count
-        )
-        or (
-          irate(nomad_nomad_eval_dequeue_count[3m]) > 0
-          and nomad_nomad_eval_dequeue_count
-        )
+        and on (cluster, region, instance) up{role="server"} == 1
       )
 
-  # Servers that are the leader or receive its heartbeats; 0 without a leader. The offset gives a new Prometheus time
-  # for its first scrapes.
+  # Servers that are the leader or receive its heartbeats; 0 without a leader. A restarted Prometheus still returns
+  # `outrider:leader_heard` from before, which counts only until the third scrape. The offset gives a new Prometheus
+  # time for its first scrapes.
   - record: outrider:leader_signals
     expr: |-
-      count by (cluster, region) (outrider:leader_heard)
+      count by (cluster, region) (
+        group by (cluster, region, instance) (
+          (
+            (
+              irate(nomad_raft_rpc_processHeartbeat_count[3m]) > 0
+              and nomad_raft_rpc_processHeartbeat_count
+            )
+            or (
+              irate(nomad_raft_leader_lastContact_count[3m]) > 0
+              and nomad_raft_leader_lastContact_count
+            )
+            or (
+              irate(nomad_nomad_eval_dequeue_count[3m]) > 0
+              and nomad_nomad_eval_dequeue_count
+            )
+          )
+          and on (cluster, region, instance) up{role="server"} == 1
+        )
+        or (
+          outrider:leader_heard
+          unless on (cluster, region) count_over_time(up{role="server"}[3m]) > 2
+        )
+      )
       or 0 * outrider:servers_expected offset 3m
 
   # Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing. Every
@@ -127,7 +156,22 @@ groups:
   # Two leaders at once mean that the servers have split into two clusters. `for` is longer than a former leader can
   # still look like one.
   - alert: NomadTwoLeaders
-    expr: count by (cluster, region) (outrider:leader) > 1
+    expr: |-
+      count by (cluster, region) (
+        group by (cluster, region, instance) (
+          (
+            (
+              irate(nomad_raft_leader_lastContact_count[3m]) > 0
+              and nomad_raft_leader_lastContact_count
+            )
+            or (
+              irate(nomad_nomad_eval_dequeue_count[3m]) > 0
+              and nomad_nomad_eval_dequeue_count
+            )
+          )
+          and on (cluster, region, instance) up{role="server"} == 1
+        )
+      ) > 1
     for: 3m30s
     keep_firing_for: 3m
     labels:

@@ -38,13 +38,16 @@ groups:
     expr: |-
       group by (cluster, region, instance) (
         (
-          irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
-          and nomad_raft_leader_lastContact_count{cluster="demo"}
+          (
+            irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
+            and nomad_raft_leader_lastContact_count{cluster="demo"}
+          )
+          or (
+            irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
+            and nomad_nomad_eval_dequeue_count{cluster="demo"}
+          )
         )
-        or (
-          irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
-          and nomad_nomad_eval_dequeue_count{cluster="demo"}
-        )
+        and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
       )
 
   # 1 for each server that is the leader or receives heartbeats from the leader. These counters stop within a second
@@ -53,24 +56,50 @@ groups:
     expr: |-
       group by (cluster, region, instance) (
         (
-          irate(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[30s]) > 0
-          and nomad_raft_rpc_processHeartbeat_count{cluster="demo"}
+          (
+            irate(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[30s]) > 0
+            and nomad_raft_rpc_processHeartbeat_count{cluster="demo"}
+          )
+          or (
+            irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
+            and nomad_raft_leader_lastContact_count{cluster="demo"}
+          )
+          or (
+            irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
+            and nomad_nomad_eval_dequeue_count{cluster="demo"}
+          )
         )
-        or (
-          irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
-          and nomad_raft_leader_lastContact_count{cluster="demo"}
-        )
-        or (
-          irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
-          and nomad_nomad_eval_dequeue_count{cluster="demo"}
-        )
+        and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
       )
 
-  # Servers that are the leader or receive its heartbeats; 0 without a leader. The offset gives a new Prometheus time
-  # for its first scrapes.
+  # Servers that are the leader or receive its heartbeats; 0 without a leader. A restarted Prometheus still returns
+  # `outrider:leader_heard` from before, which counts only until the third scrape. The offset gives a new Prometheus
+  # time for its first scrapes.
   - record: outrider:leader_signals
     expr: |-
-      count by (cluster, region) (outrider:leader_heard{cluster="demo"})
+      count by (cluster, region) (
+        group by (cluster, region, instance) (
+          (
+            (
+              irate(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[30s]) > 0
+              and nomad_raft_rpc_processHeartbeat_count{cluster="demo"}
+            )
+            or (
+              irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
+              and nomad_raft_leader_lastContact_count{cluster="demo"}
+            )
+            or (
+              irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
+              and nomad_nomad_eval_dequeue_count{cluster="demo"}
+            )
+          )
+          and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
+        )
+        or (
+          outrider:leader_heard{cluster="demo"}
+          unless on (cluster, region) count_over_time(up{cluster="demo", role="server"}[30s]) > 2
+        )
+      )
       or 0 * outrider:servers_expected{cluster="demo"} offset 30s
 
   # Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing. Every
@@ -144,7 +173,21 @@ groups:
   # itself.
   - alert: NomadTwoLeaders
     expr: |-
-      count by (cluster, region) (outrider:leader{cluster="demo"}) > 1
+      count by (cluster, region) (
+        group by (cluster, region, instance) (
+          (
+            (
+              irate(nomad_raft_leader_lastContact_count{cluster="demo"}[30s]) > 0
+              and nomad_raft_leader_lastContact_count{cluster="demo"}
+            )
+            or (
+              irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[30s]) > 0
+              and nomad_nomad_eval_dequeue_count{cluster="demo"}
+            )
+          )
+          and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
+        )
+      ) > 1
       unless on (cluster, region) last_over_time(outrider_alert_overruled{cluster="demo", alert="NomadTwoLeaders"}[10s])
         == 1
     for: 35s
