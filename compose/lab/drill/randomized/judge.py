@@ -421,7 +421,7 @@ class _Case:
 
         This is allowed because a job that goes down again gets a separate notification.
         """
-        if page.was_only_announced and any(each.opened < page.closed < each.closed for each in self.pages):
+        if page.was_left_out and any(each.opened < page.closed < each.closed for each in self.pages):
             return True  # Nothing says that the job works, and it stays in another open page.
         if Excuse.LATE_RESOLVED not in self.sight.excuses:
             return False

@@ -42,6 +42,8 @@ class Page:
     is_listed: bool = False
     """Whether its first message is a list of jobs."""
     closed: float = math.inf
+    was_left_out: bool = False
+    """Whether it ended because an update did not name the job, not even as over."""
     was_only_announced: bool = False
     """Whether only an incident's first message named the job, and the update did not say that it is over."""
 
@@ -229,7 +231,9 @@ class Reader:
             page = thread.pages.pop(key)
             is_left_out = is_firing and typed(message) is not None and not is_about(message, page.job)
             was_only_announced = is_left_out and page.first is thread.first and thread.last is thread.first
-            self._closed.append(replace(page, closed=message.at, was_only_announced=was_only_announced))
+            self._closed.append(
+                replace(page, closed=message.at, was_left_out=is_left_out, was_only_announced=was_only_announced)
+            )
         thread.last = message
         for job in (job for job in down if all(key[1] != job.key for key in thread.pages)):
             groups = [group for group in self._down(job, message.at) if (JOB_DOWN, job.key, group) not in self._firing]

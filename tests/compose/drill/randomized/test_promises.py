@@ -445,12 +445,15 @@ def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
     assert expected == {each.promise for each in found if each.at == 138}
 
 
-@pytest.mark.parametrize(("other_page_at", "is_missed"), [(170, False), (230, True)])
-def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at, is_missed):
+@pytest.mark.parametrize(
+    ("announced_at", "other_page_at", "broken"),
+    [((142,), 170, []), ((142,), 230, [MISSED]), ((142, 155), 170, []), ((142, 155), 230, [RESOLVED])],
+)
+def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(announced_at, other_page_at, broken):
     web = replace(WEB, name="web")
     lives = [life(0, 100, job=web, crashed=True), life(400, job=web)]
     said = [
-        (142, "CRITICAL: 2 clients are down", "Affected: prod/web\n", "0123abcd"),
+        *((at, "CRITICAL: 2 clients are down", "Affected: prod/web\n", "0123abcd") for at in announced_at),
         (other_page_at, "CRITICAL: prod/web is down", "", ""),
         (200, "CRITICAL: 2 clients are down", "", "0123abcd"),
         (440, "RESOLVED: prod/web works again", "", ""),
@@ -462,7 +465,7 @@ def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(other_page_at
 
     found = judge(replace(record(lives, messages, jobs=(web,)), is_direct=True, is_standalone=True)).violations
 
-    assert is_missed == any(each.promise is MISSED and each.job and each.at == 200 for each in found)
+    assert broken == [each.promise for each in found if each.job and each.at == 200]
 
 
 @pytest.mark.parametrize(("has_sidecar", "expected"), [(False, []), (True, [Promise.NAMES_WHAT_BROKE])])
