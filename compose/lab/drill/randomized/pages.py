@@ -146,10 +146,13 @@ class Reader:
         is_firing, alert = title[1] not in {"RESOLVED", "ENDED"}, title[2]
         if incident := incident_of(message):
             self._read_list(self.threads.setdefault(incident, Thread(message)), message, is_firing=is_firing)
-            return
-        if alert != JOB_DOWN:
+        elif alert != JOB_DOWN:
             self._set([(alert, "", "")], message, is_firing=is_firing)
-            return
+        else:
+            self._read_job_page(message, is_firing=is_firing)
+
+    def _read_job_page(self, message: Message, *, is_firing: bool) -> None:
+        """Close the pages of the jobs under "Over", and then open or close those of the other named jobs."""
         lines = [line for line in words(message.text).splitlines() if not _ADVICE.match(line)]
         over = "\n".join(line for line in lines if _OVER.match(line))
         rest = [line for line in lines if not _OVER.match(line)]
