@@ -73,7 +73,7 @@ take five minutes.
 9. **Without `serve`,** jobs and the keyring are not watched. A client that is replaced without a drain counts as lost.
    For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
-   The same fall-backs decide while `serve` reaches no Alertmanager.
+   All this also applies while `serve` runs but reaches no Alertmanager.
 10. **An outage delays the warnings about its group,** even if it is too short to page. Their times count from when the group
     has served again for 30 s. So if a group's only task runs out of memory and restarts after 15 s, NomadJobOutOfMemory
     takes about a minute. If the group stays down, NomadJobDown pages instead.

@@ -14,7 +14,10 @@ def growing(counter: str) -> str:
 
 
 def _servers_with_growing(*counters: str) -> str:
-    """A restarted Prometheus does not mark the series of a dead server stale, so its last scrape must have worked."""
+    """Return PromQL for the servers that answer scrapes, and on which one of *counters* grows.
+
+    `up` is needed because a restarted Prometheus still returns the counters of a server that has died.
+    """
     return (
         f"group by (cluster, region, instance) (({' or '.join(map(growing, counters))})"
         ' and on (cluster, region, instance) up{role="server"} == 1)'
