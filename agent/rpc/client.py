@@ -5,6 +5,7 @@ lost" (something may have happened) are told apart by what happened, not by the 
 """
 
 import asyncio
+import ipaddress
 import logging
 from collections import OrderedDict
 from collections.abc import Coroutine
@@ -41,6 +42,9 @@ LOOK_SECONDS = 3.0
 
 EXPLAIN_SECONDS = 10.0
 """The minimum interval between diagnoses of a failed connection to a server."""
+
+LOOKUP_RETRY_SECONDS = 1.0
+"""After a failed connection to a host name, calls fail at once for this long. Then the name is looked up again."""
 
 TRUNK_RETRY_SECONDS = 60.0
 """How long a server that refused a trunk gets single calls. It may have been upgraded by then."""
@@ -220,9 +224,23 @@ class RpcClient:
             credentials = channel_credentials(self._tls.current)
             channel = grpc.aio.secure_channel(address, credentials, options=(*_OPTIONS, (NAME_OPTION, server_name)))
         self._channels[address] = channel
+        if _has_host_name(address):
+            self._spawn(self._retire_after_one_connection(address, channel), f"rpc-watch-{address}")
         if len(self._channels) > CHANNELS_MAX:
             self._retire(*self._channels.popitem(last=False), CLOSE_GRACE_SECONDS)
         return channel
+
+    async def _retire_after_one_connection(self, address: str, channel: "grpc.aio.Channel") -> None:
+        """Retire *channel* once its connection has ended or failed, so that the next call looks the name up again.
+
+        gRPC reconnects to the IP address that it knows. If another server has that address by then, gRPC stays with it.
+        """
+        if await _connects(channel):
+            await channel.wait_for_state_change(grpc.ChannelConnectivity.READY)
+        else:
+            await asyncio.sleep(LOOKUP_RETRY_SECONDS)
+        if self._channels.get(address) is channel:
+            self._retire(address, self._channels.pop(address), CLOSE_GRACE_SECONDS)
 
     def _explain(self, address: str) -> None:
         """Find out why there is no connection, and report it if certificates are the reason: gRPC does not."""
@@ -258,18 +276,31 @@ class RpcClient:
         task.add_done_callback(self._background.discard)
 
 
+def _has_host_name(address: str) -> bool:
+    try:
+        ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
+    except ValueError:
+        return True
+    return False
+
+
+async def _connects(channel: "grpc.aio.Channel") -> bool:
+    """Wait until *channel* is ready, or return False once an attempt has failed."""
+    while (state := channel.get_state(try_to_connect=True)) is not grpc.ChannelConnectivity.READY:
+        if state in {grpc.ChannelConnectivity.TRANSIENT_FAILURE, grpc.ChannelConnectivity.SHUTDOWN}:
+            return False
+        await channel.wait_for_state_change(state)
+    return True
+
+
 async def _connected(channel: "grpc.aio.Channel", address: str, method: Method[Any, Any], deadline: float) -> None:
     """Wait until *channel* is ready; raises Unreachable once an attempt has failed, or at *deadline*."""
-    state = channel.get_state(try_to_connect=True)
-    if state is grpc.ChannelConnectivity.READY:
+    if channel.get_state(try_to_connect=True) is grpc.ChannelConnectivity.READY:
         return
     try:
         async with asyncio.timeout_at(deadline):
-            while state is not grpc.ChannelConnectivity.READY:
-                if state in {grpc.ChannelConnectivity.TRANSIENT_FAILURE, grpc.ChannelConnectivity.SHUTDOWN}:
-                    raise Unreachable(f"{address}: no connection for {method.name}")
-                await channel.wait_for_state_change(state)
-                state = channel.get_state(try_to_connect=True)
+            if not await _connects(channel):
+                raise Unreachable(f"{address}: no connection for {method.name}")
     except TimeoutError as error:
         raise Unreachable(f"{address}: not connected within the deadline of {method.name}") from error
 
