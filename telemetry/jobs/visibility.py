@@ -70,7 +70,6 @@ class Visibility:
     read_times: ReadTimes = field(default_factory=ReadTimes)
     _was_cut_off: bool = False
     """Whether the servers were leaderless or unreachable during this gap. A returning server may first deny the token."""
-    _first_confirmed_at: float | None = None
 
     def confirm(self, watched: frozenset[str], now: float) -> None:
         """Record that the jobs of the *watched* namespaces are current at *now*."""
@@ -78,12 +77,6 @@ class Visibility:
             self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
-        if self._first_confirmed_at is None:
-            self._first_confirmed_at = now
-
-    def may_follow_an_outage(self, now: float) -> bool:
-        """Return whether client updates may be missing after a server outage that ended before this process began."""
-        return self._first_confirmed_at is not None and 0 <= now - self._first_confirmed_at < SETTLE_SECONDS
 
     def lose(self, reason: StaleReason) -> None:
         """Record that the view is no longer current."""

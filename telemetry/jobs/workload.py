@@ -359,15 +359,7 @@ class Workload(JobTable):
         # A page that waits for the boot times must not look like a recovery.
         is_warm = now - self._first_evaluated_at >= self._warm_up_seconds and not moment.evidence.awaits_boot_times(now)
         lost_groups = vanished_findings(self._vanished, now)
-        down = evaluate_pages(
-            cases,
-            register,
-            moment,
-            self.alert_store,
-            is_complete=is_warm,
-            lost=lost_groups,
-            may_miss_failures=visibility is not None and visibility.may_follow_an_outage(now),
-        )
+        down = evaluate_pages(cases, register, moment, self.alert_store, is_complete=is_warm, lost=lost_groups)
         lost_schedules = vanished_schedules(self._stored_runs.values(), now)
         is_complete = is_warm or not self.alert_store.awaits_peer
         evaluate_warnings(

@@ -52,16 +52,10 @@ def evaluate_pages(
     *,
     is_complete: bool,
     lost: Iterable[Finding] = (),
-    may_miss_failures: bool = False,
 ) -> set[Subject]:
-    """Evaluate NomadJobDown, and return the groups with an outage and their jobs.
-
-    *lost* are vanished groups. With *may_miss_failures*, Nomad may still list dead tasks as running, so no page recovers.
-    """
+    """Evaluate NomadJobDown, and return the groups with an outage and their jobs. *lost* are vanished groups."""
     open_pages = alert_store.open(JOB_DOWN)
     results = [result for record in open_pages.values() if (result := _follow(record, register, moment))]
-    if may_miss_failures:
-        results = [each for each in results if not (isinstance(each, Clear) and each.ending is Ending.RECOVERED)]
     outages = [case for job in unhealthy for case in groups_of(job) if case.group.status.state.is_outage]
     early = []
     for case in outages:
