@@ -114,16 +114,15 @@ def missed_deadline(timeline: Timeline, since: float) -> str:
     """Say what was missing when an allocation's `healthy_deadline` passed in the outage from *since*; "" if none has."""
     if failure := timeline.failed_replacements.get(since):
         since = min(since, failure.at)
-    late = (each for each in timeline.allocations if since <= each.unhealthy_at < OPEN and not each.faults.failures)
-    allocation = max(late, key=lambda each: each.unhealthy_at, default=None)
-    if allocation is None or not (timeline.spec.is_deployed or allocation.drained_from):
+    marked = (each for each in timeline.allocations if since <= each.marked_unhealthy_at < OPEN)
+    late = (each for each in marked if _has_missed_deadline(each, timeline))
+    allocation = max(late, key=lambda each: each.marked_unhealthy_at, default=None)
+    if allocation is None:
         return ""
     version = timeline.version_numbered(allocation.version) or timeline.version
     deadline = version.deadline_seconds(is_drain=bool(allocation.drained_from))
-    if allocation.unhealthy_at - allocation.created_at < deadline - SKEW_SECONDS:
-        return ""
     services = version.health_services.intersection(timeline.services.failing) or version.health_services
-    if not allocation.ran or allocation.ran[0].start > allocation.unhealthy_at:
+    if not allocation.ran or allocation.ran[0].start > allocation.marked_unhealthy_at:
         missing = "its tasks had not started"
     elif services:
         missing = f"the check of service {' or '.join(sorted(services)[:NAMES_MAX]):.100} had not passed steadily"
@@ -131,6 +130,15 @@ def missed_deadline(timeline: Timeline, since: float) -> str:
         missing = "its tasks had not run for min_healthy_time"
     length = f"{deadline:.0f} s" if deadline % 60 else duration_in_words(deadline)
     return f"An allocation missed its healthy_deadline of {length}: {missing}."
+
+
+def _has_missed_deadline(allocation: ObservedAllocation, timeline: Timeline) -> bool:
+    """Return whether the deadline explains Nomad's mark. A failure or a stop causes a mark too, but an earlier one."""
+    if allocation.faults.failures or not (timeline.spec.is_deployed or allocation.drained_from):
+        return False
+    version = timeline.version_numbered(allocation.version) or timeline.version
+    deadline = version.deadline_seconds(is_drain=bool(allocation.drained_from))
+    return allocation.marked_unhealthy_at - allocation.created_at >= deadline - SKEW_SECONDS
 
 
 def not_replaced(timeline: Timeline) -> str:

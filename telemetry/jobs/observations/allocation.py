@@ -100,6 +100,8 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_canary: bool = False
     healthy_at: float = OPEN
     unhealthy_at: float = OPEN
+    marked_unhealthy_at: float = OPEN
+    """Unlike *unhealthy_at*, it includes a mark that a stop may have caused."""
     ran: tuple[Interval, ...] = ()
     """The periods in which all main tasks ran."""
     tasks: Tasks = Tasks()

@@ -162,9 +162,11 @@ def _with_health(known: ObservedAllocation, body: Allocation) -> ObservedAllocat
         return known
     evaluated_at = seconds_of(health.Timestamp) or known.changed_at
     if health.Healthy:
-        return replace(known, healthy_at=min(known.healthy_at, evaluated_at), unhealthy_at=OPEN)
+        healthy_at = min(known.healthy_at, evaluated_at)
+        return replace(known, healthy_at=healthy_at, unhealthy_at=OPEN, marked_unhealthy_at=OPEN)
     # Nomad also marks an allocation unhealthy if it is stopped while it starts.
-    return replace(known, unhealthy_at=evaluated_at) if known.desired == "run" else known
+    unhealthy_at = evaluated_at if known.desired == "run" else known.unhealthy_at
+    return replace(known, unhealthy_at=unhealthy_at, marked_unhealthy_at=min(known.marked_unhealthy_at, evaluated_at))
 
 
 def _tasks(

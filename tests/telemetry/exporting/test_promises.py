@@ -306,29 +306,35 @@ def status(results):
     return sample and (sample.labels[3], round(sample.value))
 
 
+def compare_with_restarts(seed):
+    """Compare an exporter that keeps restarting with a steady one, until Nomad drops the first task event."""
+    compared = Counter()
+    random = Random(seed)
+    nomad = SimulatedGroup(random)
+    nomad.has_check = False
+    nomad.want(nomad.count)
+    steady, restarted, truth = Watcher(nomad), Watcher(nomad), Truth(nomad)
+    while nomad.now < 600 and all(len(task.events) < 10 for each in nomad.allocations for task in each.tasks.values()):
+        if random.random() < 1 / 35:
+            disturb(random, nomad, steady, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
+        nomad.tick()
+        events = list(nomad.events)
+        results, nomad.events = steady.tick(), events
+        if nomad.now % 20 == 0:
+            restarted.start(restarted.saved_state())
+        assert status(results) == status(restarted.tick()), f"seed {seed}, second {nomad.now}"
+        assert {each[:-2] for each in steady.pages} == {each[:-2] for each in restarted.pages}, f"seed {seed}"
+        compared[(status(results) or ("serving",))[0]] += 1
+    return compared
+
+
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_an_exporter_that_keeps_restarting_has_the_same_statuses_and_records():
-    """With its state, compared with one that never restarts, until Nomad drops the first task event."""
-    compared = Counter()
-    for seed in SEEDS:
-        random = Random(seed)
-        nomad = SimulatedGroup(random)
-        nomad.has_check = False
-        nomad.want(nomad.count)
-        steady, restarted, truth = Watcher(nomad), Watcher(nomad), Truth(nomad)
-        while nomad.now < 600 and all(
-            len(task.events) < 10 for each in nomad.allocations for task in each.tasks.values()
-        ):
-            if random.random() < 1 / 35:
-                disturb(random, nomad, steady, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
-            nomad.tick()
-            events = list(nomad.events)
-            results, nomad.events = steady.tick(), events
-            if nomad.now % 20 == 0:
-                restarted.start(restarted.saved_state())
-            assert status(results) == status(restarted.tick()), f"seed {seed}, second {nomad.now}"
-            assert {each[:-2] for each in steady.pages} == {each[:-2] for each in restarted.pages}, f"seed {seed}"
-            compared[(status(results) or ("serving",))[0]] += 1
+    compared = sum(map(compare_with_restarts, SEEDS), Counter())
 
     assert compared.keys() >= {"starting", "serving", "replacing", "interrupted", "down", "recovering"}
+
+
+def test_a_restart_still_names_the_deadline_that_a_stopped_allocation_has_missed():
+    assert compare_with_restarts(968143)["down"], "this seed no longer has the scenario"
