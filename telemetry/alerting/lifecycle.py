@@ -102,7 +102,7 @@ class Firing:
 
 @dataclass(frozen=True, slots=True)
 class Recovering:
-    """It works again. The record stays open until a flapping subject is steady, and a fresh read confirms the job."""
+    """It works again. The record stays open until a flapping subject is steady, and `ReadTimes` confirms the job."""
 
     record: AlertRecord
     is_adopted: bool
@@ -274,7 +274,8 @@ def _with_clear(state: Open, clear: Clear, situation: AlertSituation) -> Subject
 
     good_since = state.good_since if isinstance(state, Recovering) else now
     unconfirmed = _unconfirmed(state, situation).record
-    if record.is_flapping and now - good_since < situation.steady_seconds:
+    may_relapse = record.is_flapping and now - good_since < situation.steady_seconds
+    if may_relapse or (situation.read_times is not None and situation.read_times.may_miss_failures(now)):
         return Recovering(unconfirmed, state.is_adopted, good_since)
     asked_at = _asked_at(state, now)
     if not _is_read_since(record.subject, asked_at, situation):

@@ -4,12 +4,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from telemetry.alerting.read_times import ReadTimes
+from telemetry.alerting.read_times import SETTLE_SECONDS, ReadTimes
 
 STALE_SECONDS = 10.0
 """A view that nothing has confirmed for this long is not current."""
-SETTLE_SECONDS = 15.0
-"""After a server outage, client updates may be missing for this long, because clients retry every 5 to 10 s."""
 
 
 class StaleReason(Enum):
@@ -75,6 +73,8 @@ class Visibility:
         """Record that the jobs of the *watched* namespaces are current at *now*."""
         if (self._was_cut_off or self.stale_reason(now) in _CUT_OFF) and now >= self.settled_at:
             self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
+        if self.read_times.first_read_at is None:
+            self.read_times.first_read_at = now
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
 

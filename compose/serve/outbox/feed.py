@@ -33,7 +33,8 @@ class OutboxFeed:
         alert_store = self.region_state.alert_store
         open_at_peers = self.region_state.peers.open_records(now)
         workload = self.region_state.workload
-        self.outbox.knows_jobs = workload is not None and workload.has_evaluated
+        may_miss_failures = self.region_state.visibility.read_times.may_miss_failures(now)
+        self.outbox.knows_jobs = workload is not None and workload.has_evaluated and not may_miss_failures
         missing = self.outbox.follow(alert_store.records(), open_at_peers, self._is_interrupted, now)
         self.outbox.settle(self.region_state.peers.notified())
         if self.outbox.other_instances:

@@ -43,7 +43,7 @@ class Outbox:
         """The label `instance` of this process."""
         self.other_instances: Collection[str] = ()
         self.knows_jobs = False
-        """Whether this process has evaluated the jobs."""
+        """Whether this process has evaluated the jobs, and their clients have had time to report."""
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.entries = {fingerprint_of(entry.labels): entry for entry in stored}
         self._open: set[RecordKey] = set()
@@ -187,7 +187,7 @@ class Outbox:
     def is_down(self, entry: OutboxEntry) -> bool:
         """Return whether the subject of *entry* is in this outage or a later one, or another group of its job is.
 
-        A group whose alert still fires counts as down until this process has evaluated the jobs.
+        A group whose alert still fires counts as down until this process knows the jobs.
         """
         record = entry.record
         is_unchecked = entry.is_firing and entry.is_recovered_group and not self.knows_jobs

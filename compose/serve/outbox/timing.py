@@ -44,7 +44,7 @@ class OutboxSituation:
     has_peer: bool
     """Whether another `serve` answers."""
     knows_jobs: bool
-    """Whether this process has evaluated the jobs. Until then, a group that had recovered may be down again."""
+    """Whether this process knows the present state of the jobs. Until then, a group that had recovered may be down again."""
     has_fallback: Callable[[OutboxEntry], bool]
     """Whether the fall-back of an entry fires in Alertmanager."""
     is_muted: Callable[[OutboxEntry], bool]

@@ -368,6 +368,17 @@ def test_an_update_about_a_new_job_marks_no_other_job_as_over_before_the_jobs_ar
     assert ["b"] == over()
 
 
+def test_a_restart_sends_a_stored_recovery_only_once_the_clients_have_had_time_to_report():
+    world = World().down("a").wait(60)
+    world.serve.region_state.workload = Mock(is_interrupted=lambda _: True)
+    world.up("a").wait(60)
+
+    world.serve.start()
+    world.serve.region_state.visibility.confirm(frozenset({"default"}), world.now)
+    assert ["a/"] == world.wait(14).got()
+    assert ["a/", "/a"] == world.wait(20).got()
+
+
 def test_the_stop_of_a_job_is_sent_before_the_jobs_are_read_again():
     world = World().down("a").wait(60)
     world.serve.region_state.workload = None
