@@ -98,13 +98,14 @@ def first_message_at(members: Iterable[OutboxEntry]) -> float:
     return min((entry.announced_at for entry in members if entry.announced_at is not None), default=math.inf)
 
 
+def _is_unchecked(entry: OutboxEntry, situation: OutboxSituation) -> bool:
+    """Until this process knows the jobs, any group that recovered within the last day may be down again."""
+    is_recent = _is_within(entry.record.ended_at, RETENTION_SECONDS, situation.now)
+    return entry.is_recovered_group and is_recent and not situation.knows_jobs
+
+
 def _may_be_down_again(entry: OutboxEntry, situation: OutboxSituation) -> bool:
-    """Until this process has evaluated the jobs, any group that recovered within the last day may be down again."""
-    record = entry.record
-    if record.key in situation.open:
-        return True
-    is_unchecked = entry.is_recovered_group and not situation.knows_jobs
-    return is_unchecked and _is_within(record.ended_at, RETENTION_SECONDS, situation.now)
+    return entry.record.key in situation.open or _is_unchecked(entry, situation)
 
 
 def _may_start(entry: OutboxEntry, situation: OutboxSituation) -> bool:
@@ -148,6 +149,8 @@ def _of_incident(
         return joins if is_culprit_down else changes
     if not situation.is_paced or _is_within(first_message_at(members), FIRST_MESSAGE_SECONDS, situation.now):
         return changes
+    if len(ends) == len(changes) and any(_is_unchecked(entry, situation) for entry in staying):
+        return []  # The update would list a recovered job as down, and has no new failure to report.
     wait = _wait_seconds(members, joins, situation)
     return [] if _is_within(last_message_at(members), wait, situation.now) else changes
 

@@ -351,6 +351,17 @@ def test_an_update_after_a_restart_calls_no_job_over_before_the_jobs_are_read():
     assert ["a b/", "a b/c"] == world.wait(20).got()
 
 
+def test_an_update_about_a_stopped_job_waits_until_it_can_call_the_recovered_ones_over():
+    world = World().down("a", "b", "c", cause=LOST).wait(60).up("b").wait(20)
+    workload = world.serve.region_state.workload
+
+    world.serve.start()
+    world.serve.region_state.workload = None
+    assert ["a b c/"] == world.end("c", Ending.STOPPED).wait(400).got()
+    world.serve.region_state.workload = workload
+    assert ["a b c/", "a/b c"] == world.wait(20).got()
+
+
 def test_an_update_about_a_new_job_marks_no_other_job_as_over_before_the_jobs_are_read():
     world = World().down("a", "b", cause=LOST).wait(60).up("b").wait(20)
     workload = world.serve.region_state.workload
