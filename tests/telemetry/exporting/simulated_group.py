@@ -62,6 +62,10 @@ class Allocation:
         mains = (task for name, task in self.tasks.items() if name.startswith("main"))
         return self.status == "running" and all(task.state == "running" for task in mains)
 
+    def time_of_last(self, kind):
+        """Return the time of the last event of *kind* in nanoseconds, or 0."""
+        return max((each.Time for task in self.tasks.values() for each in task.events if each.Type == kind), default=0)
+
 
 class SimulatedGroup:
     """*random* draws the shape of the job; `tick` is one second, and the other methods are operations and faults."""

@@ -20,7 +20,7 @@ from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.jobs.workload import Workload
 from telemetry.relay.series import RelaySeries
 from tests.places import PLACE
-from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
+from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup, nanoseconds
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60")))
@@ -142,6 +142,7 @@ class Truth:
         self.streak = 0
         self.has_served = self.may_have_served = False
         self.served = self.steady = self.unwanted = self.excused = self.blind = self.lost = self.unknown = -NEVER
+        self.running = set()
         self.serving = []
         """For each second, the allocations that served. Empty if the service broke within that second."""
         self.replaced, self.was_healthy, self.graced = None, False, -NEVER
@@ -156,7 +157,9 @@ class Truth:
         self.may_have_served |= self.streak >= 9 or any(each.runs for each in nomad.allocations)
         self.served = now if nomad.serves else self.served
         self.steady = now if self.streak >= 26 else self.steady
-        self.serving.append({each for each in nomad.allocations if each.runs and self.streak > 1})
+        running = {each for each in nomad.allocations if each.runs}
+        self.serving.append(set(running) if self.streak > 1 and not self.has_gap_before(running) else set())
+        self.running = running
         self.unknown = now if nomad.is_unknown else self.unknown
         self.blind = self.blind if watcher.sees else now
         if self.replaced is not None:
@@ -171,6 +174,12 @@ class Truth:
             and any(each.created == self.replaced for each in nomad.live())
         ):
             self.graced = now
+
+    def has_gap_before(self, running):
+        """Return whether the last allocation crashed in this second, before the first of *running* started."""
+        crashed_at = max((each.time_of_last("Terminated") for each in self.running), default=0)
+        started_at = min((each.time_of_last("Started") for each in running), default=0)
+        return self.running.isdisjoint(running) and nanoseconds(self.nomad.now) <= crashed_at < started_at
 
     def lose(self, allocation):
         """Nomad marks an allocation as lost 15 s after its client died."""
@@ -293,6 +302,10 @@ def test_every_page_is_true(part):
 def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
     """The group serves without a break, although no allocation runs for 30 s."""
     assert live_through(seed)["ends"]
+
+
+def test_an_outage_counts_from_the_first_gap_between_allocations_that_crash_in_turns():
+    assert live_through(468109)["pages"]
 
 
 def test_an_outage_that_ended_unseen_does_not_page_at_the_next_interruption():
