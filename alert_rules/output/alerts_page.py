@@ -43,8 +43,9 @@ again within `repeat_interval`, Alertmanager can take it for a repeat and send n
 incident of a subject the label `incident="2"`, and the third `incident="3"`. A job that pages again within two minutes keeps its number.
 Other alerts and [the fall-back](rules.md#the-fall-back) have no such
 label. They can be taken for a repeat if they ended over 15 minutes before the silence did, or returned during it.
-If a job pages just before NomadManyClientsDown does, one outage can open two incidents. The other jobs then join the second,
-and the first can resolve while they are still down.
+
+**One outage can open two incidents,** if a job pages just before NomadManyClientsDown does. The first incident resolves when
+that job works again, even if other jobs that it named are still down. Those jobs stay in the second incident.
 
 **Restarts of Prometheus.** An alert that `serve` sends is not affected. A relayed alert and an open page of the
 fall-back about an outage fire again at the first evaluation. If the

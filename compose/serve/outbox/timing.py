@@ -142,17 +142,27 @@ def _of_incident(
     ends = [entry for entry in changes if entry.is_firing]
     joins = [entry for entry in changes if entry.is_waiting and not entry.record.ended_at]
     staying = [entry for entry in members if entry.is_firing and not _may_end(entry, situation)]
-    remaining = staying + joins
-    ends_pages = any(entry.is_page for entry in ends) and not any(entry.is_page for entry in remaining)
-    if ends_pages or not remaining:
+    if _is_over(ends, staying + joins):
         is_culprit_down = any(entry.record.culprit in situation.down_jobs for entry in ends)
         return joins if is_culprit_down else changes
     if not situation.is_paced or _is_within(first_message_at(members), FIRST_MESSAGE_SECONDS, situation.now):
         return changes
-    if len(ends) == len(changes) and any(_is_unchecked(entry, situation) for entry in staying):
-        return []  # The update would list a recovered job as down, and has no new failure to report.
+    if _awaits_jobs(changes, staying, situation):
+        return []
     wait = _wait_seconds(members, joins, situation)
     return [] if _is_within(last_message_at(members), wait, situation.now) else changes
+
+
+def _is_over(ends: Sequence[OutboxEntry], remaining: Sequence[OutboxEntry]) -> bool:
+    """Return whether *ends* take the last page, or the last alert, out of an incident."""
+    ends_pages = any(entry.is_page for entry in ends) and not any(entry.is_page for entry in remaining)
+    return ends_pages or not remaining
+
+
+def _awaits_jobs(changes: Sequence[OutboxEntry], staying: Sequence[OutboxEntry], situation: OutboxSituation) -> bool:
+    """Return whether an update has no new failure to report, and would list a recovered job as down."""
+    only_ends = all(entry.is_firing for entry in changes)
+    return only_ends and any(_is_unchecked(entry, situation) for entry in staying)
 
 
 def _wait_seconds(members: Sequence[OutboxEntry], joins: Sequence[OutboxEntry], situation: OutboxSituation) -> float:
