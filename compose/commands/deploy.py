@@ -32,7 +32,7 @@ from compose.install.deploy.remains import open_alerts
 from compose.install.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
 from compose.locating.locate import locate
 from compose.locating.request import NotLocated, Request
-from compose.serve.process import Process, start_log
+from compose.serve.running.process import Process, start_log
 from compose.settings.deploy import DeploySettings, Driver
 from compose.settings.file import Settings, parse_settings, refuse_short_file
 from compose.settings.topology import read_text

@@ -8,8 +8,8 @@ import click
 
 from compose.api_access import with_access
 from compose.commands.shared import Duration, errors_as_sentences, out_option, settings_file
-from compose.serve.plan import ClusterLogin, Options, cluster_logins, discovery_of
-from compose.serve.process import Process, given_api, listening, start_log
+from compose.serve.running.plan import ClusterLogin, Options, cluster_logins, discovery_of
+from compose.serve.running.process import Process, given_api, listening, start_log
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.discovery import ROUND_SECONDS, Discovery

@@ -10,8 +10,8 @@ from typing import Any
 import click
 
 from compose.commands.shared import Duration, errors_as_sentences, file_option
-from compose.serve.plan import exporters_of
-from compose.serve.process import Process, given_api, listening, start_log, with_log_level
+from compose.serve.running.plan import exporters_of
+from compose.serve.running.process import Process, given_api, listening, start_log, with_log_level
 from compose.settings.file import refuse_short_file
 from compose.settings.topology import load_regions, read_text
 from compose.settings.yaml_reader import SettingsError

@@ -18,16 +18,16 @@ from compose.commands.notify_options import with_notify
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.standalone.moving import carry_state, report_open_notifications
 from compose.install.standalone.planning import StandalonePlans, listen_address
-from compose.serve.changes import Changes, with_successors
+from compose.serve.http.server import ServePort
 from compose.serve.notify import heartbeat
 from compose.serve.notify.region import Standalone
 from compose.serve.notify.urls import GivenUrl, given_urls, services_of
-from compose.serve.plan import Options, ServePlan, read_plan
-from compose.serve.process import Process, given_api, listening, start_log, with_log_level
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
-from compose.serve.state import default_folder
-from compose.serve.state_folder import FolderInUse, FolderLock
+from compose.serve.running.changes import Changes, with_successors
+from compose.serve.running.plan import Options, ServePlan, read_plan
+from compose.serve.running.process import Process, given_api, listening, start_log, with_log_level
+from compose.serve.running.service import WatchedRegions
+from compose.serve.storage.state import default_folder
+from compose.serve.storage.state_folder import FolderInUse, FolderLock
 from compose.settings.serve import DEFAULT_ADDRESS, is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials

@@ -66,6 +66,7 @@ FORMER_NAMES = {
     "rule_settings": "settings.rules",
     "scrape_labels": "install.builder.scrape_labels",
     "scrape_settings": "settings.scrape",
+    "serve.server": "serve.http.server",
     "settings:*": "settings.file",
     "silence_command": "commands.silence",
     "top": "inspection.top",

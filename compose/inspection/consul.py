@@ -10,7 +10,7 @@ from compose.settings.topology import read_consuls
 from compose.settings.yaml_reader import read_sections
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.consul import ConsulChecks
-from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import BodyError
 

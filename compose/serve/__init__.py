@@ -2,5 +2,6 @@
 
 `telemetry/exporting` reads Nomad and decides the alerts. This package sends them: from the `outbox`, either to
 `alertmanager` or through `notify`. It also keeps the `evidence` of incidents, and shows it on the `web` pages.
-The modules beside these folders have the process, its plan, its files and its HTTP routes.
+`running` has the process and its plan, `sending` the delivery threads, `storage` the files and `access` the keys.
+`http` has the routes, and `queries` decides what a caller may read.
 """

@@ -20,8 +20,8 @@ from telemetry.catalogue.verdicts import ALERT_JUDGED
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
 from telemetry.exporting.polling.state_file import StateWriter
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.region_clock import RegionClock
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.exporting.state.status import RegionStatus
 from telemetry.jobs.jobs import text_of

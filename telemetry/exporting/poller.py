@@ -37,8 +37,8 @@ from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.exporting.polling.variables import VariablesReader
 from telemetry.exporting.polling.version_reader import VersionReader
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.source import LISTS, Source
 from telemetry.shared.clock import Clock

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping
 
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.jobs.attempts import FailedRun, Run, RunAttempt, Stage
 from telemetry.jobs.intervals import OPEN
 from telemetry.shared.clock import Clock

@@ -19,8 +19,8 @@ import psutil
 import requests
 
 from compose.lab.local.settings import default_agent_command
-from compose.serve.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
-from compose.serve.state import RegionFiles
+from compose.serve.evidence.month import DAY_SECONDS, DAYS, REUSE_SECONDS_MAX
+from compose.serve.storage.state import RegionFiles
 from telemetry.history.availability import IntervalKind
 from telemetry.history.store import HistoryStore
 from telemetry.jobs.intervals import OPEN

@@ -18,7 +18,7 @@ import msgspec
 
 from compose.lab.local.settings import default_agent_command
 from compose.serve.evidence.incidents import KEPT_MAX, IncidentHistory
-from compose.serve.state import RegionFiles
+from compose.serve.storage.state import RegionFiles
 from telemetry.alerting.records import AlertRecord
 from telemetry.history import tables
 from telemetry.history.availability import KEPT_SECONDS, AvailabilityState, IntervalKind, Outcome, StoredRun

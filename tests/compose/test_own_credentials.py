@@ -8,7 +8,7 @@ import pytest
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_unlisted
 from compose.install.builder.serve_files import UNIT_FILE, serve_files
-from compose.serve.plan import Options, read_plan
+from compose.serve.running.plan import Options, read_plan
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.advice import advice_of, description_of, fields_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.serve.prometheus_watch import prometheus_watch
+from compose.serve.running.prometheus_watch import prometheus_watch
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.alerting.store import AlertStore

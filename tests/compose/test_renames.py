@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from compose.serve import state_folder
-from compose.serve.changes import with_successors
 from compose.serve.notify import region as notifications
 from compose.serve.notify.region import Standalone
 from compose.serve.outbox.entries import OutboxEntry, fingerprint_of
-from compose.serve.plan import Options, plan_of
-from compose.serve.renames import KnownRegions
-from compose.serve.service import WatchedRegion, WatchedRegions
+from compose.serve.running.changes import with_successors
+from compose.serve.running.plan import Options, plan_of
+from compose.serve.running.renames import KnownRegions
+from compose.serve.running.service import WatchedRegion, WatchedRegions
+from compose.serve.storage import state_folder
 from compose.settings.file import parse_settings
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiSettings

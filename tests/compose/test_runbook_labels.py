@@ -18,7 +18,7 @@ from alert_rules.runbooks.subject import LABELS
 from compose.cli import outrider
 from compose.install.builder.generate import artefacts
 from compose.runbooks import as_html, filled_page
-from compose.serve.runbooks import page as served
+from compose.serve.http.runbooks import page as served
 from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving
 

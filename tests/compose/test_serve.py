@@ -21,10 +21,10 @@ from alert_rules.rule_set import rule_set
 from compose.commands.serve import serve_command
 from compose.install.builder.serve_files import POLICY_FILE, UNIT_FILE, build_warnings, serve_files
 from compose.lab.local.settings import default_agent_command
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
-from compose.serve.state import default_folder
+from compose.serve.http.server import ServePort
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
+from compose.serve.storage.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.records import AlertRecord, CauseDetails
@@ -32,8 +32,8 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.peers import FAILURES_MAX, PeerReader, with_peers
 from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
 from tests.harness.waiting import wait_until

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 
 from compose.commands.silence import silence_group
 from compose.inspection.silence_requests import PROOF_SECONDS, proof_of
+from compose.serve.http.server import ServePort
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, plan_of
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import Options, plan_of
+from compose.serve.running.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter

@@ -4,8 +4,8 @@ import re
 from types import SimpleNamespace
 
 from compose.install.builder.serve_files import UNIT_FILE, serve_files
-from compose.serve.changes import Changes, successors
-from compose.serve.plan import ServePlan
+from compose.serve.running.changes import Changes, successors
+from compose.serve.running.plan import ServePlan
 from compose.settings.file import load_settings
 from compose.settings.topology import load_consuls
 from telemetry.scrape.description import Region, Target

@@ -17,9 +17,9 @@ from click.testing import CliRunner
 from compose.commands.report import report_command
 from compose.inspection.why.history import HistorySource
 from compose.serve.evidence.snapshots import JobSnapshot
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.http.server import ServePort
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster import quorum
 from telemetry.exporting.exporter import RegionExporter

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from compose.serve.last_verified import KEPT_SECONDS, LastVerified, Right, Token
+from compose.serve.access.last_verified import KEPT_SECONDS, LastVerified, Right, Token
 from compose.serve.web.open_alerts import open_alerts_answer
 from compose.serve.web.pages import Visit
 from compose.serve.web.report import ReportEndpoint

@@ -11,12 +11,12 @@ from urllib.parse import unquote, urlsplit
 import pytest
 from msgspec.structs import replace
 
-from compose.serve import month
+from compose.serve.evidence import month
 from compose.serve.evidence.incidents import IncidentHistory
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.evidence.unreachable import Reachability
-from compose.serve.plan import Options, read_plan
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web import jobs
 from compose.serve.web.lazy import lazy
 from compose.serve.web.pages import Visit

@@ -18,9 +18,9 @@ from compose.install.builder.generate import artefacts
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import files_of, make_certificates
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.http.server import ServePort
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import FILE_VARIABLE

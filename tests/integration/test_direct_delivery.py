@@ -11,10 +11,10 @@ from click.testing import CliRunner
 from compose.cli import outrider
 from compose.install.builder import generate
 from compose.serve.alertmanager import region, sender
+from compose.serve.http.server import ServePort
 from compose.serve.outbox import timing
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Clear, Finding

@@ -14,9 +14,9 @@ import requests
 
 from compose.install.builder.serve_files import policy_text
 from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.http.server import ServePort
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from compose.install.standalone import roster
 from compose.install.standalone.finding import host_port
 from compose.install.standalone.roster import FoundServer, Roster, is_usable
-from compose.serve import renames
-from compose.serve.plan import Key
-from compose.serve.state import key_in_name
+from compose.serve.running import renames
+from compose.serve.running.plan import Key
+from compose.serve.storage.state import key_in_name
 from telemetry.apis.nomad_api import ApiSettings
 
 _DEFAULT_REGION = "global"

@@ -6,11 +6,11 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from compose.install.standalone.roster import Roster, read_roster, save_roster
-from compose.serve.damaged_state import read_state
 from compose.serve.notify.notifications import StoredNotifications, decoded
-from compose.serve.plan import ServePlan
-from compose.serve.renames import KnownRegion, KnownRegions, ServerIdentity, is_same_nomad, regions_of
-from compose.serve.state import RegionFiles
+from compose.serve.running.plan import ServePlan
+from compose.serve.running.renames import KnownRegion, KnownRegions, ServerIdentity, is_same_nomad, regions_of
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state import RegionFiles
 
 log = logging.getLogger("outrider.serve")
 

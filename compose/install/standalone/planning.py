@@ -15,8 +15,8 @@ from compose.install.standalone.finding import host_port
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.roster import Roster, as_settings, save_roster
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, ServePlan, plan_of, token_from
-from compose.serve.state_folder import KeptFile
+from compose.serve.running.plan import Options, ServePlan, plan_of, token_from
+from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import settings_of
 from compose.settings.serve import DEFAULT_ADDRESS, read_serve
 from compose.settings.short_file import OF_THE_FULL_INSTALLATION, TOPOLOGY, completed, read_mapping

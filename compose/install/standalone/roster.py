@@ -8,8 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from compose.install.configure.text import DEFAULT_CLUSTER
-from compose.serve.damaged_state import read_state
-from compose.serve.state_folder import KeptFile
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import settings_of
 from compose.settings.short_file import completed, read_mapping
 from telemetry.shared.whole_files import NotWritten

@@ -20,7 +20,7 @@ import msgspec
 
 from alert_rules.choices.settings import WATCHDOG
 from alert_rules.runbooks import runbook_pages
-from compose.serve.process import Process, listening
+from compose.serve.running.process import Process, listening
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.http_server import HttpServer, Request, Response
 

@@ -7,17 +7,17 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.serve.access.logins import in_this_process
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.sender import RETRY_SECONDS, Sender
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.damaged_state import read_state
-from compose.serve.logins import in_this_process
 from compose.serve.outbox.entries import Fingerprint, decoded, encoded
 from compose.serve.outbox.feed import OutboxFeed
 from compose.serve.outbox.messages import Messages
 from compose.serve.outbox.outbox import Outbox
-from compose.serve.state import RegionFiles
-from compose.serve.threads import repeat_in_thread
+from compose.serve.sending.threads import repeat_in_thread
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state import RegionFiles
 from compose.settings.file import Settings
 from telemetry.alerting.alerts import STANDALONE
 from telemetry.catalogue.verdicts import ALERT_FIRING, ALERT_OVERRULED, DELIVERY_FAILING

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from compose.serve.damaged_state import read_state
 from compose.serve.evidence.server_logs import ServerLogs, log_opening_of
 from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
+from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.stored import former_details, packed, unpacked

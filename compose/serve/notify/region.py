@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from alert_rules.model.spec import OUTAGE
-from compose.serve.damaged_state import read_state
 from compose.serve.notify.notifications import StoredNotifications, decoded
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotifyService
 from compose.serve.outbox.feed import STEP_SECONDS, OutboxFeed
 from compose.serve.outbox.messages import Messages
 from compose.serve.outbox.outbox import Outbox
-from compose.serve.state import RegionFiles
-from compose.serve.state_folder import KeptFile
-from compose.serve.threads import repeat_in_thread
+from compose.serve.sending.threads import repeat_in_thread
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state import RegionFiles
+from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import Clock

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from compose.serve.outbox.outbox import Outbox
 from telemetry.alerting.records import Subject
-from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.region_state import RegionState
 from telemetry.shared.clock import Clock
 
 STEP_SECONDS = 0.25

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from http import HTTPStatus
 
-from compose.serve.callers import Refused
 from compose.serve.notify.answers import Answers, NotAnswered
+from compose.serve.queries.callers import Refused
 from compose.serve.web.silencing import Silencing
 
 BY_LINK = "a reader of the message"

@@ -13,8 +13,8 @@ from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
 from compose.serve.evidence.incidents import Incident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
-from compose.serve.history import HIDDEN_CAUSE
 from compose.serve.outbox.message import began_at
+from compose.serve.queries.history import HIDDEN_CAUSE
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN

@@ -7,9 +7,9 @@ from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
 
-from compose.serve.callers import in_parallel
 from compose.serve.evidence.incidents import Incident
-from compose.serve.month import RANKS, Month, rank_of
+from compose.serve.evidence.month import RANKS, Month, rank_of
+from compose.serve.queries.callers import in_parallel
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN

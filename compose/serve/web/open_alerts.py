@@ -6,11 +6,11 @@ from http import HTTPStatus
 import msgspec
 
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
-from compose.serve.callers import Refused
 from compose.serve.evidence.incidents import Incident
-from compose.serve.history import region_of_caller
 from compose.serve.outbox.message import began_at, effect_of
-from compose.serve.service import WatchedRegions
+from compose.serve.queries.callers import Refused
+from compose.serve.queries.history import region_of_caller
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import GROUP
 from telemetry.alerting.records import AlertRecord

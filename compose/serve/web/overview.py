@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from compose.serve.callers import in_parallel
+from compose.serve.queries.callers import in_parallel
 from compose.serve.web.rows import OutageRow
 from compose.serve.web.views import RegionView
 from telemetry.alerting.causes import counted

@@ -11,11 +11,11 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from alert_rules.alerts import BY_NAME
 from compose.inspection.report import Report
 from compose.inspection.report_formats import tables_of
-from compose.serve.callers import Refused, in_parallel
 from compose.serve.notify.answers import IncidentState
 from compose.serve.notify.links import SIGNATURE, TEST_QUERY
-from compose.serve.plan import Key, chosen_by
-from compose.serve.service import WatchedRegions
+from compose.serve.queries.callers import Refused, in_parallel
+from compose.serve.running.plan import Key, chosen_by
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms, home, times
 from compose.serve.web.incident import IncidentView
 from compose.serve.web.jobs import JobList, JobView

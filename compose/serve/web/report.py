@@ -22,10 +22,10 @@ from compose.inspection.report import (
     worst_first,
 )
 from compose.inspection.report_formats import date_of
-from compose.serve.callers import Refused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.evidence.incidents import KEPT_MAX, Incident
-from compose.serve.plan import Key
-from compose.serve.service import WatchedRegion, WatchedRegions
+from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, in_parallel
+from compose.serve.running.plan import Key
+from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.causes import counted

@@ -14,10 +14,10 @@ from compose.inspection.silence_requests import (
     SilenceRequest,
     proof_of,
 )
-from compose.serve.callers import Refused, asked_regions, cluster_of_caller, unclear_region
-from compose.serve.local_key import LocalKey
+from compose.serve.access.local_key import LocalKey
 from compose.serve.notify.answers import NotAnswered
-from compose.serve.service import WatchedRegions
+from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, unclear_region
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web.silencing import Silencing
 from compose.serve.web.views import RegionView
 from telemetry.apis.tokens import can_be_sent

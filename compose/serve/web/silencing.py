@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from compose.alertmanager.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
-from compose.serve.callers import Refused
 from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.notify.silences import LocalSilence, SilenceKind
+from compose.serve.queries.callers import Refused
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME

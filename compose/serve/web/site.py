@@ -9,10 +9,10 @@ from http import HTTPStatus
 from importlib.resources import files
 from urllib.parse import urlencode
 
-from compose.serve.callers import Refused, cluster_of_caller, in_parallel
 from compose.serve.notify.links import SIGNATURE
-from compose.serve.plan import chosen_by
-from compose.serve.service import WatchedRegions
+from compose.serve.queries.callers import Refused, cluster_of_caller, in_parallel
+from compose.serve.running.plan import chosen_by
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms
 from compose.serve.web.pages import HEADERS, PageWriter, SignedLink, Visit
 from compose.serve.web.report import ReportEndpoint

@@ -3,7 +3,7 @@
 import math
 from datetime import UTC, datetime
 
-from compose.serve.month import DAY_SECONDS, DAYS, Month
+from compose.serve.evidence.month import DAY_SECONDS, DAYS, Month
 from telemetry.history.availability import JobAvailability, Times
 from telemetry.shared.durations import short_duration
 

@@ -10,15 +10,15 @@ from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
-from compose.serve.callers import is_dark
 from compose.serve.evidence.incidents import Incident
 from compose.serve.evidence.server_logs import log_opening_of
-from compose.serve.history import KeptHistory
 from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
 from compose.serve.outbox.message import Message
-from compose.serve.plan import Key
-from compose.serve.service import WatchedRegions
+from compose.serve.queries.callers import is_dark
+from compose.serve.queries.history import KeptHistory
+from compose.serve.running.plan import Key
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web.lazy import lazy
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.visitors import Rights

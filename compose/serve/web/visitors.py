@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 
-from compose.serve.callers import is_dark
-from compose.serve.history import why_no_logs
-from compose.serve.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
-from compose.serve.plan import Key
-from compose.serve.service import WatchedRegions
+from compose.serve.access.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
+from compose.serve.queries.callers import is_dark
+from compose.serve.queries.history import why_no_logs
+from compose.serve.running.plan import Key
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web.lazy import lazy
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, CauseDetails

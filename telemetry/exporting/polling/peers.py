@@ -16,8 +16,8 @@ from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
 from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.merging import merged
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.metrics.registry import Sampled

@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.exporting.polling.forwarding import Forwarding
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.state.region_clock import RegionClock
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.series import Expiry, Found, ServerView
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.nomad import bodies

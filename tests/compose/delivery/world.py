@@ -19,7 +19,7 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Clear, Finding
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.jobs.workload import Workload

@@ -3,8 +3,8 @@
 import pytest
 
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, plan_of
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import Options, plan_of
+from compose.serve.running.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import DISK_FILLING
 from telemetry.apis.nomad_api import ApiSettings

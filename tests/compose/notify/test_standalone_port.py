@@ -6,11 +6,11 @@ from contextlib import contextmanager
 import pytest
 import requests
 
+from compose.serve.http.server import ServePort
 from compose.serve.notify.links import TEST_QUERY
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, plan_of
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import Options, plan_of
+from compose.serve.running.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock

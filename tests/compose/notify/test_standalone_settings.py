@@ -11,7 +11,7 @@ from compose.install.standalone.moving import carry_state
 from compose.install.standalone.planning import StandalonePlans
 from compose.install.standalone.roster import GROWN_SECONDS, FoundServer, Roster, merged, save_roster
 from compose.serve.notify.region import Standalone
-from compose.serve.plan import Options, plan_of
+from compose.serve.running.plan import Options, plan_of
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.alerts import AT_MAXIMUM, QUORUM_LOST

@@ -14,15 +14,15 @@ from compose.install.standalone import following
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.planning import StandalonePlans
 from compose.install.standalone.roster import FoundServer, read_roster, save_roster
-from compose.serve import state_folder
 from compose.serve.notify.region import Standalone
-from compose.serve.service import WatchedRegions
-from compose.serve.state_folder import FolderInUse, FolderLock
+from compose.serve.running.service import WatchedRegions
+from compose.serve.storage import state_folder
+from compose.serve.storage.state_folder import FolderInUse, FolderLock
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiUnreachable
-from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.region_state import RegionState
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
 from tests.compose.notify.test_standalone_settings import OPTIONS, roster

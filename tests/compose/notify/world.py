@@ -9,7 +9,7 @@ from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.exporting.state.region_state import RegionState
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.whole_files import NotWritten

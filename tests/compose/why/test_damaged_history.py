@@ -11,8 +11,8 @@ from random import Random
 import pytest
 
 from compose.serve.evidence.incidents import IncidentHistory
-from compose.serve.renames import KnownRegions
-from compose.serve.state import RegionFiles
+from compose.serve.running.renames import KnownRegions
+from compose.serve.storage.state import RegionFiles
 from telemetry.history import integrity
 from telemetry.history.availability import IntervalKind, Outcome, StoredRun
 from telemetry.history.job_history import BACKUP_SECONDS, TIDY_SECONDS, HistoryProblem, JobHistory

@@ -11,10 +11,10 @@ import pytest
 import requests
 
 from compose.install.builder.serve_files import POLICY_FILE, serve_files
-from compose.serve.history import HIDDEN_CAUSE, REQUESTS_MAX
-from compose.serve.plan import Options, read_plan
-from compose.serve.server import ServePort
-from compose.serve.service import WatchedRegions
+from compose.serve.http.server import ServePort
+from compose.serve.queries.history import HIDDEN_CAUSE, REQUESTS_MAX
+from compose.serve.running.plan import Options, read_plan
+from compose.serve.running.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import CANNOT_RESTART
 from telemetry.alerting.causes import Cause, CauseKind

@@ -10,7 +10,7 @@ from markdown_it import MarkdownIt
 
 from compose.commands.report import report_command
 from compose.serve.evidence.incidents import IncidentHistory
-from compose.serve.state import RegionFiles
+from compose.serve.storage.state import RegionFiles
 from telemetry.alerting.records import AlertRecord, SharedIncident
 from telemetry.alerting.stored import unpacked
 from telemetry.apis.job_login import FILE_VARIABLE

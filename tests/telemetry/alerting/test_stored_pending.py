@@ -8,8 +8,8 @@ from telemetry.alerting import alerts
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.table import StoredPending
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.merging import merged
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.scrape.description import Target

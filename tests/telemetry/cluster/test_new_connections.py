@@ -17,8 +17,8 @@ from telemetry.cluster.connections import BLOCKED_FAILURES, STEADY_SUCCESSES, Ne
 from telemetry.cluster.servers import ServerEvidence
 from telemetry.exporting.polling.probes import ConnectionProbe, ServerProbe
 from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot

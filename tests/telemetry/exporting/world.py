@@ -5,8 +5,8 @@ from dataclasses import replace
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.clock import ManualClock
 

@@ -15,9 +15,9 @@ from telemetry.exporting.poller import Poller
 from telemetry.exporting.polling.evaluators import ClusterEvaluation
 from telemetry.exporting.polling.peers import state_for_peer, with_peers
 from telemetry.exporting.polling.readers import Reading
+from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.journal import Journal
 from telemetry.exporting.state.region_clock import RegionClock
-from telemetry.exporting.state.region_state import RegionState
 from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.exporting.state.series import Expiry
 from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch

@@ -6,22 +6,22 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from compose.serve.access.certificate import Certificate
+from compose.serve.access.last_verified import LastVerified
+from compose.serve.access.local_key import LocalKey
 from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.certificate import Certificate
 from compose.serve.evidence.collector import SnapshotCollector
 from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
 from compose.serve.evidence.log_reader import ServerLogCollector
+from compose.serve.evidence.month import MonthReader
 from compose.serve.evidence.unreachable import Reachability
-from compose.serve.last_verified import LastVerified
-from compose.serve.local_key import LocalKey
-from compose.serve.month import MonthReader
 from compose.serve.notify.answers import Answers
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
-from compose.serve.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
-from compose.serve.renames import KnownRegions
-from compose.serve.state import RegionFiles
+from compose.serve.running.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
+from compose.serve.running.renames import KnownRegions
+from compose.serve.storage.state import RegionFiles
 from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError

@@ -4,7 +4,7 @@ import logging
 import threading
 from collections.abc import Callable
 
-from compose.serve.state import RegionFiles
+from compose.serve.storage.state import RegionFiles
 from telemetry.shared.region_log import log_for
 
 log = logging.getLogger("outrider.serve")

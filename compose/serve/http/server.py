@@ -7,11 +7,11 @@ from http import HTTPStatus
 from urllib.parse import urlencode
 
 from compose.inspection.silence_requests import PATH as SILENCES_PATH
-from compose.serve import runbooks
 from compose.serve.alertmanager import alert_test
-from compose.serve.history import HistoryEndpoint
-from compose.serve.plan import chosen_by
-from compose.serve.service import WatchedRegions
+from compose.serve.http import runbooks
+from compose.serve.queries.history import HistoryEndpoint
+from compose.serve.running.plan import chosen_by
+from compose.serve.running.service import WatchedRegions
 from compose.serve.web import silence_api
 from compose.serve.web.open_alerts import open_alerts_answer
 from compose.serve.web.pages import HTML, Visit

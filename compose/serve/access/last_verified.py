@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.serve.damaged_state import read_state
-from compose.serve.state_folder import KeptFile
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state_folder import KeptFile
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.nomad.reader import Reader, read
 from telemetry.nomad.refusals import is_refusal

@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from compose.serve.damaged_state import read_state
+from compose.serve.storage.damaged_state import read_state
 from telemetry.exporting.state.saved_state import BYTES_MAX, SavedState, decoded
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import msgspec
 
-from compose.serve.damaged_state import read_state
-from compose.serve.plan import Key, ServePlan
-from compose.serve.state import RegionFiles
-from compose.serve.state_folder import KeptFile
+from compose.serve.running.plan import Key, ServePlan
+from compose.serve.storage.damaged_state import read_state
+from compose.serve.storage.state import RegionFiles
+from compose.serve.storage.state_folder import KeptFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")

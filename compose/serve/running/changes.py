@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from compose.serve.plan import ServePlan
-from compose.serve.service import WatchedRegions
+from compose.serve.running.plan import ServePlan
+from compose.serve.running.service import WatchedRegions
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import beside_listed

@@ -12,7 +12,7 @@ from alert_rules.choices.receivers import Existing, Raw, Webhook
 from alert_rules.choices.settings import Severity
 from compose.api_access import client_name, named, with_access
 from compose.serve.notify.region import Standalone
-from compose.serve.prometheus_watch import prometheus_watch
+from compose.serve.running.prometheus_watch import prometheus_watch
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings

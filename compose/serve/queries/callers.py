@@ -10,8 +10,8 @@ from typing import TypeVar
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
 from compose.locating.identity import Agents, Match, any_of
 from compose.locating.local_serve import SOCKET_PARAMETER, Introduction, holds_socket
-from compose.serve.plan import Key, chosen_by
-from compose.serve.service import WatchedRegion, WatchedRegions
+from compose.serve.running.plan import Key, chosen_by
+from compose.serve.running.service import WatchedRegion, WatchedRegions
 
 T = TypeVar("T")
 R = TypeVar("R")

@@ -5,7 +5,7 @@ import secrets
 from pathlib import Path
 
 from compose.inspection.silence_requests import KEY_FILE
-from compose.serve.state_folder import KeptFile
+from compose.serve.storage.state_folder import KeptFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")

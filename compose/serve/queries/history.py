@@ -11,10 +11,10 @@ import msgspec
 
 from compose.inspection.why.history import HistorySource, noted
 from compose.locating.local_serve import SOCKET_PARAMETER
-from compose.serve.callers import Refused, asked_regions, cluster_of_caller, introduction, unclear_region
-from compose.serve.last_verified import NO_ACLS, own_token
-from compose.serve.plan import Key
-from compose.serve.service import WatchedRegions
+from compose.serve.access.last_verified import NO_ACLS, own_token
+from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, introduction, unclear_region
+from compose.serve.running.plan import Key
+from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import CANNOT_RESTART
 from telemetry.alerting.causes import sentence
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi

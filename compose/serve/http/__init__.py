@@ -1,0 +1,1 @@
+"""The HTTP server of `serve`, with its routes and the runbook pages."""

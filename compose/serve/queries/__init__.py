@@ -1,0 +1,1 @@
+"""Requests for the data of a region: which regions a caller asks about, and the history that it may read."""

@@ -1,0 +1,1 @@
+"""The threads in which both ways of sending run."""

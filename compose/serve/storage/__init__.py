@@ -1,0 +1,1 @@
+"""The state folder of `serve`, and the files in it that survive a restart."""
