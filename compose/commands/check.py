@@ -62,7 +62,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.comparison import Difference, Problem, compare, required
 from telemetry.catalogue.metric import Role
 from telemetry.cli.credentials import taken_credentials
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.shared.address import watcher
 from telemetry.shared.terminal import say
 
@@ -171,7 +171,7 @@ def _discovering(
     settings: Settings | None, addresses: Sequence[str], urls: Sequence[str] = ()
 ) -> tuple[PrometheusFacts, ...]:
     """Ask Prometheus for the agents that it discovered, unless the settings or *addresses* list all agents."""
-    is_listed = settings is None or settings.description.discovery is Discovery.STATIC
+    is_listed = settings is None or settings.description.discovery is DiscoveryMode.STATIC
     return () if addresses or is_listed else _asked_prometheus(settings, urls)
 
 
@@ -248,7 +248,7 @@ def gathered(
             settings and settings.serve and not (settings.serve.password_file or settings.deploy.password_file)
         ),
         is_test_job_off=settings is not None and not (settings.serve and settings.serve.test_job),
-        has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
+        has_http_discovery=settings is not None and settings.description.discovery is DiscoveryMode.HTTP,
         alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",

@@ -27,7 +27,7 @@ from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad.refusals import MANAGEMENT_TOKEN, READING_TOKEN
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.shared.commands import Place
 from telemetry.shared.saved_text import NoText, read_saved
 from telemetry.shared.terminal import fail, say_lines
@@ -148,7 +148,7 @@ def _prometheus(asked: Asked, found: Found, old: Settings | None) -> FoundPromet
     login = asked.login
     if old is not None and login == Login() and is_named(asked.prometheus, old):
         login = old.login
-    has_our_discovery = old is not None and old.description.discovery is Discovery.HTTP
+    has_our_discovery = old is not None and old.description.discovery is DiscoveryMode.HTTP
     fleet = None
     if asked.cluster:
         own = [] if asked.replaces else regions_by_cluster(old).get(found.name, [])

@@ -32,7 +32,7 @@ from compose.install.deploy.remains import open_alerts
 from compose.install.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
 from compose.locating.locate import locate
 from compose.locating.request import NotLocated, Request
-from compose.serve.running.process import Process, start_log
+from compose.serve.running.process import ServiceProcess, start_log
 from compose.settings.deploy import DeploySettings, Driver
 from compose.settings.file import Settings, parse_settings, refuse_short_file
 from compose.settings.topology import read_text
@@ -183,7 +183,7 @@ def prepare_command(data: Path, items: tuple[str, ...], *, follow: bool = False)
     with errors_as_sentences(DeployError, SettingsError):
         follower = Follower(Task(os.environ), data, items, rollout.Waiting())
     if follow:
-        Process().repeat(follower.look, POLL_SECONDS)
+        ServiceProcess().repeat(follower.look, POLL_SECONDS)
 
 
 def _configured(api: ApiSettings) -> str:

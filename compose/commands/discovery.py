@@ -9,7 +9,7 @@ import click
 from compose.api_access import with_access
 from compose.commands.shared import Duration, errors_as_sentences, out_option, settings_file
 from compose.serve.running.plan import ClusterLogin, Options, cluster_logins, discovery_of
-from compose.serve.running.process import Process, given_api, listening, start_log
+from compose.serve.running.process import ServiceProcess, given_api, listening, start_log
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.discovery import ROUND_SECONDS, Discovery
@@ -64,7 +64,7 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
     server = listening(listen, lambda address: DiscoveryServer(address, discovery))
     host, port = server.server_address[:2]
     click.echo(f"targets on http://{host!s}:{port}/targets")
-    Process().serve(server, discovery.round, interval)
+    ServiceProcess().serve(server, discovery.round, interval)
 
 
 @discovery_group.command("write")
@@ -95,7 +95,7 @@ def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None
     try:
         if once:
             sys.exit(0 if write() else 1)
-        Process().repeat(write, interval)
+        ServiceProcess().repeat(write, interval)
     except NotWritten as error:
         raise click.ClickException(str(error)) from error
 

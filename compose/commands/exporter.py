@@ -11,7 +11,7 @@ import click
 
 from compose.commands.shared import Duration, errors_as_sentences, file_option
 from compose.serve.running.plan import exporters_of
-from compose.serve.running.process import Process, given_api, listening, start_log, with_log_level
+from compose.serve.running.process import ServiceProcess, given_api, listening, start_log, with_log_level
 from compose.settings.file import refuse_short_file
 from compose.settings.topology import load_regions, read_text
 from compose.settings.yaml_reader import SettingsError
@@ -133,7 +133,7 @@ def exporter_command(
     with errors_as_sentences(SettingsError):
         settings = read()
     exporter = listening(listen, partial(Exporter, settings, version=version("outrider")), "-listen")
-    process = Process(lambda: watch(read()))
+    process = ServiceProcess(lambda: watch(read()))
     log.info("watching %s; metrics at http://%s:%d/metrics", watch(settings), *exporter.address)
     process.serve(exporter)
 

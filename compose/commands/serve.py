@@ -24,7 +24,7 @@ from compose.serve.notify.region import Standalone
 from compose.serve.notify.urls import GivenUrl, given_urls, services_of
 from compose.serve.running.changes import Changes, with_successors
 from compose.serve.running.plan import Options, ServePlan, read_plan
-from compose.serve.running.process import Process, given_api, listening, start_log, with_log_level
+from compose.serve.running.process import ServiceProcess, given_api, listening, start_log, with_log_level
 from compose.serve.running.service import WatchedRegions
 from compose.serve.storage.state import default_folder
 from compose.serve.storage.state_folder import FolderInUse, FolderLock
@@ -148,7 +148,7 @@ def _serve_with_prometheus(given: _Given) -> None:
         changes.note_reload()
         return _follow(server.service, read_plan(given.options()))
 
-    process = Process(reload, lambda: changes.are_due(server.service))
+    process = ServiceProcess(reload, lambda: changes.are_due(server.service))
     if serve is None:
         log.warning(
             "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"
@@ -193,7 +193,7 @@ def _serve_standalone(given: _Given) -> None:
         plans.remember()
         plans.has_open_outage = lambda: server.service.has_open_outage
         _log_services(plan)
-        _run(Process(reload, is_due), server, plan, folder, [lock.renew, plans.restore_file])
+        _run(ServiceProcess(reload, is_due), server, plan, folder, [lock.renew, plans.restore_file])
 
 
 def _log_services(plan: ServePlan) -> None:
@@ -209,7 +209,7 @@ def _follow(service: WatchedRegions, plan: ServePlan) -> str:
 
 
 def _run(
-    process: Process, server: ServePort, plan: ServePlan, folder: Path, chores: Sequence[Callable[[], None]]
+    process: ServiceProcess, server: ServePort, plan: ServePlan, folder: Path, chores: Sequence[Callable[[], None]]
 ) -> None:
     """Serve until a signal stops the process. The *chores* run every few seconds."""
     host, port = server.server_address[:2]

@@ -15,7 +15,7 @@ from typing import Literal
 from compose.settings.yaml_reader import Section, SettingsError
 from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
-from telemetry.scrape.description import AgentRole, Discovery
+from telemetry.scrape.description import AgentRole, DiscoveryMode
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import Size, sample_limits
 from telemetry.scrape.lookup import ConsulLookup, DnsLookup, HttpLookup, Lookup, NomadLookup, RecordType
@@ -27,8 +27,8 @@ OLDEST_PROMETHEUS = (2, 42)
 HTTP_HEADERS_SINCE = (2, 55)
 """The first Prometheus that supports custom HTTP headers. Version 2.42 rejects the whole file if it has any."""
 
-_DISCOVERIES = {discovery.value: discovery for discovery in Discovery}
-_SECTIONS = tuple(each.value for each in Discovery if each not in {Discovery.STATIC, Discovery.FILE})
+_DISCOVERIES = {discovery.value: discovery for discovery in DiscoveryMode}
+_SECTIONS = tuple(each.value for each in DiscoveryMode if each not in {DiscoveryMode.STATIC, DiscoveryMode.FILE})
 _RECORDS = {record.value: record for record in RecordType}
 _SCHEMES = {"http": False, "https": True}
 _SERVICES = {"servers": "server", "clients": "client", "exporters": "exporter"} | {
@@ -42,7 +42,7 @@ _VERSION = re.compile(r"v?(\d+)\.(\d+)(?:\.\d+)?\Z")
 class Lookups:
     """The service discovery that adds to the listed targets."""
 
-    discovery: Discovery
+    discovery: DiscoveryMode
     lookup: Lookup | None
     checks: ConsulSettings | Literal[False] | None = None
     """The most specific `consul_checks` section; False if it is disabled, None if there is no such section."""
@@ -95,7 +95,7 @@ def _consul_checks(section: Section) -> ConsulSettings | Literal[False]:
 
 
 def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]) -> Lookups:
-    discovery = outer.discovery if outer else section.choice("discovery", _DISCOVERIES, Discovery.STATIC)
+    discovery = outer.discovery if outer else section.choice("discovery", _DISCOVERIES, DiscoveryMode.STATIC)
     for name in _SECTIONS:
         if name != discovery.value and section.has(name):
             raise section.error(
@@ -103,12 +103,12 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
                 f"applies only to `discovery: {name}`, but `discovery` is {discovery.value}; change `discovery` or"
                 " remove this section",
             )
-    if discovery in {Discovery.STATIC, Discovery.FILE}:
+    if discovery in {DiscoveryMode.STATIC, DiscoveryMode.FILE}:
         return Lookups(discovery=discovery, lookup=None)
     own = section.section(discovery.value)
     if own is None and outer is not None:
         return outer
-    if own is None and discovery is Discovery.DNS:
+    if own is None and discovery is DiscoveryMode.DNS:
         # Each region may have the `dns` section instead. A region without it must list its servers.
         return Lookups(discovery=discovery, lookup=None)
     lookup = _lookup(discovery, own if own is not None else section.empty(discovery.value), endpoints)
@@ -178,11 +178,11 @@ def _prometheus_version(top: Section) -> tuple[int, int]:
     return version
 
 
-def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) -> Lookup:
+def _lookup(discovery: DiscoveryMode, section: Section, endpoints: tuple[str, ...]) -> Lookup:
     lookup: Lookup
     try:
         match discovery:
-            case Discovery.HTTP:
+            case DiscoveryMode.HTTP:
                 given = section.optional_text("url")
                 url, *others = (given,) if given else endpoints or (DEFAULT_ENDPOINT,)
                 lookup = HttpLookup(
@@ -192,7 +192,7 @@ def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) 
                     access=_access(section, is_https=url.startswith("https:")),
                     refresh_seconds=section.seconds("refresh", 15.0),
                 )
-            case Discovery.DNS:
+            case DiscoveryMode.DNS:
                 lookup = DnsLookup(
                     names={role: section.texts(name, ()) for name, role in _SERVICES.items()},
                     record_type=section.choice("type", _RECORDS, RecordType.SRV),
@@ -204,7 +204,7 @@ def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) 
                         "servers",
                         "and `clients` are missing; give the DNS record names, such as _nomad._tcp.example.com",
                     )
-            case Discovery.CONSUL:
+            case DiscoveryMode.CONSUL:
                 lookup = ConsulLookup(
                     server=section.optional_text("server") or "127.0.0.1:8500",
                     services=_services(section, {"server": "nomad", "client": "nomad-client"}),

@@ -39,7 +39,7 @@ from telemetry.exporting.state.series import (
 from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.state.status import RegionStatus, unhealthy_clients
 from telemetry.exporting.state.verdict_series import VerdictSeries
-from telemetry.jobs.unwatched import Access, JobCoverage, evaluate_unwatched
+from telemetry.jobs.unwatched import JobCoverage, ReadAccess, evaluate_unwatched
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.jobs.workload import Workload
 from telemetry.metrics.registry import Sampled
@@ -414,7 +414,9 @@ class RegionState:
         )
         with self._lock:
             is_denied = {source.value: each for source, each in self._denied.items()}
-            access = Access(is_denied=is_denied, has_outage=self._server_evaluator.has_outage, shortage=self._shortage)
+            access = ReadAccess(
+                is_denied=is_denied, has_outage=self._server_evaluator.has_outage, shortage=self._shortage
+            )
         self.alert_store.evaluate(evaluate_unwatched(view, visibility, access, self.alert_store), wall)
 
     def status(self, now: float) -> RegionStatus:

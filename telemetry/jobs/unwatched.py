@@ -62,7 +62,7 @@ class JobCoverage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Access:
+class ReadAccess:
     """What the servers let this process read."""
 
     is_denied: Mapping[str, bool] = field(default_factory=dict)
@@ -73,7 +73,9 @@ class Access:
     """Why this process cannot open sockets."""
 
 
-def evaluate_unwatched(view: JobCoverage, visibility: Visibility, access: Access, alert_store: AlertStore) -> Results:
+def evaluate_unwatched(
+    view: JobCoverage, visibility: Visibility, access: ReadAccess, alert_store: AlertStore
+) -> Results:
     """Return what one evaluation says about the four warnings."""
     jobs, denied = (alert_store.open(each).get(()) for each in (alerts.JOBS_UNWATCHED, alerts.EXPORTER_DENIED))
     names = listed(visibility.watched)
@@ -96,7 +98,9 @@ def _shortage_brief(shortage: str) -> Brief:
     )
 
 
-def _jobs(view: JobCoverage, visibility: Visibility, access: Access, record: AlertRecord | None) -> Iterator[Result]:
+def _jobs(
+    view: JobCoverage, visibility: Visibility, access: ReadAccess, record: AlertRecord | None
+) -> Iterator[Result]:
     before = set(record.evidence.names if record else ())
     if access.shortage:
         brief = _shortage_brief(access.shortage)
@@ -123,7 +127,7 @@ def _jobs(view: JobCoverage, visibility: Visibility, access: Access, record: Ale
             yield Clear()
 
 
-def _sources(view: JobCoverage, access: Access, record: AlertRecord | None) -> Iterator[Result]:
+def _sources(view: JobCoverage, access: ReadAccess, record: AlertRecord | None) -> Iterator[Result]:
     denied = {name for name, is_denied in access.is_denied.items() if is_denied}
     unread = set(record.evidence.names if record else ()) - access.is_denied.keys()
     # OutriderJobsUnwatched reports a token that cannot read the jobs either.

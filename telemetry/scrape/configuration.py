@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from telemetry.apis.job_login import USER
-from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery, Region, Target
+from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, DiscoveryMode, Region, Target
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import LABEL_LIMIT
 from telemetry.scrape.lookup import LISTED, HttpLookup, escape_regex
@@ -121,8 +121,8 @@ def _scrape_times(description: ClusterDescription) -> dict[str, str]:
 
 
 def target_files(description: ClusterDescription) -> dict[str, list[dict[str, Any]]]:
-    """Return the content of each target file for `Discovery.FILE`, keyed by its path relative to prometheus.yml."""
-    if description.discovery is not Discovery.FILE:
+    """Return the content of each target file for `DiscoveryMode.FILE`, keyed by its path relative to prometheus.yml."""
+    if description.discovery is not DiscoveryMode.FILE:
         return {}
     return {job.listed_file: groups for job in jobs(description) if (groups := list(_static_configs(description, job)))}
 
@@ -176,7 +176,7 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         relabelling += [_KEEP_BOTH, *constants, _RESTORE_BOTH] if keeps_both else constants
         relabelling += lookup.relabelling(job.role.value)
         relabelling += _listed_first(region.targets(job.role))
-    elif description.discovery is Discovery.FILE:
+    elif description.discovery is DiscoveryMode.FILE:
         names = [job.listed_file] if listed else []
         names += [job.discovered_file] if job.role is not AgentRole.EXPORTER else []
         config["file_sd_configs"] = [{"files": [name], "refresh_interval": "5s"} for name in names]
@@ -285,4 +285,4 @@ def _is_scraped(description: ClusterDescription, region: Region, role: AgentRole
         return True
     if region.lookup is not None:
         return region.lookup.finds(role.value)
-    return description.discovery is Discovery.FILE and role is not AgentRole.EXPORTER
+    return description.discovery is DiscoveryMode.FILE and role is not AgentRole.EXPORTER

@@ -14,7 +14,7 @@ from telemetry.shared.address import is_host_port
 from telemetry.shared.commands import Place
 
 
-class Discovery(Enum):
+class DiscoveryMode(Enum):
     """How Prometheus learns the targets; the value is the word used in outrider.yaml."""
 
     STATIC = "static"
@@ -163,7 +163,7 @@ class ClusterDescription:
     evaluation_interval_seconds: float = 5.0
     scrape_timeout_seconds: float | None = None
     """None means the scrape interval, capped at 10 s."""
-    discovery: Discovery = Discovery.STATIC
+    discovery: DiscoveryMode = DiscoveryMode.STATIC
     lookup: Lookup | None = None
     """Service discovery for Prometheus and Alertmanager, if the lookup has services for them."""
     access: Access = field(default_factory=Access)

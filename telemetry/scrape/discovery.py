@@ -19,7 +19,15 @@ from telemetry.metrics.exposition import Family, encode, header, prefix, row
 from telemetry.nomad.bodies import Node, http_address, typed
 from telemetry.scrape.configuration import Job, target_group
 from telemetry.scrape.description import AgentRole, ClusterDescription, Region, Target
-from telemetry.scrape.members import ABSENT_ANSWERS, Known, beside_listed, clients_in, left_among, node_in, servers_in
+from telemetry.scrape.members import (
+    ABSENT_ANSWERS,
+    KnownTargets,
+    beside_listed,
+    clients_in,
+    left_among,
+    node_in,
+    servers_in,
+)
 from telemetry.shared.clock import Clock
 
 ROUND_SECONDS = 15.0
@@ -33,7 +41,7 @@ _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class RegionRole:
     """One role in one region of one cluster."""
 
     cluster: str
@@ -43,9 +51,9 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class PlaceState:
-    """The discovery state of one `Place`. *answered_at* is monotonic, and None before the first response."""
+    """The discovery state of one `RegionRole`. *answered_at* is monotonic, and None before the first response."""
 
-    known: Known = field(default_factory=Known)
+    known: KnownTargets = field(default_factory=KnownTargets)
     answered_at: float | None = None
     rounds_failed: int = 0
     problem: str = ""
@@ -65,7 +73,7 @@ class Discovery:
         connect: Connect | Mapping[str, Connect],
         clock: Clock,
         *,
-        earlier: Mapping[Place, Known] | None = None,
+        earlier: Mapping[RegionRole, KnownTargets] | None = None,
         absent_answers: int = ABSENT_ANSWERS,
         asks_found: bool = True,
         only: Region | None = None,
@@ -77,12 +85,12 @@ class Discovery:
         self._absent_answers = absent_answers
         self._asks_found = asks_found
         self._regions = {
-            Place(region.cluster or description.cluster, region.name, role): region
+            RegionRole(region.cluster or description.cluster, region.name, role): region
             for region in self._followed
             for role in FOLLOWED
         }
-        self._states = {place: PlaceState((earlier or {}).get(place, Known())) for place in self._regions}
-        self._addresses: dict[Place, dict[str, tuple[int, str]]] = {}
+        self._states = {place: PlaceState((earlier or {}).get(place, KnownTargets())) for place in self._regions}
+        self._addresses: dict[RegionRole, dict[str, tuple[int, str]]] = {}
         """Caches each node's modify index and HTTP address, by node ID."""
         self._counted_twice: frozenset[str] = frozenset()
 
@@ -91,23 +99,23 @@ class Discovery:
         states = dict(self._states)
         for region in self._followed:
             cluster = region.cluster or self._description.cluster
-            servers, clients = (Place(cluster, region.name, role) for role in FOLLOWED)
+            servers, clients = (RegionRole(cluster, region.name, role) for role in FOLLOWED)
             self._ask_region(region, servers, clients, states)
         self._states = states
         self._log_counted_twice()
         return all(not state.problem for state in states.values())
 
-    def is_known(self, place: Place) -> bool:
+    def is_known(self, place: RegionRole) -> bool:
         """Return whether the cluster ever answered, in this run or an earlier one."""
         state = self._states[place]
         return state.answered_at is not None or bool(state.known.targets)
 
     @property
-    def states(self) -> Mapping[Place, PlaceState]:
+    def states(self) -> Mapping[RegionRole, PlaceState]:
         """The state of each place."""
         return self._states
 
-    def places(self, **wanted: str) -> list[Place]:
+    def places(self, **wanted: str) -> list[RegionRole]:
         """Return the places that match the filter *wanted* (cluster, region, role)."""
         return [
             place
@@ -115,7 +123,7 @@ class Discovery:
             if all(wanted.get(name, text) == text for name, text in _texts(place).items())
         ]
 
-    def found(self, place: Place) -> list[dict[str, Any]]:
+    def found(self, place: RegionRole) -> list[dict[str, Any]]:
         """Return the targets that are not listed in outrider.yaml, as Prometheus reads them."""
         both = self._found_as_both(place) if self._description.has_servers_and_clients else frozenset()
         return [
@@ -124,7 +132,7 @@ class Discovery:
             if place.role is AgentRole.SERVER or target.address not in both
         ]
 
-    def groups(self, place: Place) -> list[dict[str, Any]]:
+    def groups(self, place: RegionRole) -> list[dict[str, Any]]:
         """Return every target: first those in outrider.yaml, then the discovered ones."""
         region = self._regions[place]
         listed = [
@@ -135,7 +143,9 @@ class Discovery:
 
     def found_of(self, job: Job) -> list[dict[str, Any]] | None:
         """Return the discovered targets of a scrape job, or None until all its regions have responded."""
-        places = [Place(region.cluster or self._description.cluster, region.name, job.role) for region in job.regions]
+        places = [
+            RegionRole(region.cluster or self._description.cluster, region.name, job.role) for region in job.regions
+        ]
         if not all(self.is_known(place) for place in places):
             return None
         return [group for place in places for group in self.found(place)]
@@ -143,7 +153,7 @@ class Discovery:
     def metrics(self, **wanted: str) -> bytes:
         """Return the series of the places that match *wanted*, in Prometheus' text format."""
         now = self._clock.monotonic()
-        rows: dict[Metric, Callable[[Place, PlaceState], float]] = {
+        rows: dict[Metric, Callable[[RegionRole, PlaceState], float]] = {
             catalogue.TARGETS: lambda place, _: len(self.groups(place)),
             catalogue.LIST_AGE_SECONDS: lambda _, state: (
                 math.inf if state.answered_at is None else now - state.answered_at
@@ -163,10 +173,10 @@ class Discovery:
             for metric, value in rows.items()
         )
 
-    def _beside_listed(self, place: Place) -> list[Target]:
+    def _beside_listed(self, place: RegionRole) -> list[Target]:
         return beside_listed(self._states[place].known.targets.values(), self._regions[place], place.role)
 
-    def _found_as_both(self, place: Place) -> frozenset[str]:
+    def _found_as_both(self, place: RegionRole) -> frozenset[str]:
         """Return the addresses that were found as servers and as clients of the region of *place*."""
         servers, clients = (self._beside_listed(replace(place, role=role)) for role in FOLLOWED)
         return frozenset(server.address for server in servers) & {client.address for client in clients}
@@ -186,7 +196,9 @@ class Discovery:
             )
         self._counted_twice = twice
 
-    def _ask_region(self, region: Region, servers: Place, clients: Place, states: dict[Place, PlaceState]) -> None:
+    def _ask_region(
+        self, region: Region, servers: RegionRole, clients: RegionRole, states: dict[RegionRole, PlaceState]
+    ) -> None:
         """Update *states* from the first server that responds. Retry any failed read on the next server."""
         missing = {servers: self._servers, clients: self._clients}
         problems = dict.fromkeys(missing, "no server is known; list one in outrider.yaml")
@@ -219,17 +231,17 @@ class Discovery:
         known = state.known.after(found, left=left, knows_leader=knows_leader, absent_answers=self._absent_answers)
         return replace(state, known=known, answered_at=self._clock.monotonic(), problem="")
 
-    def _servers_to_ask(self, region: Region, known: Known) -> Iterator[str]:
+    def _servers_to_ask(self, region: Region, known: KnownTargets) -> Iterator[str]:
         yield from (target.address for target in region.servers)
         if not self._asks_found:
             return
         for target in beside_listed(known.targets.values(), region, AgentRole.SERVER):
             yield target.address
 
-    def _servers(self, api: NomadApi, place: Place, **_: bool) -> tuple[list[Target], frozenset[str]]:
+    def _servers(self, api: NomadApi, place: RegionRole, **_: bool) -> tuple[list[Target], frozenset[str]]:
         return servers_in(api.get("/v1/agent/members").value["Members"], self._regions[place])
 
-    def _clients(self, api: NomadApi, place: Place, *, knows_leader: bool) -> tuple[list[Target], frozenset[str]]:
+    def _clients(self, api: NomadApi, place: RegionRole, *, knows_leader: bool) -> tuple[list[Target], frozenset[str]]:
         """A server that has restarted replays its log, and meanwhile lists clients that are long gone.
 
         So only the leader's list changes the targets. Without a leader, a stale list is better than none.
@@ -244,7 +256,7 @@ class Discovery:
         return clients_in(nodes), left_among(nodes)
 
 
-def _address_of(api: NomadApi, place: Place, stub: Node, before: Mapping[str, tuple[int, str]]) -> tuple[int, str]:
+def _address_of(api: NomadApi, place: RegionRole, stub: Node, before: Mapping[str, tuple[int, str]]) -> tuple[int, str]:
     """Return a node's index and HTTP address. The list has no port, so read the node whenever it has changed."""
     node_id, index = stub.ID, stub.ModifyIndex
     known = before.get(node_id)
@@ -265,11 +277,11 @@ def _knows_leader(api: NomadApi, region: str) -> bool:
         return False
 
 
-def _texts(place: Place) -> dict[str, str]:
+def _texts(place: RegionRole) -> dict[str, str]:
     return {"cluster": place.cluster, "region": place.region, "role": place.role.value}
 
 
-def _log_change(place: Place, before: str, now: str) -> None:
+def _log_change(place: RegionRole, before: str, now: str) -> None:
     """Log when discovery for *place* starts failing or recovers."""
     where = " ".join(f"{name}={text}" for name, text in _texts(place).items())
     if now and not before:

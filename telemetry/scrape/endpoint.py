@@ -19,8 +19,8 @@ from urllib.parse import parse_qsl
 
 from telemetry.scrape.configuration import jobs
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Target
-from telemetry.scrape.discovery import FOLLOWED, Discovery, Place
-from telemetry.scrape.members import Known
+from telemetry.scrape.discovery import FOLLOWED, Discovery, RegionRole
+from telemetry.scrape.members import KnownTargets
 from telemetry.shared.http_server import PLAIN, HttpServer, Request, Response
 from telemetry.shared.whole_files import File, Way, write_files
 
@@ -73,12 +73,12 @@ def _wanted(query: Mapping[str, str]) -> dict[str, str]:
     return {name: query[name] for name in _QUERY if name in query}
 
 
-def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Known]:
+def read_found(description: ClusterDescription, folder: Path) -> dict[RegionRole, KnownTargets]:
     """Return the targets that an earlier run wrote below *folder*. Missing and damaged files count as empty.
 
     A damaged file is rewritten after the first response. Until then, Prometheus keeps its previous targets.
     """
-    found: dict[Place, list[Target]] = {}
+    found: dict[RegionRole, list[Target]] = {}
     for job in jobs(description):
         if job.role not in FOLLOWED:
             continue
@@ -89,8 +89,8 @@ def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Kno
                     name=labels["instance"], address=group["targets"][0], datacenter=labels.get("datacenter", "")
                 )
                 for role in FOLLOWED if labels["role"] == SERVER_AND_CLIENT else (AgentRole(labels["role"]),):
-                    found.setdefault(Place(labels["cluster"], labels["region"], role), []).append(target)
-    return {place: Known.of(targets) for place, targets in found.items()}
+                    found.setdefault(RegionRole(labels["cluster"], labels["region"], role), []).append(target)
+    return {place: KnownTargets.of(targets) for place, targets in found.items()}
 
 
 def write_found(description: ClusterDescription, discovery: Discovery, folder: Path) -> list[Path]:

@@ -35,7 +35,7 @@ _IS_BACK = "ready"
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class DiscoveredNode:
     """A client from /v1/nodes. *address* is the host:port of its HTTP API."""
 
     id: str
@@ -71,21 +71,21 @@ def servers_in(
     return [target for _, target in by_address.values()], frozenset(left)
 
 
-def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> Node:
+def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> DiscoveredNode:
     """Convert one entry of /v1/nodes. *address* is its HTTP address, because the list has no port."""
     node = bodies.typed(stub, bodies.Node)
     is_draining = node.LastDrain is not None and node.LastDrain.Status == "draining"
     has_left = not is_draining and (node.Status, node.SchedulingEligibility) == ("down", "ineligible")
     address = address or join_host_port(node.Address, DEFAULT_PORT)
-    return Node(node.ID, node.Name, address, node.Datacenter, node.Status, node.CreateIndex, has_left)
+    return DiscoveredNode(node.ID, node.Name, address, node.Datacenter, node.Status, node.CreateIndex, has_left)
 
 
-def left_among(nodes: Iterable[Node]) -> frozenset[str]:
+def left_among(nodes: Iterable[DiscoveredNode]) -> frozenset[str]:
     """Return the names of the clients that were taken out of service."""
     return frozenset(node.name for node in nodes if node.has_left)
 
 
-def clients_in(nodes: Iterable[Node]) -> list[Target]:
+def clients_in(nodes: Iterable[DiscoveredNode]) -> list[Target]:
     """Return a target for each client, with unique names and addresses.
 
     Series with identical labels would collide. If clients share a name, ready clients replace the others. If several
@@ -94,7 +94,7 @@ def clients_in(nodes: Iterable[Node]) -> list[Target]:
     # A client without an address cannot be scraped. Skip it and keep the others.
     there = (node for node in nodes if not node.has_left and not node.address.startswith(":"))
     by_address = {node.address: node for node in sorted(there, key=_liveness_rank)}
-    by_name: dict[str, list[Node]] = {}
+    by_name: dict[str, list[DiscoveredNode]] = {}
     for node in sorted(by_address.values(), key=_liveness_rank):
         by_name.setdefault(node.name, []).append(node)
     targets = []
@@ -113,7 +113,7 @@ def usual_port(region: Region) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class KnownTargets:
     """The targets of one role in one region, each with its count of consecutive absences."""
 
     targets: Mapping[str, Target] = field(default_factory=dict)
@@ -121,7 +121,7 @@ class Known:
     absences: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, targets: Iterable[Target]) -> "Known":
+    def of(cls, targets: Iterable[Target]) -> "KnownTargets":
         """Return the state for *targets* from an earlier run."""
         return cls({target.name: target for target in targets})
 
@@ -132,7 +132,7 @@ class Known:
         left: frozenset[str] = frozenset(),
         knows_leader: bool,
         absent_answers: int = ABSENT_ANSWERS,
-    ) -> "Known":
+    ) -> "KnownTargets":
         """Return the state after a response that listed *found*. Targets in *left* are removed immediately."""
         now = {target.name: target for target in found}
         addresses = {target.address for target in now.values()}
@@ -144,7 +144,7 @@ class Known:
             if missed < absent_answers:
                 now[name] = target
                 absences[name] = missed
-        return Known(dict(sorted(now.items())), absences)
+        return KnownTargets(dict(sorted(now.items())), absences)
 
 
 def beside_listed(targets: Iterable[Target], region: Region, role: AgentRole) -> list[Target]:
@@ -155,6 +155,6 @@ def beside_listed(targets: Iterable[Target], region: Region, role: AgentRole) ->
     return sorted(left_over, key=lambda target: target.name)
 
 
-def _liveness_rank(node: Node) -> tuple[bool, int, str]:
+def _liveness_rank(node: DiscoveredNode) -> tuple[bool, int, str]:
     """Return a sort key that puts the node most likely to be current last."""
     return node.status == _IS_BACK, node.create_index, node.id

@@ -12,7 +12,7 @@ from telemetry.alerting.alerts import BY_NAME, JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.stored import unpacked
-from telemetry.jobs.unwatched import Access, JobCoverage, evaluate_unwatched
+from telemetry.jobs.unwatched import JobCoverage, ReadAccess, evaluate_unwatched
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.relay.series import labels_of
 from telemetry.shared.commands import Place
@@ -129,6 +129,8 @@ def test_a_rule_directs_its_commands_at_the_region_of_the_alert(tmp_path):
 @pytest.mark.parametrize("reason", StaleReason)
 def test_every_reason_for_blindness_has_a_remedy(reason):
     """A reason that the exporter gains needs a sentence in the warning."""
-    [finding] = evaluate_unwatched(JobCoverage(reasons=[reason]), Visibility(), Access(), AlertStore())[JOBS_UNWATCHED]
+    [finding] = evaluate_unwatched(JobCoverage(reasons=[reason]), Visibility(), ReadAccess(), AlertStore())[
+        JOBS_UNWATCHED
+    ]
 
     assert finding.text.endswith(f". Reason: {reason.value}.")

@@ -7,7 +7,7 @@ from alert_rules.choices.settings import Severity
 from compose.install.builder.generate import artefacts
 from compose.settings.file import load_settings, parse_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 
 MINIMAL = """\
 cluster: demo
@@ -68,7 +68,7 @@ regions:
     settings = parse_settings(text)
 
     assert [("eu", 1), ("us", 3)] == [(region.name, region.expected_servers) for region in settings.rules.regions]
-    assert Discovery.FILE is settings.description.discovery
+    assert DiscoveryMode.FILE is settings.description.discovery
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """Faults that the stories must find. Each function plants one with pytest's `monkeypatch`."""
 
-from compose.serve.alertmanager.sender import Sender
+from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.notify import attempt, notifier, schedule
 from compose.serve.notify.backlog import Backlog
 from compose.serve.notify.silences import LocalSilence
@@ -41,13 +41,13 @@ def ended_alerts_are_dropped(monkeypatch):
 
 
 def alerts_follow_the_clock_of_the_host(monkeypatch):
-    writer = Sender._writer
+    writer = AlertmanagerSender._writer
 
     def without_date(sender):
         sender.api.served_at = None
         return writer(sender)
 
-    monkeypatch.setattr(Sender, "_writer", without_date)
+    monkeypatch.setattr(AlertmanagerSender, "_writer", without_date)
 
 
 def restore_counts_as_a_purge(monkeypatch):

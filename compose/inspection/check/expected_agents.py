@@ -8,7 +8,7 @@ from compose.inspection.check.facts import Configured, Expected, PrometheusFacts
 from compose.inspection.check.targets import agents_among, roles_of
 from compose.settings.topology import read_text
 from telemetry.catalogue.metric import Role
-from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery
+from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, DiscoveryMode
 
 _ROLES = {AgentRole.SERVER: Role.SERVER, AgentRole.CLIENT: Role.CLIENT}
 """Exporters are not agents, so they are not queried."""
@@ -24,7 +24,7 @@ def agents_of(
     *dialect* describes the targets' labels; None means our own labels.
     """
     listed = tuple(_listed(description, file))
-    if description.discovery is Discovery.STATIC:
+    if description.discovery is DiscoveryMode.STATIC:
         return listed
     # Deduplicate by address: both Prometheus replicas discover each agent. A listed agent keeps its listed name.
     found = {each.address: each for each in _found(description, watchers, dialect or Dialect())} | {

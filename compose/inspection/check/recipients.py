@@ -9,17 +9,17 @@ from compose.inspection.check.facts import Facts
 
 
 @dataclass(frozen=True, slots=True)
-class Notified:
+class RecipientReport:
     """The *lines* to print, and the same facts as a *body* for JSON. Both are empty without settings."""
 
     lines: list[str]
     body: list[dict[str, Any]]
 
 
-def notified(facts: Facts) -> Notified:
+def notified(facts: Facts) -> RecipientReport:
     """Return who is notified. In the body, `regions` is null for an Alertmanager that cannot be read."""
     if facts.settings is None:
-        return Notified([], [])
+        return RecipientReport([], [])
     body = []
     urls_by_rows: dict[tuple[str, ...], list[str]] = {}
     for alertmanager in facts.alertmanagers:
@@ -38,7 +38,7 @@ def notified(facts: Facts) -> Notified:
     for rows, urls in urls_by_rows.items():
         lines.append(f"Notifications by Alertmanager at {', '.join(urls)}:")
         lines += [f"  {row}" for row in rows]
-    return Notified(lines, body)
+    return RecipientReport(lines, body)
 
 
 def _region_body(recipients: Recipients) -> dict[str, Any]:

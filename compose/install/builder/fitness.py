@@ -8,7 +8,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.rule_set import reliable_seconds, rule_set
 from compose.settings.file import Settings
 from compose.settings.serve import DEFAULT_ADDRESS
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.scrape.duration import format_duration
 
 _ADD_SERVE = f'add `serve: {{address: "{DEFAULT_ADDRESS}"}}` and run `outrider serve`'
@@ -42,7 +42,7 @@ def discovery_warnings(settings: Settings) -> Iterator[str]:
     """Yield a sentence for each region in which `discovery: dns` has no effect."""
     description = settings.description
     for region in description.regions:
-        if description.discovery is Discovery.DNS and region.lookup is None:
+        if description.discovery is DiscoveryMode.DNS and region.lookup is None:
             yield (
                 f"`discovery` is dns, but region {region.name} has no `dns` section, so only its listed agents are"
                 " scraped. Add that section with the DNS names"

@@ -31,7 +31,7 @@ from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, 
 from compose.settings.yaml_reader import SettingsError, read_nodes
 from telemetry.apis.job_login import USER, password_in
 from telemetry.scrape.configuration import fragment_scrape_configs, target_files
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.scrape.duration import format_duration, parse_duration
 
 HEAD = (
@@ -262,7 +262,7 @@ def _notes(
             f" targets of your job {', '.join(others)}. If your job already scrapes this cluster, run `outrider"
             " configure --prometheus URL` to make the rules use your job"
         )
-    if settings.description.discovery is Discovery.FILE and not agents:
+    if settings.description.discovery is DiscoveryMode.FILE and not agents:
         yield (
             f"run `outrider discovery write -o {file.parent / folder_of(prefixes[0])}` to discover the Nomad agents"
             " that outrider.yaml does not list"

@@ -12,7 +12,7 @@ import yaml
 from alert_rules.queries.dialect import CLIENT_ROLE, CLUSTER, INSTANCE, SERVER_ROLE, holds, matchers_of
 from compose.settings.file import Settings
 from compose.settings.yaml_lists import as_written, items_at, node_at, text_at
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 
 _NOMADS_PATH = "/v1/metrics"
 
@@ -68,7 +68,7 @@ def selected(jobs: Sequence[TheirJob], role: str, settings: Settings) -> list[Th
         matchers.append((dialect.label(CLUSTER), "=~", "|".join(map(re.escape, settings.rules.clusters))))
     is_agent = role in {SERVER_ROLE, CLIENT_ROLE}
     # If `discovery` is not static, the operator wants our jobs to find the agents.
-    takes_unknown = is_agent and settings.description.discovery is Discovery.STATIC
+    takes_unknown = is_agent and settings.description.discovery is DiscoveryMode.STATIC
 
     def is_met(job: TheirJob, label: str, operator: str, pattern: str) -> bool:
         values = job.values(label)

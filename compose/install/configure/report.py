@@ -10,7 +10,7 @@ from compose.install.configure.found import Found
 from compose.install.configure.renewal import Renewal, without_fingerprints
 from compose.install.configure.text import LONGEST_INTERVAL_SECONDS, TOKEN_FILE
 from compose.settings.file import Settings
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.scrape.duration import format_duration
 
 OLDEST_NOMAD = (1, 3)
@@ -88,7 +88,7 @@ def addition_notes(found: Found, before: Settings, after: Settings) -> Iterator[
             f" {name} has ACLs, its token must be in {token_file or 'the `token_file` of its entry'}"
         )
     is_scraped = found.prometheus is not None and found.prometheus.scraping is not None
-    if after.description.discovery is Discovery.STATIC and not is_scraped:
+    if after.description.discovery is DiscoveryMode.STATIC and not is_scraped:
         yield f"note: `discovery` is static, so list the clients of cluster {found.name}, or set `discovery: http`"
 
 

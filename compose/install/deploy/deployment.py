@@ -24,7 +24,7 @@ from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, 
 from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node
-from telemetry.scrape.description import Discovery
+from telemetry.scrape.description import DiscoveryMode
 from telemetry.shared.whole_files import File, Way, write_files
 
 _TRIALS_MAX = 10
@@ -108,7 +108,7 @@ def discovered_client(settings: Settings) -> str:
     """Return the name of the job's client if `serve` must discover it for Prometheus; otherwise ""."""
     regions = settings.description.regions
     is_listed = any(region.clients for region in regions)
-    return settings.deploy.client if settings.description.discovery is Discovery.HTTP and not is_listed else ""
+    return settings.deploy.client if settings.description.discovery is DiscoveryMode.HTTP and not is_listed else ""
 
 
 def _places(

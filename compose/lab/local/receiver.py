@@ -20,7 +20,7 @@ import msgspec
 
 from alert_rules.choices.settings import WATCHDOG
 from alert_rules.runbooks import runbook_pages
-from compose.serve.running.process import Process, listening
+from compose.serve.running.process import ServiceProcess, listening
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.http_server import HttpServer, Request, Response
 
@@ -314,7 +314,7 @@ def receiver_command(listen: str, record: Path | None) -> None:
         receiver = Receiver(sys.stdout, SystemClock(), record)
     except OSError as error:
         raise click.ClickException(f"cannot write to {record}: {error.strerror}") from error
-    server, process = listening(listen, lambda address: ReceiverServer(address, receiver)), Process()
+    server, process = listening(listen, lambda address: ReceiverServer(address, receiver)), ServiceProcess()
     click.echo(f"waiting for notifications on http://{listen}/")
     process.serve(server)
     receiver.close()

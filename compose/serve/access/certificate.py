@@ -9,7 +9,7 @@ from compose.settings.topology import handed_over
 log = logging.getLogger("outrider.serve")
 
 
-class Certificate:
+class ServerCertificate:
     """Keeps the last good certificate if reading fails, so that alerting continues. `problem` has the reason."""
 
     def __init__(self) -> None:

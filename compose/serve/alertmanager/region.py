@@ -9,7 +9,7 @@ from functools import partial
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.access.logins import in_this_process
 from compose.serve.alertmanager.overruling import overruled
-from compose.serve.alertmanager.sender import RETRY_SECONDS, Sender
+from compose.serve.alertmanager.sender import RETRY_SECONDS, AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox.entries import Fingerprint, decoded, encoded
 from compose.serve.outbox.feed import OutboxFeed
@@ -51,7 +51,7 @@ class RegionDelivery:
         self._feed = OutboxFeed(
             outbox=outbox, region_state=exporter.region_state, clock=exporter.clock, host_clock=clock
         )
-        self._senders: dict[str, Sender] = {}
+        self._senders: dict[str, AlertmanagerSender] = {}
         self._saved = encoded(outbox.entries.values())
         self._is_unsaved = False
         self._is_stopped = False
@@ -69,7 +69,7 @@ class RegionDelivery:
         earlier = self._senders
         senders = {}
         for url, api in apis.items():
-            senders[url] = earlier.get(url) or Sender(feed, url, api, self._statuses)
+            senders[url] = earlier.get(url) or AlertmanagerSender(feed, url, api, self._statuses)
             senders[url].api = api
         self._senders = senders
         for url in senders.keys() - earlier.keys():
@@ -150,10 +150,10 @@ class RegionDelivery:
             messages.rules.pop(alert.name, None)
         return messages
 
-    def _has(self, sender: Sender) -> bool:
+    def _has(self, sender: AlertmanagerSender) -> bool:
         return sender in self._senders.values()
 
-    def _step(self, sender: Sender) -> float:
+    def _step(self, sender: AlertmanagerSender) -> float:
         outbox = self._feed.outbox
         if not self._settings.rules.is_direct and not outbox.entries:
             sender.rest()

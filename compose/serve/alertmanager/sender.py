@@ -32,14 +32,14 @@ EVALUATED_SECONDS = 10.0
 """A process that has not evaluated the cluster for this long counts as hung, and lets its inhibitors expire."""
 
 
-class Refusal(NamedTuple):
+class RefusedAlert(NamedTuple):
     """An alert that Alertmanager, or a proxy before it, does not accept in any form."""
 
     post: Post
     error: AlertmanagerRefused
 
 
-class Sender:
+class AlertmanagerSender:
     """Keeps the Alertmanager behind *api* up to date."""
 
     def __init__(self, feed: OutboxFeed, url: str, api: Alertmanagers, statuses: Statuses) -> None:
@@ -159,14 +159,14 @@ class Sender:
             self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=False) for inhibitor in ended])
         self._inhibitors.forget(ended)
 
-    def _post_batches(self, posts: list[Post], writer: AlertWriter) -> list[Refusal]:
+    def _post_batches(self, posts: list[Post], writer: AlertWriter) -> list[RefusedAlert]:
         """Return the refused *posts*. They do not hold back the others."""
         refused = []
         for first in range(0, len(posts), BATCH):
             refused += self._post_batch(posts[first : first + BATCH], writer)
         return refused
 
-    def _post_batch(self, batch: list[Post], writer: AlertWriter) -> list[Refusal]:
+    def _post_batch(self, batch: list[Post], writer: AlertWriter) -> list[RefusedAlert]:
         """Halve a refused *batch* until the refused alerts are alone."""
         try:
             self.api.post_alerts([writer.alert(post.entry, post.role) for post in batch])
@@ -178,7 +178,7 @@ class Sender:
             try:
                 self._post_any_form(batch[0], writer)
             except AlertmanagerRefused as error:
-                return [Refusal(batch[0], error)]
+                return [RefusedAlert(batch[0], error)]
         with self._feed.lock:
             self._mirror.accepted(self._feed.outbox, batch, self._feed.clock.wall())
         return []

@@ -45,7 +45,7 @@ def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
 
 
 @dataclass(frozen=True, slots=True)
-class Incident:
+class RecordedIncident:
     """The records that were notified together, the oldest first."""
 
     records: list[AlertRecord]
@@ -112,14 +112,14 @@ class IncidentHistory:
             write_files([File(self._file, content, Way.REPLACE, mode=0o600)])
             self._written = self._stored
 
-    def incidents(self, records: Iterable[AlertRecord]) -> list[Incident]:
+    def incidents(self, records: Iterable[AlertRecord]) -> list[RecordedIncident]:
         """Return the past incidents and those of the present *records*, the newest first."""
-        found: list[Incident] = []
-        latest: dict[object, Incident] = {}
+        found: list[RecordedIncident] = []
+        latest: dict[object, RecordedIncident] = {}
         for each in self._with(records):
             key = each.shared_incident.incident if each.shared_incident else (each.alert, each.job or each.subject)
             if key not in latest or (not each.shared_incident and 0 < latest[key].ended_at < each.opened_at):
-                latest[key] = Incident([])
+                latest[key] = RecordedIncident([])
                 found.append(latest[key])
             latest[key].records.append(each)
         return found[::-1]

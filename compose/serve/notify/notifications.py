@@ -23,7 +23,7 @@ class NotificationState(Enum):
         return self in {NotificationState.CRITICAL, NotificationState.WARNING}
 
 
-class ListedAlert(msgspec.Struct, frozen=True, kw_only=True):
+class NotifiedAlert(msgspec.Struct, frozen=True, kw_only=True):
     """One alert of a notification, for a program that reads JSON."""
 
     status: str
@@ -44,7 +44,7 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     is_loud: bool = False
     is_outdated: bool = False
     """Whether the problem ended before the message could be sent."""
-    alerts: tuple[ListedAlert, ...] = ()
+    alerts: tuple[NotifiedAlert, ...] = ()
     word: str = ""
     """Takes the place of the state in the title of an end without a recovery."""
     alert: str = ""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from compose.serve.notify.notifications import ListedAlert, Notification, NotificationState
+from compose.serve.notify.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.outbox.entries import OutboxEntry
 from compose.serve.outbox.incident_message import shortened
 from compose.serve.outbox.leads import incident_lead
@@ -159,8 +159,8 @@ def _affected(message: Message) -> str:
     return f"Affected: {', '.join(message.affected)}" if message.affected else ""
 
 
-def _listed(entry: OutboxEntry, status: str) -> ListedAlert:
-    return ListedAlert(status=status, labels=entry.labels, cause=entry.record.stated_cause)
+def _listed(entry: OutboxEntry, status: str) -> NotifiedAlert:
+    return NotifiedAlert(status=status, labels=entry.labels, cause=entry.record.stated_cause)
 
 
 def _one_line(text: str) -> str:

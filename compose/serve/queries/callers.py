@@ -17,7 +17,7 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 
-class Refused(Exception):
+class CallerRefused(Exception):
     """A request gets no answer; the message says why."""
 
     def __init__(self, status: HTTPStatus, text: str) -> None:
@@ -44,24 +44,24 @@ def is_dark(watched: WatchedRegion) -> bool:
 
 
 def asked_regions(service: WatchedRegions, query: Mapping[str, str]) -> list[Key]:
-    """Return the regions that *query* asks about. Raises Refused if there is none."""
+    """Return the regions that *query* asks about. Raises CallerRefused if there is none."""
     found = [key for key in chosen_by(query, service.plan.regions) if key in service.regions]
     if not found:
         raise unclear_region(service)
     return found
 
 
-def unclear_region(service: WatchedRegions) -> Refused:
+def unclear_region(service: WatchedRegions) -> CallerRefused:
     """Return the error for a request that must choose another region, or only one."""
     names = ", ".join("/".join(key) for key in service.plan.regions)
     text = f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region"
-    return Refused(HTTPStatus.BAD_REQUEST, text)
+    return CallerRefused(HTTPStatus.BAD_REQUEST, text)
 
 
 def cluster_of_caller(service: WatchedRegions, query: Mapping[str, str]) -> str:
     """Return the only cluster that may receive the token in the header; empty if it is unknown.
 
-    The name of a region proves nothing, because clusters share such names. Raises Refused if the caller's fingerprint
+    The name of a region proves nothing, because clusters share such names. Raises CallerRefused if the caller's fingerprint
     belongs to none of the clusters that *query* asks about.
     """
     asked = asked_regions(service, query)
@@ -72,7 +72,7 @@ def cluster_of_caller(service: WatchedRegions, query: Mapping[str, str]) -> str:
     possible = clusters & proven if proven else clusters - different
     if not possible:
         actual = f"cluster {' or '.join(sorted(proven))}" if proven else "another cluster"
-        raise Refused(
+        raise CallerRefused(
             HTTPStatus.CONFLICT,
             f"your Nomad is in {actual}, not in {' or '.join(sorted(clusters))} of this `outrider serve`, so your token"
             " was not passed on; check NOMAD_ADDR, --cluster and --history",

@@ -12,7 +12,7 @@ import msgspec
 from compose.inspection.why.history import HistorySource, noted
 from compose.locating.local_serve import SOCKET_PARAMETER
 from compose.serve.access.last_verified import NO_ACLS, own_token
-from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, introduction, unclear_region
+from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, introduction, unclear_region
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import CANNOT_RESTART
@@ -46,7 +46,7 @@ class HistoryEndpoint:
         try:
             found = introduction(service, query) if SOCKET_PARAMETER in query else _history(service, query, token)
             return HTTPStatus.OK, msgspec.json.encode(found), "application/json"
-        except Refused as error:
+        except CallerRefused as error:
             return error.status, f"{error}\n".encode(), PLAIN
         except StoreError:
             text = b"the history file cannot be read; the log of `outrider serve` has the reason\n"
@@ -73,16 +73,18 @@ class KeptHistory(HistorySource):
             return _history(self.service, query, nomad.token)
         except StoreError:
             return noted("The job history was not read. The log of `outrider serve` has the reason.")
-        except (Refused, ApiFailure) as error:
+        except (CallerRefused, ApiFailure) as error:
             return noted(f"The job history was not read: {error}")
 
 
 def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
-        raise Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
+        raise CallerRefused(
+            HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml"
+        )
     if not namespace or not job or not can_be_sent(token):
-        raise Refused(
+        raise CallerRefused(
             HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
         )
     key = region_of_caller(service, query, token)
@@ -94,7 +96,7 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     path = f"/v1/job/{quote(job, safe='')}/allocations"
     theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(own_token).is_known:
-        raise Refused(
+        raise CallerRefused(
             HTTPStatus.FORBIDDEN,
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
             " tokens. Use an ACL token, or set serve.history.anonymous in outrider.yaml",

@@ -7,7 +7,7 @@ from pathlib import Path
 from compose.serve.running.plan import ServePlan
 from compose.serve.running.service import WatchedRegions
 from telemetry.scrape.description import AgentRole, Region, Target
-from telemetry.scrape.discovery import Place
+from telemetry.scrape.discovery import RegionRole
 from telemetry.scrape.members import beside_listed
 
 
@@ -46,7 +46,7 @@ def with_successors(plan: ServePlan, service: WatchedRegions) -> ServePlan:
         # Never send a token in clear text to a server that is known only from gossip.
         is_safe = each.exporter.scheme == "https" or not each.exporter.api.token
         if discovery and is_safe and key not in service.renamed_by(plan):
-            members = discovery.states[Place(*key, AgentRole.SERVER)].known.targets
+            members = discovery.states[RegionRole(*key, AgentRole.SERVER)].known.targets
             regions[key] = replace(each, exporter=replace(each.exporter, servers=successors(each.region, members)))
     return replace(plan, regions=regions)
 

@@ -89,7 +89,7 @@ def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--
         ) from None
 
 
-class Process:
+class ServiceProcess:
     """Handles SIGINT and SIGTERM, and SIGHUP if *reload* is given. *reload* returns a summary for the log.
 
     It also reloads whenever *is_due* returns true.

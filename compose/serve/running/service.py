@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from compose.serve.access.certificate import Certificate
+from compose.serve.access.certificate import ServerCertificate
 from compose.serve.access.last_verified import LastVerified
 from compose.serve.access.local_key import LocalKey
 from compose.serve.alertmanager.region import RegionDelivery
@@ -31,9 +31,9 @@ from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import HistoryStore
 from telemetry.scrape.description import ClusterDescription
-from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, Place
+from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, RegionRole
 from telemetry.scrape.lookup import HttpLookup
-from telemetry.scrape.members import Known
+from telemetry.scrape.members import KnownTargets
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import NotWritten
 
@@ -55,7 +55,7 @@ class Following:
         threading.Thread(target=self._run, name="discovery", daemon=True).start()
 
     @property
-    def known(self) -> dict[Place, Known]:
+    def known(self) -> dict[RegionRole, KnownTargets]:
         """The agents that the discovery has found."""
         return {place: state.known for place, state in self.discovery.states.items()}
 
@@ -238,7 +238,7 @@ class WatchedRegions:
         self._statuses = Statuses()
         self._token_errors: dict[Path, str] = {}
         self._logged_gaps: set[str] = set()
-        self.certificate = Certificate()
+        self.certificate = ServerCertificate()
         self.local_key = LocalKey(folder) if plan.standalone else None
         self.follow(plan)
         self.heartbeat: Heartbeat | None = None

@@ -14,8 +14,8 @@ import msgspec
 from compose.serve.storage.damaged_state import read_state
 from telemetry.exporting.state.saved_state import BYTES_MAX, SavedState, decoded
 from telemetry.scrape.description import AgentRole, Target
-from telemetry.scrape.discovery import Place
-from telemetry.scrape.members import Known
+from telemetry.scrape.discovery import RegionRole
+from telemetry.scrape.members import KnownTargets
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
 
@@ -105,13 +105,15 @@ class RegionFiles:
         """Return the stored alerts and jobs."""
         return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or SavedState()
 
-    def agents(self) -> dict[Place, Known]:
+    def agents(self) -> dict[RegionRole, KnownTargets]:
         """Return the agents that were found before the restart."""
         decoder = msgspec.json.Decoder(compiled(dict[AgentRole, list[Target]]))
         saved = read_state(self._file("agents"), decoder.decode, "the saved list of agents", BYTES_MAX) or {}
-        return {Place(self.cluster, self.region, role): Known.of(targets) for role, targets in saved.items()}
+        return {
+            RegionRole(self.cluster, self.region, role): KnownTargets.of(targets) for role, targets in saved.items()
+        }
 
-    def save_agents(self, known: Mapping[Place, Known]) -> None:
+    def save_agents(self, known: Mapping[RegionRole, KnownTargets]) -> None:
         """Write the agents if they have changed. Raises NotWritten."""
         content = msgspec.json.encode({place.role: list(each.targets.values()) for place, each in known.items()})
         write_files([File(self._file("agents"), content, Way.REPLACE, mode=0o600)])

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from http import HTTPStatus
 
 from compose.serve.notify.answers import Answers, NotAnswered
-from compose.serve.queries.callers import Refused
+from compose.serve.queries.callers import CallerRefused
 from compose.serve.web.silencing import Silencing
 
 BY_LINK = "a reader of the message"
@@ -13,7 +13,7 @@ HOURS = (1, 4, 24)
 
 
 def answer_incident(answers: Answers, key: str, action: str, person: str) -> None:
-    """Do one of the two things that a signed link allows. Raises Refused."""
+    """Do one of the two things that a signed link allows. Raises CallerRefused."""
     try:
         match action:
             case "acknowledge":
@@ -21,19 +21,21 @@ def answer_incident(answers: Answers, key: str, action: str, person: str) -> Non
             case "quiet":
                 answers.quiet(key, person)
             case _:
-                raise Refused(HTTPStatus.FORBIDDEN, "This link can only acknowledge its incident, or keep it quiet.")
+                raise CallerRefused(
+                    HTTPStatus.FORBIDDEN, "This link can only acknowledge its incident, or keep it quiet."
+                )
     except NotAnswered as error:
-        raise Refused(HTTPStatus.CONFLICT, _sentence(error)) from None
+        raise CallerRefused(HTTPStatus.CONFLICT, _sentence(error)) from None
 
 
 def submit(silencing: Silencing, form: Mapping[str, str]) -> None:
-    """Do what a visitor has asked for with their own rights. Raises Refused."""
+    """Do what a visitor has asked for with their own rights. Raises CallerRefused."""
     try:
         _submit(silencing, form)
     except NotAnswered as error:
-        raise Refused(HTTPStatus.CONFLICT, _sentence(error)) from None
-    except Refused as error:
-        raise Refused(error.status, _sentence(error)) from None
+        raise CallerRefused(HTTPStatus.CONFLICT, _sentence(error)) from None
+    except CallerRefused as error:
+        raise CallerRefused(error.status, _sentence(error)) from None
 
 
 def _submit(silencing: Silencing, form: Mapping[str, str]) -> None:
@@ -51,7 +53,9 @@ def _submit(silencing: Silencing, form: Mapping[str, str]) -> None:
         case action:
             incident = silencing.answers.of_key(form.get("key", ""))
             if incident is None or not silencing.may_answer(incident):
-                raise Refused(HTTPStatus.FORBIDDEN, "the incident has ended, or your token may not change its subject")
+                raise CallerRefused(
+                    HTTPStatus.FORBIDDEN, "the incident has ended, or your token may not change its subject"
+                )
             answer_incident(silencing.answers, incident.key, action, silencing.person)
 
 

@@ -11,7 +11,7 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
-from compose.serve.evidence.incidents import Incident, Submission
+from compose.serve.evidence.incidents import RecordedIncident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.outbox.message import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE
@@ -40,12 +40,12 @@ class IncidentView:
         self._down = {subject[:2] for subject in view.region_state.alert_store.open(JOB_DOWN)}
 
     @property
-    def namesakes(self) -> list[Incident]:
+    def namesakes(self) -> list[RecordedIncident]:
         """The earlier incidents that the link fits too, because it has no time."""
         return self._view.named(self._query)[1:] if self.incident else []
 
     @lazy
-    def related(self) -> list[Incident]:
+    def related(self) -> list[RecordedIncident]:
         """The other incidents of the same outage."""
         rows = ((row.main, *row.others) for row in (self._view.rows if self.incident else ()))
         row = next((row for row in rows if any(each is self.incident for each in row)), ())

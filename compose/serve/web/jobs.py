@@ -7,7 +7,7 @@ from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
 
-from compose.serve.evidence.incidents import Incident
+from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.month import RANKS, Month, rank_of
 from compose.serve.queries.callers import in_parallel
 from compose.serve.web.lazy import lazy
@@ -158,12 +158,12 @@ class JobView:
         self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
 
     @lazy
-    def incidents(self) -> list[Incident]:
+    def incidents(self) -> list[RecordedIncident]:
         """The incidents that the job was in, each with only the job's records. The newest is first."""
         own = ([record for record in each.records if record.job == self.job] for each in self._view.incidents)
-        return [Incident(records) for records in own if records]
+        return [RecordedIncident(records) for records in own if records]
 
-    def _incident_of(self, outage: Outage) -> Incident | None:
+    def _incident_of(self, outage: Outage) -> RecordedIncident | None:
         """Return the incident that paged for *outage*. A short outage has none."""
         pages = (each for each in self.incidents if any(record.alert == JOB_DOWN.name for record in each.records))
         return next(

@@ -6,9 +6,9 @@ from http import HTTPStatus
 import msgspec
 
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
-from compose.serve.evidence.incidents import Incident
+from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.outbox.message import began_at, effect_of
-from compose.serve.queries.callers import Refused
+from compose.serve.queries.callers import CallerRefused
 from compose.serve.queries.history import region_of_caller
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web.views import RegionView
@@ -28,7 +28,7 @@ def open_alerts_answer(
     """Answer a request. *needs_token* is set if the login of the web pages is required and missing."""
     try:
         view = _view_of_caller(service, query, token, now, needs_token=needs_token)
-    except Refused as error:
+    except CallerRefused as error:
         return Response(error.status, f"{error}\n".encode(), PLAIN)
     body = msgspec.json.encode(_open_alerts(view))
     return Response(HTTPStatus.OK, body, "application/json", {"Cache-Control": "no-store"})
@@ -37,18 +37,18 @@ def open_alerts_answer(
 def _view_of_caller(
     service: WatchedRegions, query: Mapping[str, str], token: str, now: float, *, needs_token: bool
 ) -> RegionView:
-    """Raises Refused if the caller may not even learn whether alerts are open."""
+    """Raises CallerRefused if the caller may not even learn whether alerts are open."""
     if not can_be_sent(token):
-        raise Refused(HTTPStatus.BAD_REQUEST, "the X-Nomad-Token header has no valid token")
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, "the X-Nomad-Token header has no valid token")
     view = RegionView(service, region_of_caller(service, query, token), token, now)
     if (needs_token and not view.rights.has_token()) or not view.is_readable:
         if view.rights.is_unverified:
             state = "does not answer"
             if view.region_state.is_blocked:
                 state = "accepts no new connections and may be out of file descriptors"
-            raise Refused(HTTPStatus.BAD_GATEWAY, f"Nomad {state}, so `serve` cannot ask who may read the alerts")
+            raise CallerRefused(HTTPStatus.BAD_GATEWAY, f"Nomad {state}, so `serve` cannot ask who may read the alerts")
         problem = view.rights.problem.rstrip(".") or "the alerts need an ACL token that Nomad accepts"
-        raise Refused(HTTPStatus.FORBIDDEN, problem)
+        raise CallerRefused(HTTPStatus.FORBIDDEN, problem)
     return view
 
 
@@ -61,7 +61,7 @@ def _open_alerts(view: RegionView) -> OpenAlerts:
     return OpenAlerts(alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes, leader_changes=changes)
 
 
-def _of_incident(view: RegionView, incident: Incident) -> list[OpenAlert]:
+def _of_incident(view: RegionView, incident: RecordedIncident) -> list[OpenAlert]:
     shared = incident.first.shared_incident
     number_and_title = (incident.first.incident, view.title(incident)) if shared else None
     return [_alert(view, record, number_and_title) for record in incident.records if not record.ended_at]

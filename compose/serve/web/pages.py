@@ -13,7 +13,7 @@ from compose.inspection.report import Report
 from compose.inspection.report_formats import tables_of
 from compose.serve.notify.answers import IncidentState
 from compose.serve.notify.links import SIGNATURE, TEST_QUERY
-from compose.serve.queries.callers import Refused, in_parallel
+from compose.serve.queries.callers import CallerRefused, in_parallel
 from compose.serve.running.plan import Key, chosen_by
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms, home, times
@@ -185,7 +185,7 @@ class PageWriter:
             return view, None, DISABLED
         try:
             return view, self.reports.week((view.cluster, view.region), view.watched, view.rights), ""
-        except Refused as error:
+        except CallerRefused as error:
             return view, None, str(error)
 
 

@@ -22,8 +22,8 @@ from compose.inspection.report import (
     worst_first,
 )
 from compose.inspection.report_formats import date_of
-from compose.serve.evidence.incidents import KEPT_MAX, Incident
-from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, in_parallel
+from compose.serve.evidence.incidents import KEPT_MAX, RecordedIncident
+from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.web.visitors import UNVERIFIED, Rights
@@ -90,42 +90,42 @@ class ReportEndpoint:
         try:
             report = _report(service, query, token, needs_token=needs_token)
             return HTTPStatus.OK, msgspec.json.encode(report), "application/json"
-        except Refused as error:
+        except CallerRefused as error:
             return error.status, f"{error}\n".encode(errors="replace"), PLAIN
         finally:
             self._slots.release()
 
     def week(self, key: Key, watched: WatchedRegion, rights: Rights) -> Report:
-        """Return the last seven days of one region, for the web page. Raises Refused."""
+        """Return the last seven days of one region, for the web page. Raises CallerRefused."""
         if not self._slots.acquire(timeout=_WAIT_SECONDS):
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
+            raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
         try:
             choice = _Choice(rights=rights, team="", namespace="", seconds=_WEEK_SECONDS, slices=0, slices_in_all_max=0)
             return _assembled(key, watched, choice)
         except StoreError:
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE) from None
+            raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE) from None
         finally:
             self._slots.release()
 
 
 def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, needs_token: bool) -> Report | Reports:
-    """Return a `Report` if *query* asks about one region. Raises Refused if no region can be read."""
+    """Return a `Report` if *query* asks about one region. Raises CallerRefused if no region can be read."""
     plan = service.plan
     if not plan.history.enabled:
-        raise Refused(HTTPStatus.NOT_FOUND, DISABLED)
+        raise CallerRefused(HTTPStatus.NOT_FOUND, DISABLED)
     if not can_be_sent(token):
-        raise Refused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
     try:
         seconds = period_seconds(query.get("since", "7d"))
     except ValueError as error:
-        raise Refused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
     slices = query.get("slices", "0")
     if not (slices.isascii() and slices.isdecimal() and float(slices) <= SLICES_MAX):
-        raise Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices[:40]!r}; write a number up to {SLICES_MAX}")
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"slices is {slices[:40]!r}; write a number up to {SLICES_MAX}")
     keys = asked_regions(service, query)
     own_cluster = cluster_of_caller(service, query)
 
-    def read(key: Key) -> Report | Refused:
+    def read(key: Key) -> Report | CallerRefused:
         is_withheld = bool(token) and key[0] != own_cluster
         rights = Rights(service, key, "" if is_withheld else token, service.regions[key].history.now())
         try:
@@ -141,10 +141,10 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
             )
             report = _assembled(key, service.regions[key], choice)
         except StoreError:
-            return Refused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
-        except Refused as error:
+            return CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
+        except CallerRefused as error:
             is_denied = error.status is not HTTPStatus.BAD_REQUEST and not rights.is_unverified
-            return Refused(HTTPStatus.FORBIDDEN, _WITHHELD) if is_denied and is_withheld else error
+            return CallerRefused(HTTPStatus.FORBIDDEN, _WITHHELD) if is_denied and is_withheld else error
         if is_withheld:
             report.notes.append("This region was read without your token, which may belong to another cluster.")
         return report
@@ -152,14 +152,14 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
     return _combined(dict(zip(keys, in_parallel(read, keys), strict=True)))
 
 
-def _combined(results: Mapping[Key, Report | Refused]) -> Report | Reports:
+def _combined(results: Mapping[Key, Report | CallerRefused]) -> Report | Reports:
     reports = [result for result in results.values() if isinstance(result, Report)]
-    errors = {key: result for key, result in results.items() if isinstance(result, Refused)}
+    errors = {key: result for key, result in results.items() if isinstance(result, CallerRefused)}
     unread = [UnreadRegion(cluster, region, str(error)) for (cluster, region), error in errors.items()]
     if not reports:
         status = max(error.status for error in errors.values())
         reasons = dict.fromkeys(region.reason.removesuffix(".") for region in unread)
-        raise Refused(status, "; ".join(reasons))
+        raise CallerRefused(status, "; ".join(reasons))
     return Reports(regions=reports, unread=unread).as_sent()
 
 
@@ -168,7 +168,7 @@ def _expect_token(rights: Rights) -> None:
         text = "this `outrider serve` has a login; with `-f`, the command sends the one in deploy.password_file"
         if not rights.lacks_acls:
             text += "; an ACL token works too"
-        raise Refused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
+        raise CallerRefused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
 
 
 def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
@@ -178,7 +178,9 @@ def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
     since, until, now = kept.end - choice.seconds, kept.end, job_history.now()
     everything = job_history.availability(since, until)
     if slices and slices * len(everything) > choice.slices_in_all_max:
-        raise Refused(HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer")
+        raise CallerRefused(
+            HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer"
+        )
     everything = job_history.availability(since, until, slices=slices) if slices else everything
     jobs = sorted((each for each in everything if choice.has_job(each.namespace, each.team)), key=worst_first)
     failed = [each for each in job_history.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
@@ -222,13 +224,13 @@ def _expect_rights(choice: _Choice, everything: list[JobAvailability], *, has_an
         bool(choice.namespace) or not any(rights.reads_jobs(each.namespace) for each in everything)
     )
     if rights.problem:
-        raise Refused(HTTPStatus.BAD_GATEWAY, rights.problem)
+        raise CallerRefused(HTTPStatus.BAD_GATEWAY, rights.problem)
     if is_denied and rights.is_unverified:
-        raise Refused(HTTPStatus.BAD_GATEWAY, UNVERIFIED)
+        raise CallerRefused(HTTPStatus.BAD_GATEWAY, UNVERIFIED)
     if is_denied:
         where = f"namespace {choice.namespace[:200]!r}" if choice.namespace else "any namespace"
         text = f"Nomad does not let your token read jobs in {where}; set NOMAD_TOKEN to a token with read-job"
-        raise Refused(HTTPStatus.FORBIDDEN, text)
+        raise CallerRefused(HTTPStatus.FORBIDDEN, text)
 
 
 def _notes(
@@ -253,9 +255,9 @@ def _left_out(choice: _Choice, everything: list[JobAvailability]) -> Iterator[st
         yield "Your token lacks node:read, so incidents of servers and clients are left out."
 
 
-def _incident(whole: Incident, records: list[AlertRecord], rights: Rights, now: float) -> ReportedIncident:
+def _incident(whole: RecordedIncident, records: list[AlertRecord], rights: Rights, now: float) -> ReportedIncident:
     """Return the part of an incident that *records* are. A shared title can name any of its jobs and clients."""
-    first, ended_at = records[0], Incident(records).ended_at
+    first, ended_at = records[0], RecordedIncident(records).ended_at
     title = (first.shared_incident.title if first.shared_incident else first.about.removesuffix(".")) or " ".join(
         (first.alert, *first.subject[:1])
     )
@@ -263,7 +265,7 @@ def _incident(whole: Incident, records: list[AlertRecord], rights: Rights, now: 
         title = f"{counted(len(records), 'alert')} of a larger incident"
     return ReportedIncident(
         title=title,
-        cause=_with_flapping_last(rights.cause(Incident(records).main)),
+        cause=_with_flapping_last(rights.cause(RecordedIncident(records).main)),
         alerts=sorted({each.alert for each in records}),
         jobs=sorted({(each.job[0], each.job[1]) for each in records if each.job}),
         opened_at=first.opened_at,

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME as SPECS
-from compose.serve.evidence.incidents import BEFORE_SECONDS, Incident
+from compose.serve.evidence.incidents import BEFORE_SECONDS, RecordedIncident
 from telemetry.alerting.alerts import BY_NAME, ZONE_DOWN
 from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.alerting.records import AlertRecord
@@ -20,20 +20,20 @@ from telemetry.alerting.records import AlertRecord
 class OutageRow(NamedTuple):
     """The incident that gives an outage its title, and the other incidents of that outage."""
 
-    main: Incident
-    others: list[Incident]
+    main: RecordedIncident
+    others: list[RecordedIncident]
 
     @property
-    def whole(self) -> Incident:
+    def whole(self) -> RecordedIncident:
         """All records of the outage."""
-        return Incident([record for each in (self.main, *self.others) for record in each.records])
+        return RecordedIncident([record for each in (self.main, *self.others) for record in each.records])
 
 
 _Index = dict[object, list[tuple[AlertRecord, OutageRow]]]
 """The records of each row's main incident, by job, alert and shared cause, the oldest first."""
 
 
-def rows_of(incidents: Iterable[Incident]) -> list[OutageRow]:
+def rows_of(incidents: Iterable[RecordedIncident]) -> list[OutageRow]:
     """Return one row for each outage, the newest first."""
     rows: list[OutageRow] = []
     index: _Index = defaultdict(list)
@@ -49,14 +49,14 @@ def rows_of(incidents: Iterable[Incident]) -> list[OutageRow]:
     return sorted(rows, key=lambda row: -row.main.first.opened_at)
 
 
-def _rank(incident: Incident) -> tuple[bool, int, bool, float]:
+def _rank(incident: RecordedIncident) -> tuple[bool, int, bool, float]:
     """Sort causes before their consequences."""
     is_critical = any(BY_NAME[each.alert].is_critical for each in incident.records)
     inhibitors = min(len(SPECS[each.alert].silenced_by) for each in incident.records)
     return not is_critical, inhibitors, not incident.first.shared_incident, incident.first.opened_at
 
 
-def _row_of(incident: Incident, index: _Index) -> OutageRow | None:
+def _row_of(incident: RecordedIncident, index: _Index) -> OutageRow | None:
     """Return the row that explains every record of *incident*."""
     for row in _explaining(incident.first, index):
         if all(any(each is row for each in _explaining(record, index)) for record in incident.records):

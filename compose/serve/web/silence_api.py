@@ -16,7 +16,7 @@ from compose.inspection.silence_requests import (
 )
 from compose.serve.access.local_key import LocalKey
 from compose.serve.notify.answers import NotAnswered
-from compose.serve.queries.callers import Refused, asked_regions, cluster_of_caller, unclear_region
+from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, unclear_region
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web.silencing import Silencing
 from compose.serve.web.views import RegionView
@@ -33,10 +33,10 @@ def answer(service: WatchedRegions, request: Request, now: float, *, has_passwor
             HTTPStatus.OK, msgspec.json.encode(_answer(service, request, now, has_password=has_password)), _JSON
         )
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        refusal = Refused(HTTPStatus.BAD_REQUEST, f"the request is not one of `outrider silence`: {error}")
+        refusal = CallerRefused(HTTPStatus.BAD_REQUEST, f"the request is not one of `outrider silence`: {error}")
     except NotAnswered as error:
-        refusal = Refused(HTTPStatus.CONFLICT, str(error))
-    except Refused as error:
+        refusal = CallerRefused(HTTPStatus.CONFLICT, str(error))
+    except CallerRefused as error:
         refusal = error
     return Response(refusal.status, f"{refusal}\n".encode(errors="replace"))
 
@@ -46,12 +46,12 @@ def _answer(
 ) -> SilenceOffer | SilenceAnswer:
     key = service.local_key
     if key is None:
-        raise Refused(HTTPStatus.CONFLICT, "this `outrider serve` sends to Alertmanager, which has the silences")
+        raise CallerRefused(HTTPStatus.CONFLICT, "this `outrider serve` sends to Alertmanager, which has the silences")
     if request.method != "POST":
         return SilenceOffer(str(key.file))
     if "Origin" in request.headers:
         # A browser would add the visitor's password to a request from any site.
-        raise Refused(HTTPStatus.FORBIDDEN, "a browser must use the forms of the web pages")
+        raise CallerRefused(HTTPStatus.FORBIDDEN, "a browser must use the forms of the web pages")
     asked = msgspec.json.decode(request.body, type=SilenceRequest)
     is_trusted = has_password or _has_proof(request, asked, key, now)
     return _done(service, asked, _regions(service, request, asked, now, is_trusted=is_trusted))
@@ -104,4 +104,4 @@ def _end(silence_id: str, regions: list[Silencing]) -> SilenceAnswer:
                 region.end(silence)
                 return SilenceAnswer(silences=[region.listed(silence)])
     text = f"there is no silence with the ID {silence_id[:80]!r}; `outrider silence list` shows the active silences"
-    raise Refused(HTTPStatus.NOT_FOUND, text)
+    raise CallerRefused(HTTPStatus.NOT_FOUND, text)

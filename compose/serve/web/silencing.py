@@ -11,7 +11,7 @@ from compose.alertmanager.maintenance import NEVER_SILENCED, STRANDED, Maintenan
 from compose.inspection.silence_requests import ListedSilence
 from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.notify.silences import LocalSilence, SilenceKind
-from compose.serve.queries.callers import Refused
+from compose.serve.queries.callers import CallerRefused
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME
@@ -96,7 +96,7 @@ class Silencing:
         return self._may_answer([(record.alert, *record.subject) for record in incident.records])
 
     def silence_job(self, job: Subject, seconds: float) -> tuple[LocalSilence, list[str]]:
-        """Return a new silence of *job*, and notes for the person. Raises Refused."""
+        """Return a new silence of *job*, and notes for the person. Raises CallerRefused."""
         silence = self._new(SilenceKind.JOB, job, seconds, f"the jobs of namespace {job[0][:_TEXT_LETTERS_MAX]}")
         notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
         workload = self.view.region_state.workload
@@ -107,13 +107,13 @@ class Silencing:
         return silence, notes
 
     def silence_agent(self, word: str, seconds: float, *, with_risk: bool | None) -> tuple[LocalSilence, list[str]]:
-        """Return a new silence of the agent that *word* means, and notes. Raises Refused.
+        """Return a new silence of the agent that *word* means, and notes. Raises CallerRefused.
 
         If *with_risk* is None, it covers the risk to the quorum wherever losing this server is one.
         """
         rights = self.view.rights
         if not (self._is_trusted or rights.changes_servers or rights.changes_clients):
-            raise Refused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format("servers or clients"))
+            raise CallerRefused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format("servers or clients"))
         name = self._agent(word)
         is_server = self._is_server(name)
         silence = self._new(SilenceKind.AGENT, (name,), seconds, "servers" if is_server else "clients")
@@ -122,16 +122,16 @@ class Silencing:
             with_risk = is_server and region.expected_servers - 1 == region.quorum
         if with_risk and not is_server:
             text = f"{name} is a client, so it does not affect the quorum: leave --with-risk out"
-            raise Refused(HTTPStatus.BAD_REQUEST, text)
+            raise CallerRefused(HTTPStatus.BAD_REQUEST, text)
         try:
             risk = risk_of(region, name, with_risk=with_risk) if is_server else ""
         except MaintenanceError as error:
-            raise Refused(HTTPStatus.BAD_REQUEST, str(error)) from None
+            raise CallerRefused(HTTPStatus.BAD_REQUEST, str(error)) from None
         stranded = STRANDED if name in self.view.client_names or not is_server else ""
         return replace(silence, with_risk=with_risk), list(filter(None, (risk, stranded, still_come(NEVER_SILENCED))))
 
     def silence_region(self, seconds: float) -> tuple[LocalSilence, list[str]]:
-        """Return a new silence of the region's warnings, and notes. Raises Refused."""
+        """Return a new silence of the region's warnings, and notes. Raises CallerRefused."""
         return self._new(SilenceKind.REGION, (), seconds, "servers"), ["Critical alerts still arrive."]
 
     def add(self, silence: LocalSilence, comment: str = "", person: str = "") -> LocalSilence:
@@ -142,19 +142,21 @@ class Silencing:
         return silence
 
     def end(self, silence: LocalSilence) -> None:
-        """End *silence*. Raises Refused and NotAnswered."""
+        """End *silence*. Raises CallerRefused and NotAnswered."""
         if not self.may_change(silence):
-            raise Refused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format("what is silenced"))
+            raise CallerRefused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format("what is silenced"))
         self.answers.end(silence.id, self.person)
 
     def _new(self, kind: SilenceKind, subject: Subject, seconds: float, needed: str) -> LocalSilence:
         if not (math.isfinite(seconds) and 0 < seconds <= LONGEST_SECONDS):
-            raise Refused(HTTPStatus.BAD_REQUEST, "a silence must last between a second and a year")
+            raise CallerRefused(HTTPStatus.BAD_REQUEST, "a silence must last between a second and a year")
         if not all(0 < len(part) <= _NAME_LETTERS_MAX for part in subject):
-            raise Refused(HTTPStatus.BAD_REQUEST, f"a name must have between 1 and {_NAME_LETTERS_MAX} characters")
+            raise CallerRefused(
+                HTTPStatus.BAD_REQUEST, f"a name must have between 1 and {_NAME_LETTERS_MAX} characters"
+            )
         silence = self.answers.new_silence(kind, subject, seconds, self.person)
         if not self.may_change(silence):
-            raise Refused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format(needed))
+            raise CallerRefused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format(needed))
         return silence
 
     def _agent(self, word: str) -> str:
@@ -163,13 +165,13 @@ class Silencing:
         if len(found) == 1:
             return found[0]
         if found:
-            raise Refused(HTTPStatus.BAD_REQUEST, f"{word!r} can mean {', '.join(found)}; give one name")
+            raise CallerRefused(HTTPStatus.BAD_REQUEST, f"{word!r} can mean {', '.join(found)}; give one name")
         word = word[:_TEXT_LETTERS_MAX]
         hint = "".join(f"Did you mean {near}? " for near in get_close_matches(word, agents, n=1))
         if self.view.clients is None:
             hint += "Nomad's list of clients cannot be read now. "
         text = f"there is no server or client {word!r}. {hint}If it is a job, write `--job {shell_word(word)}`"
-        raise Refused(HTTPStatus.NOT_FOUND, text)
+        raise CallerRefused(HTTPStatus.NOT_FOUND, text)
 
     def _agents(self) -> Iterator[tuple[str, AgentNames]]:
         for subject, client in (self.view.clients or {}).items():

@@ -10,7 +10,7 @@ from importlib.resources import files
 from urllib.parse import urlencode
 
 from compose.serve.notify.links import SIGNATURE
-from compose.serve.queries.callers import Refused, cluster_of_caller, in_parallel
+from compose.serve.queries.callers import CallerRefused, cluster_of_caller, in_parallel
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms
@@ -64,7 +64,7 @@ class Site:
             if "action" not in request.form:
                 return self._new_session(request, _after_form(service, request.form, tokens, request.now))
             _act(writer, request.form)
-        except Refused as error:
+        except CallerRefused as error:
             return replace(writer.page(str(error)), status=error.status)
         return Response(HTTPStatus.SEE_OTHER, headers={**HEADERS, "Location": _back_to(request)})
 
@@ -89,7 +89,7 @@ class Site:
 
 
 def _after_form(service: WatchedRegions, form: Mapping[str, str], tokens: dict[str, str], now: float) -> dict[str, str]:
-    """Return the visitor's new tokens. A form without a token signs out of its cluster, or else of all. Raises Refused."""
+    """Return the visitor's new tokens. A form without a token signs out of its cluster, or else of all. Raises CallerRefused."""
     cluster = form.get("cluster", "")
     token = form.get("token", "").strip()
     if token:
@@ -102,7 +102,7 @@ def _after_form(service: WatchedRegions, form: Mapping[str, str], tokens: dict[s
 
 
 def _from_header(service: WatchedRegions, request: Visit) -> dict[str, str]:
-    """Return the token in the header by its cluster; nothing if that cluster is unknown. Raises Refused."""
+    """Return the token in the header by its cluster; nothing if that cluster is unknown. Raises CallerRefused."""
     token = request.header_token
     if not token or not can_be_sent(token) or not chosen_by(request.query, service.regions):
         return {}
@@ -115,7 +115,7 @@ def _from_header(service: WatchedRegions, request: Visit) -> dict[str, str]:
 
 
 def _verify(service: WatchedRegions, cluster: str, token: str, now: float) -> list[RegionView]:
-    """Return the regions of *cluster*. Raises Refused unless one of them knows *token*."""
+    """Return the regions of *cluster*. Raises CallerRefused unless one of them knows *token*."""
     keys = [key for key in service.regions if key[0] == cluster and can_be_sent(token)]
     views = [RegionView(service, key, token, now) for key in keys]
     if any(in_parallel(lambda view: view.rights.has_token(), views)):
@@ -124,9 +124,9 @@ def _verify(service: WatchedRegions, cluster: str, token: str, now: float) -> li
         error = (
             f"This token cannot be verified, because no Nomad server answers in {', '.join(silent)}. Try again later."
         )
-        raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, error)
+        raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, error)
     error = "Nomad did not accept this token. Enter the Secret ID of a token of this cluster, not its Accessor ID."
-    raise Refused(HTTPStatus.FORBIDDEN, error)
+    raise CallerRefused(HTTPStatus.FORBIDDEN, error)
 
 
 def _signed_link(service: WatchedRegions, request: Visit) -> SignedLink | None:
@@ -140,21 +140,21 @@ def _signed_link(service: WatchedRegions, request: Visit) -> SignedLink | None:
 
 
 def _act(writer: PageWriter, form: Mapping[str, str]) -> None:
-    """Do what a button asks for. Another site knows neither the link's signature nor the form's token. Raises Refused."""
+    """Do what a button asks for. Another site knows neither the link's signature nor the form's token. Raises CallerRefused."""
     if writer.link and (answers := writer.service.regions[writer.link.region].answers):
         forms.answer_incident(answers, writer.link.incident.key, form["action"], forms.BY_LINK)
         return
     if SIGNATURE in writer.request.query:
-        raise Refused(HTTPStatus.FORBIDDEN, "This link has expired or is not valid, so nothing was changed.")
+        raise CallerRefused(HTTPStatus.FORBIDDEN, "This link has expired or is not valid, so nothing was changed.")
     given = form.get("form_token", "").encode(errors="replace")
     if not writer.form_token or not hmac.compare_digest(given, writer.form_token.encode()):
-        raise Refused(
+        raise CallerRefused(
             HTTPStatus.FORBIDDEN, "Nothing was changed, because the form is outdated. Sign in, and try again."
         )
     key = form.get("cluster", ""), form.get("region", "")
     silencing = writer.silencing_of(writer.view(key)) if key in writer.service.regions else None
     if silencing is None:
-        raise Refused(HTTPStatus.NOT_FOUND, "Outrider keeps no silences for this region.")
+        raise CallerRefused(HTTPStatus.NOT_FOUND, "Outrider keeps no silences for this region.")
     forms.submit(silencing, form)
 
 

@@ -10,7 +10,7 @@ from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
-from compose.serve.evidence.incidents import Incident
+from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
@@ -102,7 +102,7 @@ class RegionView:
         return f"./?{urlencode({'cluster': self.cluster, 'region': self.region})}"
 
     @lazy
-    def _all(self) -> list[Incident]:
+    def _all(self) -> list[RecordedIncident]:
         return self.watched.incident_history.incidents(self.region_state.alert_store.records())
 
     @lazy
@@ -112,13 +112,13 @@ class RegionView:
         }
 
     @lazy
-    def incidents(self) -> list[Incident]:
+    def incidents(self) -> list[RecordedIncident]:
         """The incidents, each with the records that the visitor may see. The newest is first."""
         is_on = self.region_state.alert_store.thresholds.is_enabled
         shown = (
             [one for one in each.records if is_on(BY_NAME[one.alert]) and self.rights.reads(one)] for each in self._all
         )
-        return [Incident(records) for records in shown if records]
+        return [RecordedIncident(records) for records in shown if records]
 
     @property
     def hides_open_alerts(self) -> bool:
@@ -138,7 +138,7 @@ class RegionView:
         found = (row for row in self.rows if not row.main.ended_at)
         return sorted(found, key=lambda row: self.tone(row.whole) != "critical")
 
-    def named(self, query: Mapping[str, str]) -> list[Incident]:
+    def named(self, query: Mapping[str, str]) -> list[RecordedIncident]:
         """Return the incidents that a link can mean, the newest first.
 
         Incident numbers repeat, so only a link with a time means one outage. `at` is when its record opened, and
@@ -155,12 +155,12 @@ class RegionView:
         if not (fired := query.get("fired", "")).isdecimal():
             return found
 
-        def distance(incident: Incident) -> float:
+        def distance(incident: RecordedIncident) -> float:
             return max(incident.first.opened_at - float(fired), float(fired) - (incident.ended_at or math.inf), 0.0)
 
         return sorted((each for each in found if distance(each) <= FIRED_SECONDS), key=distance)[:1]
 
-    def find(self, query: Mapping[str, str]) -> Incident | None:
+    def find(self, query: Mapping[str, str]) -> RecordedIncident | None:
         """Return the incident that a link names, or the newest if it fits several."""
         found = next(iter(self.named(query)), None)
         if found is None or not found.ended_at or found.first.incident or "at" in query:
@@ -170,7 +170,7 @@ class RegionView:
         is_its_own = fired.isdecimal() and float(fired) <= found.ended_at
         return found if is_its_own or self.region_state.alert_store.is_evaluated(BY_NAME[found.first.alert]) else None
 
-    def title(self, incident: Incident) -> str:
+    def title(self, incident: RecordedIncident) -> str:
         """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
         first = incident.first
         if first.shared_incident and (
@@ -179,7 +179,7 @@ class RegionView:
             return f"{counted(len(incident.records), 'alert')} of a larger incident"
         return self.message(incident).effect
 
-    def message(self, incident: Incident) -> Message:
+    def message(self, incident: RecordedIncident) -> Message:
         """Return the message about all records of *incident*, as if they all still fired."""
         messages = self.watched.delivery.messages
         members = [IncidentMember(record, self.is_page(record), is_down=True) for record in incident.records]
@@ -211,12 +211,12 @@ class RegionView:
         """The acknowledgements and silences; None if Alertmanager has them."""
         return self.watched.answers
 
-    def notified(self, incident: Incident) -> IncidentState | None:
+    def notified(self, incident: RecordedIncident) -> IncidentState | None:
         """Return what `--notify` knows of an open *incident* that it has notified."""
         record = next((record for record in incident.records if not record.ended_at), None)
         return self.answers.of_record(record) if self.answers and record else None
 
-    def response(self, incident: Incident) -> str:
+    def response(self, incident: RecordedIncident) -> str:
         """Return in a word how a person has answered an open *incident*; "" without `--notify`."""
         records = [record for record in incident.records if not record.ended_at]
         if self.answers is None or not records:
@@ -279,12 +279,12 @@ class RegionView:
         """Which servers must come back now; empty with a leader."""
         return need(self.status.quorum) if self.status.quorum.is_leaderless else ""
 
-    def tone(self, incident: Incident) -> str:
+    def tone(self, incident: RecordedIncident) -> str:
         """Return the style "critical", "warning" or "resolved". An end without a recovery is "expired"."""
         state = self.state(incident)
         return state if state in {"critical", "warning", "resolved"} else "expired"
 
-    def state(self, incident: Incident) -> str:
+    def state(self, incident: RecordedIncident) -> str:
         """Return the first word of the incident's latest title, in lower case."""
         pages = [self.is_page(record) for record in incident.records if not record.ended_at]
         if pages:

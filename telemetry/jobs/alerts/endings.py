@@ -22,7 +22,7 @@ class Register:
     listed_at: float
     lost_data_at: float
 
-    def fate(self, record: AlertRecord, moment: Moment) -> JobCase | Clear | Gone | None:
+    def case_or_ending(self, record: AlertRecord, moment: Moment) -> JobCase | Clear | Gone | None:
         """Return the case to evaluate if the subject of *record* is still wanted. None means that nothing is known."""
         subject = record.subject
         key = subject[0], subject[1]

@@ -31,14 +31,14 @@ def follow_pages(register: Register, moment: Moment, alert_store: AlertStore) ->
     """
     open_pages = alert_store.open(JOB_DOWN)
     for record in alert_store.ended(JOB_DOWN, moment.now - 2 * WELL_SECONDS):
-        case = register.fate(record, moment)
+        case = register.case_or_ending(record, moment)
         if isinstance(case, GroupCase) and record.ending is Ending.RECOVERED:
             group = case.group
             if group.status.state.is_paged and record.subject not in open_pages:
                 group.status = without_page(group.status, group.situation(moment.now), record.ended_at)
             group.status = with_recovery(group.status, record.opened_at, record.ended_at)
     for record in open_pages.values():
-        case = register.fate(record, moment)
+        case = register.case_or_ending(record, moment)
         if isinstance(case, GroupCase) and case.group.followed_at != record.opened_at:
             case.group.follow(record.opened_at, record.evidence.names, moment.now)
             yield case.key
@@ -103,7 +103,7 @@ def _new_page(case: GroupCase, cause: Cause | None) -> Finding:
 
 def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:
     """Evaluate a group with an open page. None leaves the page as it is."""
-    case = register.fate(record, moment)
+    case = register.case_or_ending(record, moment)
     if not isinstance(case, GroupCase):
         return None if isinstance(case, JobCase) else case
     if moment.thresholds.is_enabled(JOB_DOWN):

@@ -85,7 +85,7 @@ def follow_crash_loops(register: Register, moment: Moment, alert_store: AlertSto
     """Tell each group about a crash loop that a peer or an earlier process saw end, so that it opens no second warning."""
     for record in alert_store.ended(alerts.CRASH_LOOPING, moment.now - WELL_SECONDS):
         if record.ending is Ending.RECOVERED and record.evidence.at:
-            case = register.fate(record, moment)
+            case = register.case_or_ending(record, moment)
             if isinstance(case, GroupCase):
                 case.group.fixed_at = max(case.group.fixed_at, record.evidence.at + SKEW_SECONDS)
 
@@ -152,7 +152,7 @@ def _follow(
 ) -> Iterator[Result]:
     """Evaluate the subjects of open records."""
     for record in records:
-        case = register.fate(record, moment)
+        case = register.case_or_ending(record, moment)
         if not isinstance(case, JobCase):
             yield from [case] if case is not None else ()
             continue
@@ -179,7 +179,11 @@ def _repaired(
 ) -> Iterator[Clear]:
     """End the *records* whose own fault is over. Another alert must report why their group is not whole."""
     for record in records:
-        if rule.repaired and isinstance(case := register.fate(record, moment), JobCase) and rule.repaired(case, record):
+        if (
+            rule.repaired
+            and isinstance(case := register.case_or_ending(record, moment), JobCase)
+            and rule.repaired(case, record)
+        ):
             yield Clear(record.subject)
 
 

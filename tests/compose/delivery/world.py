@@ -8,7 +8,7 @@ import msgspec
 
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerRefused, Matcher
-from compose.serve.alertmanager.sender import Sender
+from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox import entries
 from compose.serve.outbox.feed import OutboxFeed
@@ -164,7 +164,9 @@ class Serve:
         feed = OutboxFeed(
             outbox=self.outbox, region_state=self.region_state, clock=world, host_clock=world, alertmanagers=urls
         )
-        self.senders = [Sender(feed, url, api, statuses) for url, api in zip(urls, world.alertmanagers, strict=True)]
+        self.senders = [
+            AlertmanagerSender(feed, url, api, statuses) for url, api in zip(urls, world.alertmanagers, strict=True)
+        ]
         self.is_running = self.can_see = True
 
     def tick(self):

@@ -20,7 +20,7 @@ from compose.commands.alert import alert_group
 from compose.lab.drill.randomized.firewall import own_network
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import ListedAlert, Notification, NotificationState
+from compose.serve.notify.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.notify.service import NotSent, SendOutcome, deliver
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError
@@ -210,7 +210,7 @@ def test_a_rejected_text_is_sent_again_in_a_plain_form(wire):
 
 def test_a_webhook_with_a_small_limit_gets_the_title_without_the_alerts(wire):
     wire.answers = [413]
-    send("jsons://hook.invalid/", replace(PAGE, alerts=(ListedAlert(status="firing", labels={}, cause=""),)))
+    send("jsons://hook.invalid/", replace(PAGE, alerts=(NotifiedAlert(status="firing", labels={}, cause=""),)))
 
     assert [1, 0] == list(map(len, wire.fields("alerts")))
 

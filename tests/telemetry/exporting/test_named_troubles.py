@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.jobs.unwatched import Access, evaluate_unwatched
+from telemetry.jobs.unwatched import ReadAccess, evaluate_unwatched
 from telemetry.jobs.visibility import Visibility
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import LETTERS_MAX, plain_words
@@ -282,7 +282,7 @@ def test_the_warning_about_consul_names_the_jobs_at_risk():
     visibility = Visibility(is_consul_lost=True)
     visibility.confirm(frozenset({"default"}), START)
 
-    [finding] = evaluate_unwatched(workload.view(START, visibility), visibility, Access(), workload.alert_store)[
+    [finding] = evaluate_unwatched(workload.view(START, visibility), visibility, ReadAccess(), workload.alert_store)[
         JOBS_UNWATCHED
     ]
 

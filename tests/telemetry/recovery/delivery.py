@@ -1,7 +1,7 @@
 """The product's outbox, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
 from compose.alertmanager.api import AlertmanagerError
-from compose.serve.alertmanager.sender import Sender
+from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.notify import notifications
 from compose.serve.notify.apprise_service import AppriseService
@@ -53,7 +53,7 @@ class Direct:
             host_clock=process.host,
             alertmanagers=["only"],
         )
-        self._sender = Sender(feed, "only", _Route(process, alertmanager), Statuses())
+        self._sender = AlertmanagerSender(feed, "only", _Route(process, alertmanager), Statuses())
 
     def step(self):
         self._sender.step()

@@ -7,15 +7,14 @@ import pytest
 import requests
 
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
-from telemetry.scrape.description import AgentRole, ClusterDescription, Region, Target
-from telemetry.scrape.description import Discovery as Kind
-from telemetry.scrape.discovery import Discovery, Place
+from telemetry.scrape.description import AgentRole, ClusterDescription, DiscoveryMode, Region, Target
+from telemetry.scrape.discovery import Discovery, RegionRole
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
-from telemetry.scrape.members import Known
+from telemetry.scrape.members import KnownTargets
 from telemetry.shared.clock import ManualClock
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 
-SERVERS, CLIENTS = (Place("demo", "global", role) for role in (AgentRole.SERVER, AgentRole.CLIENT))
+SERVERS, CLIENTS = (RegionRole("demo", "global", role) for role in (AgentRole.SERVER, AgentRole.CLIENT))
 
 
 @pytest.fixture
@@ -32,7 +31,7 @@ def connect(_region: str, address: str) -> NomadApi:
 def description(nomad: RecordedNomad) -> ClusterDescription:
     servers = (Target(name="s1", address=nomad.address),)
     region = Region(name="global", expected_servers=3, servers=servers)
-    return ClusterDescription(cluster="demo", regions=(region,), discovery=Kind.FILE)
+    return ClusterDescription(cluster="demo", regions=(region,), discovery=DiscoveryMode.FILE)
 
 
 def follow(nomad: RecordedNomad, clock: ManualClock | None = None, **more) -> Discovery:
@@ -153,7 +152,10 @@ def test_found_servers_are_asked_when_the_listed_one_is_gone(nomad):
         found = Target(name="s9", address=f"{host}:{port}")
         nomad.stop()
 
-        asked = [follow(nomad, earlier={SERVERS: Known.of([found])}, asks_found=asks).round() for asks in (True, False)]
+        asked = [
+            follow(nomad, earlier={SERVERS: KnownTargets.of([found])}, asks_found=asks).round()
+            for asks in (True, False)
+        ]
 
         assert [True, False] == asked
 
@@ -260,7 +262,7 @@ def test_an_agent_found_as_server_and_as_client_is_one_target(nomad, tmp_path, c
     nomad.http_port = int(nomad.address.rpartition(":")[2])
     both = Target(name="s1", address=nomad.address)
     region = Region(name="global", expected_servers=3, servers=(both,), clients=(both,))
-    described = ClusterDescription(cluster="demo", regions=(region,), discovery=Kind.FILE)
+    described = ClusterDescription(cluster="demo", regions=(region,), discovery=DiscoveryMode.FILE)
     discovery, unaware = Discovery(described, connect, ManualClock()), follow(nomad)
 
     discovery.round()

@@ -3,7 +3,15 @@
 import pytest
 
 from telemetry.scrape.description import AgentRole, Region, Target
-from telemetry.scrape.members import Known, beside_listed, clients_in, left_among, node_in, servers_in, usual_port
+from telemetry.scrape.members import (
+    KnownTargets,
+    beside_listed,
+    clients_in,
+    left_among,
+    node_in,
+    servers_in,
+    usual_port,
+)
 from tests.telemetry.scrape.recorded_nomad import member, stub
 
 REGION = Region(
@@ -15,11 +23,11 @@ def targets(*pairs: tuple[str, str]) -> list[Target]:
     return [Target(name=name, address=address, datacenter="dc1") for name, address in pairs]
 
 
-def known(*names: str) -> Known:
-    return Known.of(targets(*((name, f"{name}:4646") for name in names)))
+def known(*names: str) -> KnownTargets:
+    return KnownTargets.of(targets(*((name, f"{name}:4646") for name in names)))
 
 
-def after(before: Known, *names: str, **more) -> list[str]:
+def after(before: KnownTargets, *names: str, **more) -> list[str]:
     found = targets(*((name, f"{name}:4646") for name in names))
     return list(before.after(found, **({"knows_leader": True} | more)).targets)
 

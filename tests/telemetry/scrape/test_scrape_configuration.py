@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from telemetry.scrape.configuration import PEER_NAMES, prometheus_config, scrape_configs, target_files
-from telemetry.scrape.description import ClusterDescription, Discovery, Region, Target
+from telemetry.scrape.description import ClusterDescription, DiscoveryMode, Region, Target
 
 REGION = Region(
     name="global",
@@ -79,7 +79,7 @@ def test_the_timeout_fits_into_the_interval():
 
 def test_targets_can_stand_in_files():
     """With file discovery, prometheus.yml names files and the files hold the targets."""
-    by_file = ClusterDescription(cluster="demo", regions=(REGION,), discovery=Discovery.FILE)
+    by_file = ClusterDescription(cluster="demo", regions=(REGION,), discovery=DiscoveryMode.FILE)
 
     [servers, *_] = scrape_configs(by_file)
     files = target_files(by_file)
