@@ -141,7 +141,12 @@ class Quorum:
 
     def may_vote(self, server: Server) -> bool:
         """Return False if *server* is known to have no vote."""
-        return not server.is_removed and (not (server.raft_id and self.peers) or server.raft_id in self.voters)
+        if server.is_removed or not self.peers:
+            return not server.is_removed
+        if server.raft_id:
+            return server.raft_id in self.voters
+        # A server that has never answered has no known ID. It can only be a voter that no other server is.
+        return not self.voters <= {other.raft_id for other in self.servers.values()}
 
     def has_quorum_without(self, servers: Collection[str]) -> bool:
         """Return whether the other servers can elect a leader. Only this method decides that."""

@@ -5,6 +5,7 @@ import pytest
 from telemetry.alerting import alerts
 from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST, SERVER_DOWN, SHRUNK
 from telemetry.apis.nomad_api import ApiError
+from telemetry.cluster.servers import KnownServer
 from telemetry.nomad.answers import Answer, answer_of
 from tests.telemetry.cluster.region import Region
 
@@ -133,3 +134,13 @@ def test_the_remedy_promises_only_what_rafts_configuration_shows(answers, voters
     region = Region().see(well).raft(**{f"s{number}": f"s{number}" for number in voters}).see(well, 20)
 
     assert remedy == region.see(answers, 12).alert_store.open(QUORUM_LOST)[()].brief.remedy
+
+
+def test_the_remedy_leaves_out_a_removed_server_that_has_never_answered():
+    region = Region(3)
+    region.servers.known["s2"] = KnownServer("", "")
+    region.see("LrL").raft(s1="s1", s3="s3").see("LrL", 20, healthy=2, voters=2)
+
+    remedy = region.see("nrr", 12).alert_store.open(QUORUM_LOST)[()].brief.remedy
+
+    assert "Start s3: only it can restore the quorum." == remedy
