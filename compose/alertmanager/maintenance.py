@@ -85,10 +85,25 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     risk = risk_of(found, name, with_risk=with_risk)
     stranded = STRANDED if any(each.address == target.address for each in found.clients) else ""
     if with_risk:
-        silences.append(
-            (f"the risk to the quorum of {found.name}", (Matcher("alertname", AT_RISK), *_of_region(settings, found)))
-        )
+        # The empty value matches the alerts without the label: those of the fall-back, the relay and release 0.6.0.
+        caused = Matcher(CAUSED_BY, f"{alternatives([name])}|", is_regex=True)
+        matchers = (Matcher("alertname", AT_RISK), caused, *_of_region(settings, found))
+        silences.append((f"the risk to the quorum of {found.name}", matchers))
+        risk = _silenced_risk(settings.rules, found, name)
     return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(NEVER_SILENCED)))))
+
+
+def _silenced_risk(rules: RuleSettings, region: Region, name: str) -> str:
+    """Return what `--with-risk` covers. Only a warning that `serve` posts says which server is to blame."""
+    if not rules.is_direct:
+        return (
+            f"{AT_RISK} of region {region.name} is silenced too, whichever server is down, because Prometheus does not"
+            f" label it with the server. Run `outrider ok-to-stop` before you stop {name}. A lost quorum still pages."
+        )
+    return (
+        f"{AT_RISK} of region {region.name} is silenced too, unless it names another server than {name}. While `serve`"
+        " is down, Prometheus sends this warning, and it is silenced for every server. A lost quorum still pages."
+    )
 
 
 def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
@@ -245,7 +260,7 @@ def risk_of(region: Region, name: str, *, with_risk: bool) -> str:
             )
         return ""
     if with_risk:
-        return f"{AT_RISK} of region {region.name} is silenced too. The loss of one more server still pages."
+        return f"{AT_RISK} is silenced too while only {name} is to blame. A lost quorum still pages."
     return (
         f"{AT_RISK} still arrives while {name} is down: one more loss would stop all writes. Add --with-risk to silence "
         "this warning too."

@@ -137,7 +137,7 @@ def silence_group() -> None:
     metavar="[NAMESPACE/]JOB",
     help="Silence this job, and the outages that it causes in other jobs. The namespace ends at the first slash, and is `default` without one.",
 )
-@click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
+@click.option("--with-risk", is_flag=True, help="Also silence the NomadQuorumAtRisk that this server causes.")
 @click.option("--comment", help="The reason, shown in the list of silences.")
 @click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
 @_address

@@ -67,7 +67,7 @@ class Ending(Enum):
             case Ending.TURNED_OFF:
                 return "This is no recovery. The alert was turned off."
             case Ending.REPLACED:
-                return "This is no recovery. A newer client or job version has taken its place."
+                return "This is no recovery. A newer client, job version or alert has taken its place."
         return f"This is no recovery. It was {self.value}, so its alert has ended."
 
 
@@ -75,7 +75,7 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """What a finding rests on. The record stores it, so that any process knows which evidence can end the record."""
 
     names: tuple[str, ...] = ()
-    """The things that must be seen working again, such as services or node IDs."""
+    """The things that must be seen working again, such as services, node IDs or the servers that put the quorum at risk."""
     index: int = 0
     """The Raft index of the job version that has the fault."""
     at: float = 0.0
@@ -90,6 +90,10 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's last failed run."""
     cause: str = ""
     """Why that run has failed. The record's own cause is that of the first failure."""
+    sources: tuple[str, ...] = ()
+    """The sources that show a server's fault which the leader probes do not show. They must be read to end the record."""
+    reported: tuple[str, ...] | None = None
+    """The servers that the text of NomadQuorumAtRisk names. None for every other alert."""
 
     def has_expired(self, now: float) -> bool:
         """Return whether the time to recover is over."""

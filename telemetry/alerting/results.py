@@ -45,6 +45,8 @@ class Finding:
     """False if the task never ran."""
     has_survivor: bool = False
     """Whether a server still runs from which the quorum can be recovered."""
+    replaces_record: bool = False
+    """Whether the text of the open record is outdated. That record ends, and this finding opens the next one."""
     brief: Brief = NO_BRIEF
     """The same as *text*, in the parts of a message. Without a `since`, the finding began when its `for` did."""
 

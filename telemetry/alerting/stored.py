@@ -9,11 +9,14 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from telemetry.alerting.alerts import AT_RISK, SERVER_UNHEALTHY
 from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.records import AlertRecord, CauseDetails, IncidentDetails, SharedIncident
 
 _NEVER_RAN = re.compile("does not exist|driver failure|waits for the (old|download)")
 _GOOD_VERSION = re.compile(r" To go back, revert to version ([0-9]{1,18})\.\Z")
+_SERVER = re.compile(r"(?:^|\. )Server (\S+) ")
+_SOURCES = frozenset({"autopilot", "raft"})
 _CLIENTS = re.compile(r"Clients? (?:(?P<names>.*) )?(?:is|are) (?:lost|(?P<cut>cut off from the servers)):")
 
 
@@ -47,8 +50,21 @@ def unpacked(records: Sequence[AlertRecord]) -> list[AlertRecord]:
                 incidents[shared.identity] = _former_incident(shared)
             shared = replace(shared, details=incidents[shared.identity])
         details = record.details or former_details(record.cause)
-        result.append(replace(record, shared_incident=shared, details=details))
+        result.append(_with_servers(replace(record, shared_incident=shared, details=details)))
     return result
+
+
+def _with_servers(record: AlertRecord) -> AlertRecord:
+    """Complete a warning about the servers. Up to 0.6.0, `names` had its sources, and only its text had the servers."""
+    evidence = record.evidence
+    if record.alert not in {AT_RISK.name, SERVER_UNHEALTHY.name} or evidence.reported is not None:
+        return record
+    if evidence.names and _SOURCES.issuperset(evidence.names):
+        evidence = replace(evidence, names=(), sources=evidence.names)
+    if record.alert == AT_RISK.name:
+        servers = tuple(_SERVER.findall(record.cause))
+        evidence = replace(evidence, names=evidence.names or servers, reported=servers)
+    return replace(record, evidence=evidence)
 
 
 def former_details(cause: str) -> CauseDetails:

@@ -32,8 +32,8 @@ from telemetry.alerting.lifecycle import (
     Waiting,
 )
 from telemetry.alerting.read_times import ReadTimes
-from telemetry.alerting.records import AlertRecord, Subject
-from telemetry.alerting.results import Finding, Result
+from telemetry.alerting.records import AlertRecord, Ending, Subject
+from telemetry.alerting.results import Clear, Finding, Result
 from telemetry.alerting.thresholds import Thresholds
 
 log = logging.getLogger(__name__)
@@ -108,6 +108,10 @@ class AlertTable:
         events: dict[Subject, SubjectEvent] = dict.fromkeys((*self.open, *self.states), Unmentioned())
         events |= _by_subject(results, now)
         for subject, event in events.items():
+            if isinstance(event, Finding) and event.replaces_record:
+                self._advance(subject, Clear(subject, Ending.REPLACED), situation)
+                if subject in self.open:
+                    continue  # A peer has just opened the record. Its evidence must keep matching its text.
             self._advance(subject, event, situation)
         self.evaluated_at = now
 

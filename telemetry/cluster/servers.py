@@ -13,6 +13,7 @@ from telemetry.alerting.records import AlertEvidence, Brief, Ending, listed
 from telemetry.alerting.results import Clear, Finding, Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster import quorum_texts as texts
+from telemetry.cluster import risk
 from telemetry.cluster.connections import ConnectionEvidence, NewConnections, evaluate_connections
 from telemetry.cluster.quorum import GONE, RUNNING, UNREACHED, Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
@@ -46,7 +47,6 @@ _HEAD_START_SECONDS = 10.0
 _SMALL = 2
 _WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
 _AUTOPILOT, _RAFT = "autopilot", "raft"
-_STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,6 +83,7 @@ class KnownServer(msgspec.Struct, frozen=True):
     address: str = ""
     was_leader: bool = False
     """Whether it led when its Raft state was last read."""
+    region: str = ""
 
 
 class ServerEvaluator:
@@ -112,11 +113,17 @@ class ServerEvaluator:
         self._contacts: dict[tuple[str, str], float] = {}
         """When each follower's present `LastContact` was first read."""
         self._unheard: dict[str, float] = {}
+        self._blame = risk.Blame()
 
     def viewed(self, name: str, own: OwnView) -> None:
         """Record a server's Raft state. With a full disk it stops applying entries, yet autopilot reports it healthy."""
         self.known[name] = KnownServer(
-            own.member, own.datacenter, raft_id=own.raft_id, address=own.address, was_leader=own.leads
+            own.member,
+            own.datacenter,
+            raft_id=own.raft_id,
+            address=own.address,
+            was_leader=own.leads,
+            region=own.region,
         )
         self._views[name] = own
         (self._empty.discard if own.term else self._empty.add)(name)
@@ -166,6 +173,12 @@ class ServerEvaluator:
     def tolerated(self) -> int | None:
         """How many more servers may fail; None without a leader."""
         return self.quorum.tolerated
+
+    @property
+    def region(self) -> str:
+        """Nomad's name for the region, as its servers last reported it, also before a restart; "" if none has."""
+        regions = [own.region for own in self._views.values()] + [server.region for server in self.known.values()]
+        return next(filter(None, regions), "")
 
     @property
     def has_outage(self) -> bool:
@@ -286,14 +299,13 @@ class ServerEvaluator:
         if self.tolerated is None:
             # The page already covers these servers. A warning opened during the page could be sent after the page
             # resolves.
+            self._blame.note((), now)
             is_unknown = quorum.is_leaderless is None and not quorum.having(Answer.DENIED)
             return {alert: None if is_unknown else [] for alert in _WARNINGS}
         # A server may be healthy although it does not respond to our probes: only this process may be cut off from it.
         is_disputed = pilot is not None and (pilot.voters_healthy or 0) > quorum.size - len(quorum.gone)
         disputed = {name for name in quorum.having(*UNREACHED) if is_disputed and not quorum.servers[name].is_unheard}
-        problems = "".join(
-            f"Server {name} {problem}.{self._leader_note(name)} " for name, problem in self._problems(pilot).items()
-        )
+        problems = self._sentences(self._problems(pilot))
         cause = f"{problems}Failures tolerated: {self.tolerated}."
         is_short = not quorum.gone and self.tolerated < (quorum.expected - 1) // 2
         is_unhealthy = quorum.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
@@ -303,8 +315,11 @@ class ServerEvaluator:
         if is_shrunk:
             brief = Brief(cause=problems.strip(), evidence=f"Failures tolerated: {self.tolerated}.")
             shrunk = [Finding((), f"Raft has {share}. {cause}", f"Cluster shrunk: {share} are left", brief=brief)]
-        unhealthy = [Finding((), cause, self._title("Cluster unhealthy", pilot), evidence=self._evidence(evidence))]
-        at_risk = None if disputed and self.tolerated else self._at_risk(evidence, cause, now)
+        title = self._title("Cluster unhealthy", self._problems(pilot))
+        unhealthy = [Finding((), cause, title, evidence=AlertEvidence(sources=self._sources(evidence)))]
+        culprits = risk.culprits(quorum, pilot, stuck=self._stuck, disputed=disputed)
+        self._blame.note(culprits, now)
+        at_risk = None if disputed and self.tolerated else self._at_risk(evidence, culprits, now)
         if at_risk is None:
             self._alert_store.restart_pending(alerts.AT_RISK)
         # Removing dead servers ends the risk, but the "resolved" must not be the last word about them.
@@ -319,7 +334,7 @@ class ServerEvaluator:
             alerts.SERVER_UNHEALTHY: unhealthy if is_unhealthy else None if pilot is None else cleared,
         }
 
-    def _evidence(self, evidence: ServerEvidence) -> AlertEvidence:
+    def _sources(self, evidence: ServerEvidence) -> tuple[str, ...]:
         """Return the sources that show a fault which the leader probes do not show."""
         is_unexplained = not self.quorum.having(Answer.NO_LEADER, *GONE) and not self._stuck
         is_stuck = bool(self._stuck & self.quorum.answers.keys())
@@ -328,13 +343,13 @@ class ServerEvaluator:
             sources.append(_AUTOPILOT)
         if is_stuck:
             sources.append(_RAFT)
-        return AlertEvidence(tuple(sources))
+        return tuple(sources)
 
     def _cleared(self, alert: AlertDefinition, evidence: ServerEvidence) -> list[Result]:
         """Clear *alert* if the sources that showed its fault have been read, and every missing server is accounted for."""
         record, pilot = self._alert_store.open(alert).get(()), evidence.autopilot
         needed, has_pilot = (
-            record.evidence.names if record else (),
+            record.evidence.sources if record else (),
             pilot is not None and pilot.voters_healthy is not None,
         )
         is_unread = (_AUTOPILOT in needed and not has_pilot) or (
@@ -342,7 +357,7 @@ class ServerEvaluator:
         )
         return [] if is_unread or (self.quorum.having(Answer.UNCLEAR) and not has_pilot) else [Clear()]
 
-    def _at_risk(self, evidence: ServerEvidence, cause: str, now: float) -> list[Result]:
+    def _at_risk(self, evidence: ServerEvidence, culprits: Mapping[str, str], now: float) -> list[Result]:
         gone = self.quorum.gone
         if gone and gone.isdisjoint(self._last_gone):
             self._alert_store.restart_pending(alerts.AT_RISK)  # A rolling restart has reached the next server.
@@ -354,8 +369,28 @@ class ServerEvaluator:
         is_large = (evidence.voters or self.quorum.expected) > _SMALL + 1
         is_joining = not gone and now - self._restarted_at < alerts.AT_RISK.for_seconds + JOINING_SECONDS
         wait = JOINING_SECONDS if is_joining else -_HEAD_START_SECONDS * is_large
-        title, age = self._title("Quorum at risk", evidence.autopilot), self._silent_seconds(now)
-        return [Finding((), cause, title, age_seconds=age, extra_for_seconds=wait, evidence=self._evidence(evidence))]
+        problems = {**culprits, **self._problems(evidence.autopilot)}
+        blamed = set(culprits)
+        reported = tuple(sorted(problems))
+        is_outdated = False
+        if record := self._alert_store.open(alerts.AT_RISK).get(()):
+            named = risk.reported_servers(record, self.quorum)
+            blamed &= named | self._blame.confirmed(self.quorum, now)
+            is_outdated = not blamed <= named
+            if is_outdated:
+                wait = -self._alert_store.thresholds.for_seconds(alerts.AT_RISK)  # The risk has not paused.
+            else:
+                reported = record.evidence.reported or ()
+        finding = Finding(
+            (),
+            f"{self._sentences(problems)}Failures tolerated: {self.tolerated}.",
+            self._title("Quorum at risk", problems),
+            age_seconds=self._silent_seconds(now),
+            extra_for_seconds=wait,
+            evidence=AlertEvidence(names=tuple(sorted(blamed)), sources=self._sources(evidence), reported=reported),
+            replaces_record=is_outdated,
+        )
+        return [finding]
 
     def _silent_seconds(self, now: float) -> float:
         """Return for how long the missing servers have hung. It takes three reads of autopilot to confirm that."""
@@ -403,26 +438,28 @@ class ServerEvaluator:
         was_leader = known is not None and known.was_leader
         return " It was the leader." if was_leader and name in self.quorum.gone else ""
 
+    def _sentences(self, problems: Mapping[str, str]) -> str:
+        return "".join(f"Server {name} {problems[name]}.{self._leader_note(name)} " for name in sorted(problems))
+
     def _problems(self, pilot: Autopilot | None) -> dict[str, str]:
         """Return what is wrong with each server that is in trouble."""
         quorum = self.quorum
-        found = dict.fromkeys(self._stuck & quorum.servers.keys(), "applies no new log entries")
+        found = dict.fromkeys(self._stuck & quorum.servers.keys(), risk.STUCK)
         found |= {name: quorum.servers[name].condition for name in quorum.gone}
-        found |= dict.fromkeys(quorum.having(Answer.NO_LEADER), "runs, but has no leader")
-        unhealthy = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES} if pilot else {}
+        found |= dict.fromkeys(quorum.having(Answer.NO_LEADER), risk.LEADERLESS)
+        unhealthy = risk.unhealthy_servers(quorum, pilot)
         for name, server in quorum.servers.items():
             # If the other servers accept it, only Outrider's own TLS settings are wrong.
-            is_missed = server.answer is Answer.NO_LEADER or server.is_removed or server.member in unhealthy
+            is_missed = server.answer is Answer.NO_LEADER or server.is_removed or name in unhealthy
             if server.has_tls_error and is_missed:
                 found[name] = server.condition
         found = found or unhealthy
         return dict(sorted(found.items()))
 
-    def _title(self, start: str, pilot: Autopilot | None) -> str:
+    def _title(self, start: str, problems: Mapping[str, str]) -> str:
         """Return *start* with the servers that are in trouble."""
         if gone := self.quorum.gone:
             return f"{start}: {texts.down(gone, self.quorum.size)}"
-        problems = self._problems(pilot)
         if len(problems) == 1:
             return f"{start}: server {' '.join(*problems.items())}"
         return f"{start}: servers {listed(problems)} are unhealthy" if problems else start

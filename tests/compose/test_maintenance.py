@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from alert_rules.alerts import monitoring
+from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_job, plan_region, plan_unlisted
 from compose.cli import outrider
@@ -90,6 +91,27 @@ def test_the_risk_can_be_silenced_too():
     assert ["the risk to the quorum of global"] == covered(plan, labels_of("NomadQuorumAtRisk", "warning"))
     assert [] == covered(plan, labels_of("NomadQuorumAtRisk", "warning") | {"region": "other"})
     assert [] == covered(plan, labels_of("NomadClusterShrunk", "warning"))
+
+
+@pytest.mark.parametrize(
+    ("caused_by", "is_covered"),
+    [("server-2", True), ("", True), ("server-3", False), ("server-2,server-3", False), ("server-22", False)],
+)
+def test_the_silenced_risk_is_only_that_of_the_silenced_server(caused_by, is_covered):
+    plan = plan_agent(parse_settings(THREE), "server-2", Where(), with_risk=True)
+
+    assert is_covered == bool(covered(plan, labels_of("NomadQuorumAtRisk", "warning", caused_by=caused_by)))
+
+
+@pytest.mark.parametrize(
+    ("delivery", "said"),
+    [(Delivery.DIRECT, "unless it names another server than server-2"), (Delivery.RELAY, "whichever server is down")],
+)
+def test_the_notes_say_whose_risk_is_silenced(delivery, said):
+    settings = parse_settings(THREE)
+    settings = replace(settings, rules=replace(settings.rules, delivery=delivery))
+
+    assert said in " ".join(plan_agent(settings, "server-2", Where(), with_risk=True).notes)
 
 
 NO_LABELS = 'labels: {cluster: "", region: ""}\n'
