@@ -132,7 +132,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     flags = _source_flags(file, options)
     try:
         if job is None:
-            answer = _of_cluster(reader, destination.settings, place, cluster, options, flags)
+            answer, place = _of_cluster(reader, destination.settings, place, cluster, options, flags)
         else:
             answer = explain(reader.evidence(namespace, job), place, reader.stderr, flags)
     except CannotExplain as error:
@@ -209,7 +209,7 @@ def _source_flags(file: Path | None, options: dict[str, Any]) -> list[str]:
 
 def _of_cluster(
     reader: Gatherer, settings: "Settings | None", place: Place, cluster: str, options: dict[str, Any], flags: list[str]
-) -> Answer:
+) -> tuple[Answer, Place]:
     # Import late: these modules load all rules, which would delay the answer about a job.
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415

@@ -97,13 +97,18 @@ class _RegionEvidence:
         return self.leader is not None and (self.has_alerts or has_lists) and not lacks_alerts
 
 
-def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags: Sequence[str] = ()) -> Answer:
-    """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read.
+def explain_cluster(
+    reader: Gatherer, sources: AlertSources, place: Place, flags: Sequence[str] = ()
+) -> tuple[Answer, Place]:
+    """Return the answer about the region, and *place* with the region that `serve` reports if Nomad has reported none.
 
-    *flags* are added to the `outrider why` command that the answer suggests.
+    *flags* are added to the `outrider why` command that the answer suggests. Raises CannotExplain if neither Nomad nor
+    the alerts can be read.
     """
     notes: list[str] = []
     evidence = _read_region(reader, sources, place.region, notes)
+    if not place.region and evidence.served is not None:
+        place = replace(place, region=evidence.served.region)
     alerts = _worst_first(_merged(evidence.firing or [], evidence.served))
 
     suspects = _jobs_in_trouble(alerts, evidence)
@@ -119,12 +124,13 @@ def explain_cluster(reader: Gatherer, sources: AlertSources, place: Place, flags
     if len(suspects) > 1 and not evidence.has_alerts and not reader.has_history:
         notes.append("To see whether one job broke the others, add --history with the URL of `outrider serve`.")
     job_changes = answer.changed or _submitted(evidence.stubs or [], reader.now())
-    return replace(
+    answer = replace(
         answer,
         changed=(*_leader_changes(evidence.served, reader.now()), *job_changes),
         server_logs=_server_logs(evidence.served),
         notes=tuple(dict.fromkeys((*answer.notes, *notes))),
     )
+    return answer, place
 
 
 def _read_region(reader: Gatherer, sources: AlertSources, region: str, notes: list[str]) -> _RegionEvidence:

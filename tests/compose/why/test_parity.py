@@ -63,7 +63,8 @@ def nomad(servers, nodes):
 
 
 def why(url, *firing):
-    return explain_cluster(Gatherer(Reader(ApiSettings(address=url)), None, lambda: 100.0), Alerts(firing), PLACE)
+    answer, _ = explain_cluster(Gatherer(Reader(ApiSettings(address=url)), None, lambda: 100.0), Alerts(firing), PLACE)
+    return answer
 
 
 @pytest.mark.parametrize("seed", quick_first(range(40), 5))

@@ -218,3 +218,14 @@ def test_without_serve_a_page_does_not_overrule_a_job_that_is_healthy(other, why
         "It is healthy. NomadJobDown still fires."
         == json.loads(why("--json", "--alertmanager", other.url).output)["cause"]
     )
+
+
+@pytest.mark.parametrize(("region", "printed"), [("eu", "eu"), ("", "REGION")])
+def test_commands_have_the_region_of_serve_while_nomad_does_not_answer(nomad, other, why, region, printed):
+    served(other, KEYRING, region=region)
+    nomad.close()
+
+    answer = json.loads(why("--json", "--history", other.url).output)
+
+    assert region == answer["region"]
+    assert [f"outrider runbook -address {nomad.url} -region {printed} {KEYRING.name}"] == answer["next"]
