@@ -43,6 +43,13 @@ class Candidate(NamedTuple):
     """Returns the first line of its own message. Thousands of jobs can fail at once, and only a few are asked."""
 
 
+def shortened_line(line: str) -> str:
+    """Return a job's first line as it stands in a list of several."""
+    if len(line) <= FIRST_LINE_LETTERS_MAX:
+        return line
+    return f"{line[:FIRST_LINE_LETTERS_MAX].rpartition(' ')[0]} ..."
+
+
 def _name(job: Subject) -> str:
     return f"{job[0]}/{job[1]:.200}"
 
@@ -146,10 +153,7 @@ class Grouping:
         return self._recent[-1]
 
     def _first_line(self, job: Subject) -> str:
-        line = self._first_lines[job]() if job in self._first_lines else ""
-        if len(line) <= FIRST_LINE_LETTERS_MAX:
-            return line
-        return f"{line[:FIRST_LINE_LETTERS_MAX].rpartition(' ')[0]} ..."
+        return shortened_line(self._first_lines[job]()) if job in self._first_lines else ""
 
     def _unfinished(self, new: SharedIncident, finding: Finding) -> SharedIncident | None:
         """Return *new* with the labels of an ended incident of the same job and cause, if its "resolved" is waiting.

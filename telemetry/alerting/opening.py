@@ -88,33 +88,44 @@ def _is_flapping(alert: AlertDefinition, state: Due, last: AlertRecord | None, s
     return is_of_jobs and state.timer.since - last.ended_at < steady_seconds
 
 
+def restated(record: AlertRecord, finding: Finding) -> AlertRecord:
+    """Return *record* with the texts of a later *finding*."""
+    note = f"{FLAPPING} " if record.is_flapping else ""
+    details = _details(finding, note, record.opened_at)
+    details = replace(details, brief=replace(details.brief, since=record.brief.since))
+    text = _text(finding, note + CAUSE_MARK * finding.names_cause)
+    return replace(record, cause=text, argument=finding.argument, details=details)
+
+
 def _record(alert: AlertDefinition, state: Due, number: int, steady_seconds: float, now: float) -> AlertRecord:
     """Return the record without an incident. *steady_seconds* is 0 unless the subject is flapping."""
     finding = state.finding
     note = f"{FLAPPING} This alert ends after {duration_in_words(steady_seconds)} of health. " if steady_seconds else ""
-    mark = CAUSE_MARK if finding.names_cause else ""
-    cause = finding.cause
-    details = CauseDetails(
-        namespaces=cause.namespaces if cause else (),
-        revert_to=finding.revert_to,
-        has_logs=finding.has_logs,
-        has_survivor=finding.has_survivor,
-        unmarked=_text(finding, note) if mark else "",
-        caused_by=(cause.job or ()) if cause else (),
-        brief=_brief(finding.brief, note, state.timer.since),
-    )
     return AlertRecord(
         alert=alert.name,
         subject=finding.subject,
         opened_at=now,
         number=number,
         owner=finding.owner,
-        cause=_text(finding, note + mark),
+        cause=_text(finding, note + CAUSE_MARK * finding.names_cause),
         argument=finding.argument,
         zone=finding.zone,
         evidence=finding.evidence,
         is_flapping=bool(steady_seconds),
-        details=details,
+        details=_details(finding, note, state.timer.since),
+    )
+
+
+def _details(finding: Finding, flapping_note: str, pending_since: float) -> CauseDetails:
+    cause = finding.cause
+    return CauseDetails(
+        namespaces=cause.namespaces if cause else (),
+        revert_to=finding.revert_to,
+        has_logs=finding.has_logs,
+        has_survivor=finding.has_survivor,
+        unmarked=_text(finding, flapping_note) if finding.names_cause else "",
+        caused_by=(cause.job or ()) if cause else (),
+        brief=_brief(finding.brief, flapping_note, pending_since),
     )
 
 

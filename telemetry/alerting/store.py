@@ -15,13 +15,14 @@ from telemetry.alerting.opening import records_of
 from telemetry.alerting.read_times import ReadTimes
 from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.alerting.results import Result, Results
+from telemetry.alerting.survey import Survey
 from telemetry.alerting.table import AlertTable, StoredPending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue import verdicts as series
 from telemetry.metrics.registry import Sampled
 
 DEFER_SECONDS = 3.0
-"""How long a process waits for an older peer to open a due alert. Otherwise their incident titles could differ."""
+"""How long a process waits for the one that decides to open a due alert. Otherwise their incident titles could differ."""
 PEER_SECONDS = 12.0
 """How long a starting process waits for a peer that restarts with it, and may have the record of a due alert."""
 STARTING_SECONDS = 600.0
@@ -29,7 +30,7 @@ STARTING_SECONDS = 600.0
 
 
 class AlertStore:
-    """Evaluators and peer readers write it. The outbox, the web pages and scrapes read it. Thread-safe."""
+    """Evaluators and peer readers write it. The incidents, the web pages and scrapes read it. Thread-safe."""
 
     def __init__(self, records: Iterable[AlertRecord] = (), pending: Iterable[StoredPending] = ()) -> None:
         self.thresholds = Thresholds()
@@ -37,8 +38,8 @@ class AlertStore:
         """Whether this process has peers, and none of them has answered yet."""
         self.is_clock_doubtful = False
         """Whether the clock may be ahead. Nothing expires then."""
-        self.older_seen_at = -math.inf
-        """When a process that started earlier last answered."""
+        self.decider_seen_at = -math.inf
+        """When another process last answered that it decides."""
         self._lock = threading.Lock()
         self._tables = {name: AlertTable(alert) for name, alert in BY_NAME.items()}
         self._stamp = 0
@@ -91,15 +92,17 @@ class AlertStore:
         """Return how long a due finding waits for a peer."""
         if self.awaits_peer and now - self._first_evaluated_at < PEER_SECONDS:
             return PEER_SECONDS
-        return DEFER_SECONDS if now - self.older_seen_at <= GAP_SECONDS else 0.0
+        return DEFER_SECONDS if now - self.decider_seen_at <= GAP_SECONDS else 0.0
 
     def _pass_time(self, now: float) -> None:
         if abs(now - self._aged_at) < GAP_SECONDS:
             return
         self._aged_at = now
-        may_expire = now - self._first_evaluated_at >= STARTING_SECONDS and not self.is_clock_doubtful
         for table in self._tables.values():
-            table.pass_time(now, may_expire=may_expire)
+            table.pass_time(now, may_expire=self._may_expire(now))
+
+    def _may_expire(self, now: float) -> bool:
+        return now - self._first_evaluated_at >= STARTING_SECONDS and not self.is_clock_doubtful
 
     def learn(self, theirs: Iterable[AlertRecord], now: float) -> None:
         """Merge a peer's records. A record that the peer lacks stays as it is."""
@@ -112,13 +115,17 @@ class AlertStore:
             for record in opened.values():
                 self._tables[record.alert].learn_open(record, now)
 
-    def take_over(self, sent: Iterable[AlertRecord], now: float) -> None:
-        """Open the records of alerts that an earlier process has sent, unless their subjects have an open record."""
+    def restore(self, stored: Iterable[AlertRecord], now: float) -> None:
+        """Open the records that come with an incident from a file, a peer or Alertmanager, unless they are outdated."""
         with self._lock:
-            for record in sent:
-                table = self._tables[record.alert]
-                if record.subject not in table.open:
-                    table.learn_open(record, now)
+            for record in stored:
+                if record.is_known and not record.ended_at and record.subject not in self._tables[record.alert].open:
+                    self._tables[record.alert].learn_open(record, now)
+
+    def survey(self, now: float) -> Survey:
+        """Return the present state of all alerts."""
+        with self._lock:
+            return Survey(self._tables, now, may_expire=self._may_expire(now))
 
     def require_fresh_reads(self, read_times: ReadTimes) -> None:
         """Make pages about jobs, and recoveries of jobs, wait for *read_times*."""

@@ -147,7 +147,7 @@ class RegionState:
         self.alert_store = AlertStore(saved_state.records, saved_state.pending)
         self.alert_store.awaits_peer = bool(settings.peers)
         self._relay = RelaySeries(self.alert_store)
-        self.peers = PeerViews()
+        self.peers = PeerViews(wall, has_peers=bool(settings.peers))
         self._server_evaluator = ServerEvaluator(self.alert_store, saved_state.servers, saved_state.term)
         self._client_evaluator = ClientEvaluator(self.alert_store, self._server_evaluator, saved_state.clients)
         self.evidence = self._client_evaluator.evidence
@@ -475,8 +475,7 @@ class RegionState:
             running = [each for each in listed if self._servers[each.name].answer is Answer.NO_LEADER]
             accepting = [each for each in led if not self._servers[each.name].new_connections.is_blocked]
             server = (accepting or led or running or listed)[0]
-            regions = (each.view.own.region for each in self._servers.values() if each.view.own)
-            return self._settings.place(server, next(regions, ""))
+            return self._settings.place(server, self._server_evaluator.region)
 
     def check_invariants(self) -> None:
         """Assert what must always hold; for tests."""

@@ -4,17 +4,18 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.observations.versions import Lifetime, Versions, lifetime_of, version_in
 from telemetry.jobs.policies import page
-from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, SERVED_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
 from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
-from telemetry.jobs.policies.steadiness import serves_steadily
+from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.nomad.job_bodies import Job, TaskGroup
@@ -46,6 +47,10 @@ class Group:
     """The provider and the name of its services in the catalogs, if the job file computes a name."""
     fixed_at: float = 0.0
     """The failures before this time no longer count, because a revert has fixed them or their warning has ended."""
+    is_failing: bool = False
+    """Whether it has an outage, and either nothing serves or its crash loop has only just started a task."""
+    steady_until: float = 0.0
+    """During an outage: when its last steady run ended, if Nomad still shows one."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
@@ -97,6 +102,7 @@ class Group:
         if is_fixed_by_revert(self.timeline, self.failures, now):
             self.fixed_at = now
             self._count_failures(now)
+        self._describe_outage(now)
         self._forget_collected()
 
     def release_timeline(self) -> None:
@@ -161,6 +167,18 @@ class Group:
             self.registered = ()
         elif found := {(provider, name) for name in names}:
             self.registered = (*(each for each in self.registered if each[0] != provider), *sorted(found))
+
+    def _describe_outage(self, now: float) -> None:
+        """Other threads read the result, and must not build a timeline."""
+        if not self.status.state.is_outage:
+            self.is_failing = False
+            return
+        running_since = self.timeline.running_since(now)
+        self.is_failing = running_since == OPEN or (
+            bool(self.failures.streaks) and now - running_since < SERVED_SECONDS
+        )
+        ended = (run for run in self.timeline.runs if run.end != OPEN)
+        self.steady_until = max((run.end for run in ended if is_steady(run.seconds)), default=0.0)
 
     def _count_failures(self, now: float) -> None:
         reported_until = max(self.status.recovered_at, self.fixed_at)

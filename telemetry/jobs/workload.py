@@ -16,14 +16,16 @@ from telemetry.alerting.causes import Cause
 from telemetry.alerting.evidence import ClusterEvidence, Variable
 from telemetry.alerting.incidents import WAVE_SECONDS
 from telemetry.alerting.records import Subject
+from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
-from telemetry.jobs.alerts.cases import JobCase, Moment
+from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
 from telemetry.jobs.alerts.causes import last_break
 from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_samples
+from telemetry.jobs.alerts.present import present_page
 from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
@@ -282,16 +284,24 @@ class Workload(JobTable):
             return key in self._jobs and not self._jobs[key].owner.alerts
 
     @property
-    def has_evaluated(self) -> bool:
-        """Whether the groups have had their first evaluation. It does not wait for the lock."""
-        return self._last is not None
+    def evaluated_at(self) -> float:
+        """When the groups were last evaluated. It does not wait for the lock."""
+        return self._last.now if self._last else -math.inf
 
-    def is_interrupted(self, subject: Subject) -> bool:
-        """Return whether a group that has served is not known to serve now. It does not wait for the lock."""
+    def groups_of(self, job: Subject) -> dict[str, Group]:
+        """Return the groups of a job that runs and has its alerts on. It does not wait for the lock."""
+        known = self._jobs.get((job[0], job[1]))
+        return dict(known.groups) if known and known.owner.alerts else {}
+
+    def present_page(self, subject: Subject) -> Finding | None:
+        """Return the page that a group would get now, or None if it has no outage."""
         namespace, job, name = subject
-        known = self._jobs.get((namespace, job))
-        group = known.groups.get(name) if known else None
-        return group is not None and group.status.state not in (GroupState.STARTING, GroupState.SERVING)
+        with self._lock:
+            known = self._jobs.get((namespace, job))
+            group = known.groups.get(name) if known else None
+            if self._last is None or known is None or group is None or not group.status.state.is_outage:
+                return None
+            return present_page(GroupCase((namespace, job), known, self._last, name, group))
 
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""

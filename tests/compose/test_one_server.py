@@ -4,7 +4,7 @@ import pytest
 
 from compose.inspection.why.cluster import outage_commands
 from compose.install.builder.generate import artefacts
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import NO_LEADER, QUORUM_LOST
 from telemetry.shared.commands import Place

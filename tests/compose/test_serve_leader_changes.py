@@ -56,6 +56,10 @@ def test_why_gets_the_changes_of_the_last_hour(pages):
     assert [FAILOVER] == open_alerts(pages, "root")["leader_changes"]
 
 
+def test_why_gets_the_region_for_its_commands(pages):
+    assert "global" == open_alerts(pages, "root")["region"]
+
+
 def test_leaders_need_the_right_to_read_nodes_and_are_no_part_of_a_report_on_jobs(pages):
     assert [] == open_alerts(pages, "default")["leader_changes"]
     for body in (report(pages, "default"), report(pages, namespace="default")):

@@ -61,8 +61,6 @@ class Monitoring:
     def start(self, process, random, state=None):
         for reader in process.launch(state):
             process.delay_reader(reader, random.uniform(0.0, FIRST_STEP_SECONDS))
-        if self._setup is Setup.NOTIFY:
-            process.delivery.service.reads_alerts = False  # A person gets fewer updates than a program.
 
     def stall(self, random):
         """The leader has changed. The requests of one process hang, so it learns of that later than the other."""

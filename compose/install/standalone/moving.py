@@ -6,7 +6,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from compose.install.standalone.roster import Roster, read_roster, save_roster
-from compose.serve.notify.notifications import StoredNotifications, decoded
+from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.serve.running.plan import ServePlan
 from compose.serve.running.renames import KnownRegion, KnownRegions, ServerIdentity, is_same_nomad, regions_of
 from compose.serve.storage.damaged_state import read_state
@@ -35,7 +35,8 @@ def report_open_notifications(folder: Path, plan: ServePlan) -> None:
     for key in plan.regions:
         file = RegionFiles(folder, *key).notifications_file
         stored = read_state(file, decoded, "the notifications") or StoredNotifications()
-        left = [*stored.open_groups.values(), *(unsent.notification for unsent in stored.unsent)]
+        unfinished = {incident.key for incident in stored.incidents}
+        left = [link.told for key, link in stored.links.items() if key in unfinished or link.owed or not link.end]
         if left and stored.services:
             titles = "; ".join(dict.fromkeys(notification.title for notification in left))
             log.warning("--notify has left alerts open; close them by hand, and delete file=%s titles=%r", file, titles)

@@ -1,138 +1,53 @@
-"""Writes entries as the alerts of Alertmanager's API. Pure."""
+"""Writes posts as the alerts of Alertmanager's API."""
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import NamedTuple
 
-from msgspec.structs import replace
+import msgspec
 
-from alert_rules.alerts import SPECS, causes_first
-from alert_rules.queries.dialect import FOR_TEAM
 from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
-from compose.serve.outbox import timing
-from compose.serve.outbox.entries import Fingerprint, OutboxEntry
-from compose.serve.outbox.leads import Lead, incident_lead
-from compose.serve.outbox.message import Message, minute
-from compose.serve.outbox.messages import AFFECTED_JOBS, Messages
-from compose.serve.outbox.outbox import Outbox
-from compose.serve.outbox.stamps import STAMP, Signature, stamp_of
+from compose.serve.alertmanager.roles import Outgoing
+from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
+from compose.serve.incidents.describing import Describer
+from compose.serve.incidents.incident import Fingerprint
+from compose.serve.messages.fields import DOWN_AGAIN, Message, minute
+from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
-from telemetry.alerting.thresholds import Thresholds
-from telemetry.shared.commands import Place
+from telemetry.alerting.health import BAD
 from telemetry.shared.durations import go_duration
 
-NEW, OVER = "new", "over"
-"""The values of the annotation `change`, which the templates of a shared incident read."""
-NEW_SECONDS = 120.0
-"""How long a job counts as new. A later message is a repeat."""
-
 _OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which notifies nobody."
-_RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
-
-
-class IncidentRole(NamedTuple):
-    """The part of an entry in the next message of its shared incident."""
-
-    change: str = ""
-    """The annotation `change`."""
-    lead: Lead | None = None
-    """Set if the entry speaks for the whole incident."""
-
-    @property
-    def content(self) -> tuple[object, ...]:
-        """What decides the annotations. If it changes, the entry is posted again."""
-        if self.lead is None:
-            return (self.change,)
-        members = [(member.record.key, member.record.ended_at, member.is_down) for member in self.lead.members]
-        return self.change, self.lead.is_first, members
-
-
-NO_ROLE = IncidentRole()
-
-
-def roles(
-    outbox: Outbox, now: float, is_private: Callable[[OutboxEntry], bool]
-) -> Iterator[tuple[Fingerprint, OutboxEntry, IncidentRole]]:
-    """Yield each entry with its role. An entry that *is_private* must name no other job."""
-    updated_at = {}
-    leads = {}
-    for incident, members in timing.by_incident(outbox.entries.values()).items():
-        if not incident:
-            continue
-        last = timing.last_message_at(members)
-        is_update = last - timing.first_message_at(members) > timing.FIRST_MESSAGE_SECONDS
-        if is_update and now - last < NEW_SECONDS:
-            updated_at[incident] = last
-        visible = [entry for entry in members if not outbox.is_muted(entry)]
-        shown = [entry for entry in visible if entry.is_firing] or [
-            each for each in visible if each.resolved_at == last
-        ]
-        if shown := [entry for entry in shown if not is_private(entry)]:
-            leads[incident] = incident_lead(outbox, visible, shown, is_first=not is_update)
-    for fingerprint, entry in outbox.entries.items():
-        if not entry.incident:
-            yield fingerprint, entry, NO_ROLE
-            continue
-        lead = leads.get(entry.incident)
-        change = _change(outbox, entry, updated_at.get(entry.incident))
-        yield fingerprint, entry, IncidentRole(change, lead if lead and lead.entry is entry else None)
-
-
-def _change(outbox: Outbox, entry: OutboxEntry, updated_at: float | None) -> str:
-    if not outbox.is_down(entry):
-        return OVER
-    is_new = updated_at is not None and updated_at - (entry.announced_at or 0.0) < timing.FIRST_MESSAGE_SECONDS
-    return NEW if is_new else ""
-
-
-def is_private(entry: OutboxEntry, thresholds: Thresholds) -> bool:
-    """Return whether *entry* reaches a team that may not see the other jobs of its incident."""
-    return FOR_TEAM in entry.audiences and thresholds.is_private(entry.record.definition, entry.record.owner)
-
-
-def order(entry: OutboxEntry) -> tuple[bool, int]:
-    """Sort firing alerts before ends, and let an inhibiting alert begin first and end last.
-
-    A restarted Alertmanager notifies as soon as a group has one alert, and so before it has read the others.
-    """
-    rank = _RANKS.get(entry.record.alert, 0)
-    return (False, rank) if entry.is_firing else (True, -rank)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertWriter:
     """Writes alerts. *now* is the time on Alertmanager's clock, which decides whether an alert has ended."""
 
-    messages: Messages
-    thresholds: Thresholds
-    place: Place
-    instance: str
+    describer: Describer
     now: float
     host_time: float
     """The same moment on this host. A proxy can misreport *now*, so a firing alert outlasts both."""
-    record_time: float
-    """The same moment on the clock of the records."""
 
-    def alert(self, entry: OutboxEntry, role: IncidentRole) -> PostedAlert:
-        """Return the alert of a firing or resolved *entry*."""
-        starts_at = min(entry.starts_at, self.now)
+    def alert(self, outgoing: Outgoing) -> PostedAlert:
+        """Return a firing or resolved alert."""
+        post = outgoing.post
+        starts_at = min(post.starts_at, self.now)
         ends_at = max(self.now, self.host_time) + RETENTION_SECONDS
-        if entry.resolved_at is not None:
-            ends_at = max(starts_at, min(entry.record.ended_at, self.now))
+        if post.resolved_at is not None:
+            ends_at = max(starts_at, min(outgoing.member.record.ended_at or post.resolved_at, self.now))
         return PostedAlert(
-            labels=entry.labels,
-            annotations=self._annotations(entry, role),
+            labels=post.labels,
+            annotations=self._annotations(outgoing),
             starts_at=_moment(starts_at),
             ends_at=_moment(ends_at),
-            generator_url=f"{self.messages.settings.links.serve_url}/",
+            generator_url=f"{self.describer.messages.settings.links.serve_url}/",
         )
 
-    def short_alert(self, entry: OutboxEntry) -> PostedAlert:
-        """Return the alert of *entry* without any text that a proxy may have refused."""
-        summary = f"{entry.record.alert}. Its full text was refused. Run outrider why"
-        return replace(self.alert(entry, NO_ROLE), annotations={"summary": summary}, generator_url="")
+    def short_alert(self, outgoing: Outgoing) -> PostedAlert:
+        """Return the alert without any text that a proxy may have refused."""
+        summary = f"{outgoing.member.record.alert}. Its full text was refused. Run outrider why"
+        return msgspec.structs.replace(self.alert(outgoing), annotations={"summary": summary}, generator_url="")
 
     def inhibitor(self, fingerprint: Fingerprint, *, is_firing: bool) -> PostedAlert:
         """Return an inhibitor, or its end."""
@@ -152,34 +67,44 @@ class AlertWriter:
             labels=fallback.labels, annotations=fallback.annotations, starts_at=fallback.starts_at, ends_at=ends_at
         )
 
-    def _annotations(self, entry: OutboxEntry, role: IncidentRole) -> dict[str, str]:
-        record = entry.record
-        messages = self.messages
-        message = messages.message(record, self.place, self.instance)
-        if role.lead:
-            message = role.lead.widened(message)
-        printed = _printed(message.as_late() if entry.is_late else message)
+    def _annotations(self, outgoing: Outgoing) -> dict[str, str]:
+        describer, incident = self.describer, outgoing.incident
+        messages = describer.messages
+        record = describer.restated(outgoing.member.record)
+        printed = _printed(self._message(outgoing))
         if record.alert not in messages.rules:
             return printed | {"summary": f"{record.alert} has been turned off."}
-        annotations = messages.annotations(record, self.place, self.instance) | printed
-        if is_private(entry, self.thresholds):
+        annotations = messages.annotations(record, describer.place, describer.instance) | printed
+        if outgoing.is_private:
             annotations.pop(AFFECTED_JOBS, None)
-        if entry.incident and record.shared_incident:
-            annotations["incident_start"] = minute(record.shared_incident.opened_at)
+        if incident.shared:
+            annotations["incident_start"] = minute(incident.shared.opened_at)
             if record.ended_at:
-                annotations["incident_duration"] = go_duration(record.ended_at - record.shared_incident.opened_at)
-        if entry.is_late:
+                annotations["incident_duration"] = go_duration(record.ended_at - incident.shared.opened_at)
+        if outgoing.is_late:
             late = f"This message is late. The alert ended at {minute(record.ended_at)}."
             annotations["summary"] = f"{late} {annotations['summary']}"
-        if role.change:
-            annotations["change"] = role.change
-        if entry.is_firing:
-            confirms = not record.ended_at and not record.unknown_since
-            signature = Signature(self.instance, round(self.record_time), confirms)
-            annotations[STAMP] = stamp_of(
-                entry, annotations["description"], (messages.cluster, messages.region), signature
-            )
+        if outgoing.change:
+            annotations["change"] = outgoing.change
+        if outgoing.post.is_firing:
+            confirms = describer.present.health(record) is BAD and not record.ended_at and not record.unknown_since
+            signature = Signature(describer.instance, round(describer.present.now), confirms)
+            stamped = Stamped(incident.as_labelled(record), outgoing.announced_at, signature, outgoing.unposted)
+            annotations[STAMP] = stamp_of(stamped, annotations["description"], (messages.cluster, messages.region))
         return annotations
+
+    def _message(self, outgoing: Outgoing) -> Message:
+        describer, member = self.describer, outgoing.member
+        if not outgoing.speaks_for:
+            message = describer.of_record(member.record)
+        elif outgoing.post.is_firing:
+            message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
+        else:
+            message = describer.of_end(outgoing.incident, member, outgoing.speaks_for)
+        is_down_again = any(describer.present.health(each.record) is BAD for each in outgoing.speaks_for or [member])
+        if message.end and is_down_again and not outgoing.post.is_firing:
+            return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
+        return message.as_late() if outgoing.is_late else message
 
 
 def _printed(message: Message) -> dict[str, str]:

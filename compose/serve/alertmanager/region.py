@@ -8,13 +8,16 @@ from functools import partial
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.access.logins import in_this_process
+from compose.serve.alertmanager.audience import own_group
 from compose.serve.alertmanager.overruling import overruled
+from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import RETRY_SECONDS, AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.outbox.entries import Fingerprint, decoded, encoded
-from compose.serve.outbox.feed import OutboxFeed
-from compose.serve.outbox.messages import Messages
-from compose.serve.outbox.outbox import Outbox
+from compose.serve.alertmanager.stored import decoded, encoded
+from compose.serve.incidents.feed import IncidentFeed
+from compose.serve.incidents.incident import Fingerprint
+from compose.serve.incidents.ledger import Ledger
+from compose.serve.messages.writer import Messages
 from compose.serve.sending.threads import repeat_in_thread
 from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
@@ -33,8 +36,8 @@ log = logging.getLogger("outrider.serve")
 CUT_OFF_SECONDS = 10.0
 """After this long without any Alertmanager, `serve` reports no evaluation, and Prometheus' fall-backs take over."""
 SAVE_SECONDS = 1.0
-ENTRIES_SAVED_PER_SECOND = 500
-"""A large outbox is saved less often. Alertmanager has what a crash loses."""
+MEMBERS_SAVED_PER_SECOND = 500
+"""A large outage is saved less often. Alertmanager has what a crash loses."""
 
 
 class RegionDelivery:
@@ -47,12 +50,12 @@ class RegionDelivery:
         self._exporter = exporter
         self._state = state
         self._settings = settings
-        outbox = Outbox(self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or ())
-        self._feed = OutboxFeed(
-            outbox=outbox, region_state=exporter.region_state, clock=exporter.clock, host_clock=clock
-        )
+        self._host_clock = clock
         self._senders: dict[str, AlertmanagerSender] = {}
-        self._saved = encoded(outbox.entries.values())
+        ledger = Ledger(self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or (), own_group)
+        self._feed = IncidentFeed(ledger=ledger, region_state=exporter.region_state, clock=exporter.clock)
+        self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager)
+        self._saved = encoded(ledger.incidents.values())
         self._is_unsaved = False
         self._is_stopped = False
         repeat_in_thread(state, self._save, lambda: not self._is_stopped)
@@ -64,12 +67,14 @@ class RegionDelivery:
         apis = alertmanagers_of(settings)
         messages = self._messages()
         with feed.lock:
-            feed.outbox.messages = messages
-            feed.alertmanagers = list(apis)
+            feed.ledger.messages = messages
+            self._posting.alertmanagers = list(apis)
         earlier = self._senders
         senders = {}
         for url, api in apis.items():
-            senders[url] = earlier.get(url) or AlertmanagerSender(feed, url, api, self._statuses)
+            senders[url] = earlier.get(url) or AlertmanagerSender(
+                self._posting, url, api, self._statuses, self._host_clock
+            )
             senders[url].api = api
         self._senders = senders
         for url in senders.keys() - earlier.keys():
@@ -78,20 +83,20 @@ class RegionDelivery:
     def keep_apart_from(self, regions: Iterable["RegionDelivery"]) -> None:
         """Take over no alert of the other *regions*. After a rename, theirs can still carry the name of this one."""
         others = [region for region in regions if region is not self]
-        self._feed.outbox.is_of_other_region = lambda alert: any(region.has_alert(alert) for region in others)
+        self._posting.others.is_of_other_region = lambda alert: any(region.has_alert(alert) for region in others)
 
     def has_alert(self, fingerprint: Fingerprint) -> bool:
-        """Return whether the outbox has this alert. Thread-safe."""
-        return fingerprint in self._feed.outbox.entries
+        """Return whether this region has posted this alert. Thread-safe."""
+        return fingerprint in self._posting.posts
 
     def stop(self, *, ends_alerts: bool = False) -> None:
         """Stop sending. The alerts keep firing, unless *ends_alerts*."""
         senders = self._senders
         self._senders = {}
         self._is_stopped = True
-        if ends_alerts and self._feed.outbox.entries:
+        if ends_alerts and self._feed.ledger.incidents:
             with self._feed.lock:
-                self._feed.outbox.end_all(self._feed.clock.wall())
+                self._posting.end_all()
             for sender in senders.values():
                 try:
                     sender.post()
@@ -102,7 +107,7 @@ class RegionDelivery:
     @property
     def messages(self) -> Messages:
         """Writes the messages of the region."""
-        return self._feed.outbox.messages
+        return self._feed.ledger.messages
 
     @property
     def is_cut_off(self) -> bool:
@@ -125,7 +130,7 @@ class RegionDelivery:
     def _samples(self) -> Iterator[Sampled]:
         for url, sender in self._senders.items():
             yield Sampled(DELIVERY_FAILING, math.ceil(sender.failing_seconds), (url,))
-        rules = self._feed.outbox.messages.rules
+        rules = self._feed.ledger.messages.rules
         alert_store = self._feed.region_state.alert_store
         reported = [record for record in alert_store.records() if not record.ended_at and record.alert in rules]
         evaluated = [] if self.is_cut_off else alert_store.evaluated(self._feed.clock.wall())
@@ -150,27 +155,30 @@ class RegionDelivery:
             messages.rules.pop(alert.name, None)
         return messages
 
+    def _reaches_alertmanager(self) -> bool:
+        return any(not sender.failing_seconds for sender in self._senders.values())
+
     def _has(self, sender: AlertmanagerSender) -> bool:
         return sender in self._senders.values()
 
     def _step(self, sender: AlertmanagerSender) -> float:
-        outbox = self._feed.outbox
-        if not self._settings.rules.is_direct and not outbox.entries:
+        posting = self._posting
+        if not self._settings.rules.is_direct and not self._feed.ledger.incidents:
             sender.rest()
             return RETRY_SECONDS
         serve = self._settings.serve
         names = {target.address: target.name for target in serve.targets} if serve else {}
         own_address = next(iter(names)) if len(names) == 1 else self._feed.region_state.peers.own_address
-        outbox.instance = names.pop(own_address, "") or socket.gethostname()
-        outbox.other_instances = set(names.values())
+        posting.instance = names.pop(own_address, "") or socket.gethostname()
+        posting.other_instances = set(names.values())
         return sender.step()
 
     def _save(self) -> float:
-        entries = self._feed.outbox.entries
         with self._feed.lock:
-            content = encoded(entries.values())
+            content = encoded(self._feed.ledger.incidents.values())
+            size = self._feed.size
         try:
-            if content != self._saved or (entries and is_missing(self._state.outbox_file)):
+            if content != self._saved or (size and is_missing(self._state.outbox_file)):
                 write_files([File(self._state.outbox_file, content, Way.REPLACE, mode=0o600)])
         except NotWritten as error:
             if not self._is_unsaved:
@@ -180,7 +188,7 @@ class RegionDelivery:
         else:
             self._saved = content
             self._is_unsaved = False
-        return max(SAVE_SECONDS, len(entries) / ENTRIES_SAVED_PER_SECOND)
+        return max(SAVE_SECONDS, size / MEMBERS_SAVED_PER_SECOND)
 
 
 def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:

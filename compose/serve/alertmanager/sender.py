@@ -7,13 +7,16 @@ from typing import NamedTuple
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
 from compose.serve.alertmanager.bodies import AlertWriter
+from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
-from compose.serve.alertmanager.mirror import Mirror, Post
+from compose.serve.alertmanager.posting import Posting
+from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.statuses import Status, Statuses
-from compose.serve.outbox.entries import fingerprint_of
-from compose.serve.outbox.feed import ENTRIES_PER_SECOND, STEP_SECONDS, OutboxFeed
+from compose.serve.incidents.describing import Describer
+from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS
 from telemetry.alerting.records import Ending
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
+from telemetry.shared.clock import Clock
 
 log = logging.getLogger("outrider.serve")
 
@@ -35,19 +38,21 @@ EVALUATED_SECONDS = 10.0
 class RefusedAlert(NamedTuple):
     """An alert that Alertmanager, or a proxy before it, does not accept in any form."""
 
-    post: Post
+    outgoing: Outgoing
     error: AlertmanagerRefused
 
 
 class AlertmanagerSender:
     """Keeps the Alertmanager behind *api* up to date."""
 
-    def __init__(self, feed: OutboxFeed, url: str, api: Alertmanagers, statuses: Statuses) -> None:
+    def __init__(self, posting: Posting, url: str, api: Alertmanagers, statuses: Statuses, host_clock: Clock) -> None:
         self.api = api
         self.problem = ""
         """Why the last exchange failed, or ""."""
-        self._feed = feed
-        self._mirror = Mirror(url)
+        self._posting = posting
+        self._feed = feed = posting.feed
+        self._host_clock = host_clock
+        self._holdings = Holdings(url, posting)
         self._inhibitors = Inhibitors()
         self._knows_inhibitors = False
         self._statuses = statuses
@@ -65,12 +70,9 @@ class AlertmanagerSender:
         """Send what is due, and return the seconds until the next step."""
         feed = self._feed
         with feed.lock:
-            feed.update()
-            now = feed.clock.wall()
-            has_news = bool(
-                feed.outbox.due(now) or self._mirror.posts(feed.outbox, feed.region_state.alert_store.thresholds, now)
-            )
-            size = len(feed.outbox.entries)
+            present = self._posting.follow()
+            has_news = self._posting.has_news(present) or bool(self._holdings.lacking(present))
+            size = feed.size
         elapsed = feed.clock.monotonic()
         is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
@@ -84,7 +86,7 @@ class AlertmanagerSender:
                 log.warning("cannot send alerts error=%r", str(error))
             self.problem = str(error)
             return RETRY_SECONDS
-        return min(max(STEP_SECONDS, size / ENTRIES_PER_SECOND), STATUS_SECONDS)
+        return min(max(STEP_SECONDS, size / MEMBERS_PER_SECOND), STATUS_SECONDS)
 
     def rest(self) -> None:
         """Note that there is nothing to send, because Prometheus relays the alerts."""
@@ -96,42 +98,36 @@ class AlertmanagerSender:
         """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
         feed = self._feed
         with feed.lock:
-            posts = self._mirror.posts(feed.outbox, feed.region_state.alert_store.thresholds, feed.clock.wall())
-            left_behind = [alert for post in posts for alert in self._left_behind(post)]
+            posts = self._holdings.lacking(self._posting.present())
+            left_behind = [alert for each in posts for alert in self._left_behind(each)]
         writer = self._writer()
         # An end must not reach a group that lacks its firing alerts.
-        firing = [post for post in posts if post.entry.is_firing]
-        ends = [post for post in posts if not post.entry.is_firing]
+        firing = [each for each in posts if each.post.is_firing]
+        ends = [each for each in posts if not each.post.is_firing]
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
         with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
             firing = self._post_inhibitors(writer, firing)
         refused = self._post_batches(firing, writer)
-        hollow = {post.entry.incident for post, _ in refused} - {""}
-        refused += self._post_batches([post for post in ends if post.entry.incident not in hollow], writer)
+        hollow = {each.incident.key for each, _ in refused}
+        refused += self._post_batches([each for each in ends if each.incident.key not in hollow], writer)
         with feed.lock:
-            for post, _ in refused:
-                feed.outbox.note_refusal(post.fingerprint, feed.clock.wall())
+            for each, _ in refused:
+                self._posting.note_refusal(each.post.fingerprint)
         self._end_inhibitors(writer)
         if refused:
             raise refused[0].error
 
     def _writer(self) -> AlertWriter:
         feed = self._feed
-        now = host_time = feed.host_clock.wall()
+        now = host_time = self._host_clock.wall()
         if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
             now = self.api.served_at
-        return AlertWriter(
-            messages=feed.outbox.messages,
-            thresholds=feed.region_state.alert_store.thresholds,
-            place=feed.region_state.place(),
-            instance=feed.outbox.instance,
-            now=now,
-            host_time=host_time,
-            record_time=feed.clock.wall(),
-        )
+        posting = self._posting
+        describer = Describer(feed.ledger.messages, posting.present(), feed.region_state.place(), posting.instance)
+        return AlertWriter(describer=describer, now=now, host_time=host_time)
 
-    def _post_inhibitors(self, writer: AlertWriter, firing: list[Post]) -> list[Post]:
+    def _post_inhibitors(self, writer: AlertWriter, firing: list[Outgoing]) -> list[Outgoing]:
         """Post the due inhibitors with the first of the *firing* alerts, and return the others.
 
         In two requests, an inhibited alert could notify in between, or a peer could see a muted fall-back without the
@@ -141,35 +137,35 @@ class AlertmanagerSender:
         now = feed.clock.monotonic()
         is_hung = now - feed.region_state.cluster_evaluated_at > EVALUATED_SECONDS
         with feed.lock:
-            due = self._inhibitors.lacking(feed.outbox, now)
+            due = self._inhibitors.lacking(self._posting, now)
         if not due or is_hung or not self._knows_inhibitors:
             return firing
         batch = firing[:BATCH]
         inhibitors = [writer.inhibitor(inhibitor, is_firing=True) for inhibitor in due]
-        self.api.post_alerts([*inhibitors, *(writer.alert(post.entry, post.role) for post in batch)])
+        self.api.post_alerts([*inhibitors, *(writer.alert(each) for each in batch)])
         self._inhibitors.posted(due, now)
         with feed.lock:
-            self._mirror.accepted(feed.outbox, batch, feed.clock.wall())
+            self._holdings.accepted(batch, feed.clock.wall())
         return firing[BATCH:]
 
     def _end_inhibitors(self, writer: AlertWriter) -> None:
         with self._feed.lock:
-            ended = self._inhibitors.ended(self._feed.outbox)
+            ended = self._inhibitors.ended(self._posting)
         if ended and self._knows_inhibitors:
             self.api.post_alerts([writer.inhibitor(inhibitor, is_firing=False) for inhibitor in ended])
         self._inhibitors.forget(ended)
 
-    def _post_batches(self, posts: list[Post], writer: AlertWriter) -> list[RefusedAlert]:
+    def _post_batches(self, posts: list[Outgoing], writer: AlertWriter) -> list[RefusedAlert]:
         """Return the refused *posts*. They do not hold back the others."""
         refused = []
         for first in range(0, len(posts), BATCH):
             refused += self._post_batch(posts[first : first + BATCH], writer)
         return refused
 
-    def _post_batch(self, batch: list[Post], writer: AlertWriter) -> list[RefusedAlert]:
+    def _post_batch(self, batch: list[Outgoing], writer: AlertWriter) -> list[RefusedAlert]:
         """Halve a refused *batch* until the refused alerts are alone."""
         try:
-            self.api.post_alerts([writer.alert(post.entry, post.role) for post in batch])
+            self.api.post_alerts([writer.alert(each) for each in batch])
         except AlertmanagerRefused:
             self.api.post_alerts([])  # If this is refused too, no alert is to blame.
             if len(batch) > 1:
@@ -180,36 +176,36 @@ class AlertmanagerSender:
             except AlertmanagerRefused as error:
                 return [RefusedAlert(batch[0], error)]
         with self._feed.lock:
-            self._mirror.accepted(self._feed.outbox, batch, self._feed.clock.wall())
+            self._holdings.accepted(batch, self._feed.clock.wall())
         return []
 
-    def _post_any_form(self, post: Post, writer: AlertWriter) -> None:
+    def _post_any_form(self, outgoing: Outgoing, writer: AlertWriter) -> None:
         """Try the full text once more, because a proxy may have failed only briefly. Raises AlertmanagerRefused."""
         try:
-            self.api.post_alerts([writer.alert(post.entry, post.role)])
+            self.api.post_alerts([writer.alert(outgoing)])
         except AlertmanagerRefused:
-            self.api.post_alerts([writer.short_alert(post.entry)])
-            log.warning("only the labels of an alert were accepted labels=%r", post.entry.labels)
+            self.api.post_alerts([writer.short_alert(outgoing)])
+            log.warning("only the labels of an alert were accepted labels=%r", outgoing.post.labels)
 
     def _probe(self, max_age_seconds: float) -> None:
         """Notice a restart of the Alertmanager, and renew the inhibitors."""
         feed = self._feed
         began = feed.clock.monotonic()
         status = self._status(max_age_seconds)
-        if status.started_at != self._mirror.started_at:
+        if status.started_at != self._holdings.started_at:
             self._exchange()
             return
         age = max(0.0, began - status.asked_at)
         with feed.lock:
-            self._mirror.confirm(feed.outbox, feed.clock.wall() - age)
+            self._holdings.confirm(feed.clock.wall() - age)
         self._post_inhibitors(self._writer(), [])
         self._worked_at = feed.clock.monotonic() - age
 
     def _status(self, max_age_seconds: float = 0.0) -> Status:
         now = self._feed.clock.monotonic()
-        status = self._statuses.get(self._mirror.url, self.api, now, max_age_seconds=max_age_seconds)
+        status = self._statuses.get(self._holdings.url, self.api, now, max_age_seconds=max_age_seconds)
         self._knows_inhibitors = status.knows_inhibitors
-        if status.started_at != self._mirror.started_at:
+        if status.started_at != self._holdings.started_at:
             self._inhibitors.forget_all()
         return status
 
@@ -229,35 +225,39 @@ class AlertmanagerSender:
             self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
-            feed.update()
-            feed.outbox.release(feed.clock.wall(), feed.alertmanagers)
+            has_posted = self._posting.decide(self._posting.follow())
         self.post()
+        if has_posted and refusal is None:
+            self._look_for_silences()
         with feed.lock:
-            self._mirror.confirm(feed.outbox, feed.clock.wall())
+            self._holdings.confirm(feed.clock.wall())
         if refusal is not None:
             raise refusal
         if self.problem:
-            log.info("sending alerts again alertmanager=%s", self._mirror.url)
+            log.info("sending alerts again alertmanager=%s", self._holdings.url)
         self.problem = ""
         self._worked_at = self._compared_at = feed.clock.monotonic()
+
+    def _look_for_silences(self) -> None:
+        """A new alert of a shared incident may be silenced. Another one must then speak for it, before the group is sent."""
+        with suppress(AlertmanagerError):  # The next exchange reports it.
+            self._compare()
+        self.post()
 
     def _compare(self) -> None:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         listed = self.api.alerts_named("(Nomad|Outrider).*")
-        started_at = self._status(0.0 if feed.outbox.entries else IDLE_STATUS_SECONDS).started_at
+        started_at = self._status(0.0 if feed.ledger.incidents else IDLE_STATUS_SECONDS).started_at
         with feed.lock:
-            now = feed.clock.wall()
-            feed.update()
-            feed.outbox.learn(listed, now)
-            self._mirror.compare(feed.outbox, started_at, {fingerprint_of(alert.labels) for alert in listed}, now)
+            self._posting.learn(listed)
+            self._holdings.compare(started_at, listed, feed.clock.wall())
 
-    def _left_behind(self, post: Post) -> list[ListedAlert]:
-        """Return the fall-backs that the end of *post* would let notify, although the outage is over."""
-        outbox = self._feed.outbox
-        record = post.entry.record
-        if post.entry.is_firing or record.ending is Ending.EXPIRED or outbox.is_down(post.entry):
+    def _left_behind(self, outgoing: Outgoing) -> list[ListedAlert]:
+        """Return the fall-backs that the end of *outgoing* would let notify, although the outage is over."""
+        labels = outgoing.post.labels
+        if outgoing.post.is_firing or outgoing.member.record.ending is Ending.EXPIRED:
             return []
-        fallbacks = [alert for alert in outbox.fallbacks_of(post.entry) if alert.is_muted]
-        # The entry of a later outage still inhibits them, and must see them to wait for their end.
-        return [] if fallbacks and outbox.has_firing_entry_like(post.entry) else fallbacks
+        fallbacks = [alert for alert in self._posting.others.fallbacks_of(labels) if alert.is_muted]
+        # The alert of a later outage still inhibits them, and must see them to wait for their end.
+        return [] if fallbacks and self._posting.has_member_like(labels) else fallbacks

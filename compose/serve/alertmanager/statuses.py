@@ -5,6 +5,8 @@ from typing import NamedTuple
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import Alertmanagers
 
+_STARTS_MAX = 64
+
 
 class Status(NamedTuple):
     """What a sender needs to know about a running Alertmanager."""
@@ -21,12 +23,22 @@ class Statuses:
 
     def __init__(self) -> None:
         self._last: dict[str, Status] = {}
+        self._starts: dict[str, tuple[str, ...]] = {}
 
     def get(self, url: str, api: Alertmanagers, now: float, *, max_age_seconds: float) -> Status:
         """Return a status of the Alertmanager at *url* that is younger than *max_age_seconds*. Raises AlertmanagerError."""
         status = self._last.get(url)
         if status is None or abs(now - status.asked_at) >= max_age_seconds:
             process = api.process()
-            status = Status(now, process.started_at, knows_inhibitors=INHIBITOR in process.config.original)
+            status = Status(
+                now, self._newest(url, process.started_at), knows_inhibitors=INHIBITOR in process.config.original
+            )
             self._last[url] = status
         return status
+
+    def _newest(self, url: str, started_at: str) -> str:
+        """Mimir answers from a random replica. So only a start time that was never seen before is a restart."""
+        starts = self._starts.get(url, ())
+        if started_at not in starts:
+            starts = self._starts[url] = (*starts, started_at)[-_STARTS_MAX:]
+        return starts[-1]

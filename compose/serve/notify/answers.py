@@ -7,11 +7,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from compose.serve.incidents import news
+from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
+from compose.serve.incidents.ledger import KEY_PREFIX, Membership
 from compose.serve.notify import links
-from compose.serve.notify.grouping import Groups, group_of_record
+from compose.serve.notify.audience import is_told
+from compose.serve.notify.book import Book
+from compose.serve.notify.due import Due
 from compose.serve.notify.notifications import NotificationState, NotifiedIncident
+from compose.serve.notify.reminders import acknowledgement_of
 from compose.serve.notify.silences import LocalSilence, SilenceKind, fault_of
-from compose.serve.outbox.feed import OutboxFeed
 from telemetry.alerting.records import AlertRecord, Subject
 
 log = logging.getLogger("outrider.serve")
@@ -34,22 +39,23 @@ class IncidentState(NamedTuple):
     notified: NotifiedIncident
     records: list[AlertRecord]
     quiet_until: float
+    acknowledgement: Acknowledgement | None = None
 
 
 class Answers:
     """*save* writes the file, and returns whether that has worked."""
 
-    def __init__(self, feed: OutboxFeed, groups: Groups, save: Callable[[], bool]) -> None:
-        self._feed = feed
-        self._groups = groups
-        self._notified = groups.notified
+    def __init__(self, book: Book, save: Callable[[], bool]) -> None:
+        self._book = book
+        self._feed = book.feed
         self._save = save
 
     def of_link(self, query: Mapping[str, str]) -> IncidentState | None:
         """Return the incident for which *query* was signed; None if the link is forged or has expired."""
+        book = self._book
         with self._feed.lock:
-            self._notified.forget_expired(self._feed.clock.wall())
-            return self._state(links.key_in(query, self._notified.secret)) if self._groups.has_signed_links else None
+            book.forget_links(self._feed.clock.wall())
+            return self._state(links.key_in(query, book.secret)) if book.has_signed_links else None
 
     def of_key(self, key: str) -> IncidentState | None:
         """Return the incident with this *key*."""
@@ -59,34 +65,44 @@ class Answers:
     def of_record(self, record: AlertRecord) -> IncidentState | None:
         """Return the incident in which the open *record* was notified, if it was."""
         with self._feed.lock:
-            last = self._groups.open.get(group_of_record(record))
-            return self._state(last.incident) if last and not record.ended_at else None
+            incident = None if record.ended_at else self._feed.ledger.incident_of(record)
+            state = self._state(incident.key) if incident else None
+            return state if state and not state.notified.end else None
 
     def quiet_until(self, record: AlertRecord) -> float:
         """Return until when *record* is silenced, or 0."""
         with self._feed.lock:
-            entries = (entry for entry in self._feed.outbox.entries.values() if entry.record.key == record.key)
-            return max(map(self._groups.quiet_until, entries), default=0.0) if self._notified.silences else 0.0
+            incident = self._feed.ledger.incident_of(record)
+            return self._quiet_until(incident, incident.members[member_id(record)]) if incident else 0.0
 
     def acknowledge(self, key: str, person: str) -> None:
-        """Stop the repeats of an incident. Raises NotAnswered."""
+        """Stop the repeats of an incident's present outage, for a day at most. Raises NotAnswered."""
         with self._feed.lock:
-            incident = self._notified.incidents[self._open(key).key]
-            if not incident.acknowledged_at:
-                incident.acknowledged_at, incident.acknowledged_by = self._feed.clock.wall(), person
-        log.info("acknowledged title=%r by=%r", incident.told.title, person)
+            state = self._open(key)
+            given = state.acknowledgement or Acknowledgement(self._feed.clock.wall(), person)
+            self._book.incidents[key].acknowledgement = given
+        log.info("acknowledged title=%r by=%r", state.notified.told.title, person)
+        self._store()
+
+    def undo_acknowledgement(self, key: str, person: str) -> None:
+        """Let an incident repeat again. Raises NotAnswered."""
+        with self._feed.lock:
+            state = self._open(key)
+            self._book.incidents[key].acknowledgement = None
+        log.info("undid the acknowledgement title=%r by=%r", state.notified.told.title, person)
         self._store()
 
     def quiet(self, key: str, person: str) -> None:
         """Silence an incident for the next hour. Raises NotAnswered."""
         with self._feed.lock:
             state = self._open(key)
+            incident = self._book.incidents[key]
         told = state.notified.told
-        silence = self.new_silence(SilenceKind.INCIDENT, _number_of(state.records), QUIET_SECONDS, person)
+        number = (incident.group,) if incident.shared else ()
         self.add(
             replace(
-                silence,
-                id=key.removeprefix(links.KEY_PREFIX)[:12],  # A second tap replaces the first silence.
+                self.new_silence(SilenceKind.INCIDENT, number, QUIET_SECONDS, person),
+                id=key.removeprefix(KEY_PREFIX)[:12],  # A second tap replaces the first silence.
                 comment=told.subject,
                 faults=tuple(sorted(set(map(fault_of, state.records)))),
                 covers_pages=told.state is NotificationState.CRITICAL,
@@ -103,49 +119,71 @@ class Answers:
     def add(self, silence: LocalSilence) -> None:
         """Add *silence*, in place of one with the same ID. Raises NotAnswered."""
         with self._feed.lock:
-            others = [each for each in self._notified.silences if each.id != silence.id]
+            others = [each for each in self._book.silences if each.id != silence.id]
             if len(others) >= SILENCES_MAX:
                 raise NotAnswered(f"the region has {SILENCES_MAX} silences, which is the limit; end one first")
-            self._notified.silences = [*others, silence]
+            self._book.silences = [*others, silence]
         log.info("silenced kind=%s subject=%r by=%r", silence.kind.value, silence.subject, silence.created_by)
         self._store()
 
     def end(self, silence_id: str, person: str) -> None:
         """End a silence now. Raises NotAnswered."""
         with self._feed.lock:
-            self._notified.silences = [each for each in self._notified.silences if each.id != silence_id]
+            self._book.silences = [each for each in self._book.silences if each.id != silence_id]
         log.info("ended a silence id=%s by=%r", silence_id, person)
         self._store()
 
     def silences(self) -> list[LocalSilence]:
         """Return the active silences, sorted by their end."""
         with self._feed.lock:
-            return sorted(self._notified.active(self._feed.clock.wall()), key=lambda silence: silence.ends_at)
+            return sorted(self._book.active_silences(), key=lambda silence: silence.ends_at)
 
     def _open(self, key: str) -> IncidentState:
         state = self._state(key)
-        if state is None or state.notified.end:
+        if state is None or state.notified.end or key not in self._book.incidents:
             raise NotAnswered("the incident has ended, so nothing was changed")
         return state
 
     def _state(self, key: str) -> IncidentState | None:
-        notified = self._notified.incidents.get(key)
+        notified = self._book.links.get(key)
         if notified is None:
             return None
-        entries = self._groups.entries_of(key)
-        if notified.end:
-            faults = set(notified.faults)
-            entries = [entry for entry in self._feed.outbox.entries.values() if fault_of(entry.record) in faults]
-        entries = [entry for entry in entries if not entry.record.ended_at]
-        quiet_until = min(map(self._groups.quiet_until, entries), default=0.0)
-        return IncidentState(key, replace(notified), [entry.record for entry in entries], quiet_until)
+        incident = self._book.incidents.get(key)
+        if incident is None or notified.end:
+            relapses = [each for each in self._open_members() if fault_of(each[1].record) in notified.faults]
+            return self._with_members(key, replace(notified), relapses)
+        members = [
+            (incident, each) for name, each in incident.members.items() if each.is_open and is_told(incident, name)
+        ]
+        state = self._with_members(key, self._as_of_now(incident, notified), members)
+        return state._replace(acknowledgement=acknowledgement_of(incident, self._feed.present()))
+
+    def _as_of_now(self, incident: Incident, notified: NotifiedIncident) -> NotifiedIncident:
+        """An update may be minutes away, and the link must not call a job down that works."""
+        deciding = self._book.deciding()
+        told = max(incident.told.values(), key=lambda told: told.sent_at)
+        found = news.present_message(incident, told, deciding.audience, deciding.present) if told.down else None
+        if found is None or not found.down:
+            return replace(notified)
+        return replace(notified, told=self._book.written(incident, told, Due(found), deciding))
+
+    def _open_members(self) -> list[Membership]:
+        incidents = self._book.incidents.values()
+        return [(incident, member) for incident in incidents for member in incident.members.values() if member.is_open]
+
+    def _with_members(self, key: str, notified: NotifiedIncident, members: list[Membership]) -> IncidentState:
+        quiet_until = min((self._quiet_until(*each) for each in members), default=0.0)
+        return IncidentState(key, notified, [member.record for _, member in members], quiet_until)
+
+    def _quiet_until(self, incident: Incident, member: Member) -> float:
+        is_notified = is_told(incident, member_id(member.record))
+        silences = self._book.active_silences()
+        return max(
+            (each.ends_at for each in silences if each.covers(incident, member, is_notified=is_notified)), default=0.0
+        )
 
     def _store(self) -> None:
         if not self._save():
             raise NotAnswered(
                 "the change applies, but it cannot be saved, so a restart would undo it; see the log of `outrider serve`"
             )
-
-
-def _number_of(records: list[AlertRecord]) -> Subject:
-    return next(((record.incident,) for record in records if record.together), ())

@@ -102,7 +102,7 @@ class AppriseService:
         has_actions = "map" in arguments.get("action", {}).get("values", ())
         self._key_parameter = next((name for name in _KEY_PARAMETERS if has_actions and name in arguments), "")
         self.is_pager = bool(self._key_parameter)
-        self.reads_alerts = isinstance(plugin, NotifyJSON)
+        self._reads_alerts = isinstance(plugin, NotifyJSON)
         is_markdown = plugin.resolve_format(apprise.NotifyFormat.TEXT) == apprise.NotifyFormat.MARKDOWN
         self._markup = _MARKUPS.get(self._kind, Markup.MENTIONS if is_markdown else Markup.PLAIN)
         # The escapes that Apprise adds count towards the limit.
@@ -180,5 +180,7 @@ class AppriseService:
             return apprise.NotifyType.FAILURE if is_page else apprise.NotifyType.WARNING
         is_recovery = notification.state is NotificationState.RESOLVED and not notification.word
         return (
-            apprise.NotifyType.SUCCESS if is_recovery or self.is_pager or self.reads_alerts else apprise.NotifyType.INFO
+            apprise.NotifyType.SUCCESS
+            if is_recovery or self.is_pager or self._reads_alerts
+            else apprise.NotifyType.INFO
         )

@@ -6,10 +6,11 @@ import json
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, urlsplit
 
+from compose.serve.incidents.ledger import KEY_PREFIX
+
 SIGNATURE = "signature"
 TEST_QUERY = {"alert": "NomadJobDown", "namespace": "default", "exported_job": "outrider-test", "test": "yes"}
 """In the link of a test notification. It resembles a real link, so that a filter treats both alike."""
-KEY_PREFIX = "outrider-"
 _SIGNED = ("alert", "region", "namespace", "exported_job", "instance", "datacenter", "incident", "fired", "at")
 """Not the cluster, which can be renamed, and not what a mail program adds. Each region has its own secret."""
 

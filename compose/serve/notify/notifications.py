@@ -1,12 +1,8 @@
-"""A notification, and the file that stores what was sent and what is waiting. Times are Unix seconds."""
+"""A notification, and what its link shows. Times are Unix seconds."""
 
 from enum import Enum
 
 import msgspec
-from msgspec.structs import replace
-
-from compose.serve.notify.silences import LocalSilence
-from compose.serve.outbox.entries import OutboxEntry, packed_entries, unpacked_entries
 
 
 class NotificationState(Enum):
@@ -50,7 +46,6 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     alert: str = ""
     """The name of the first alert. It is the last line, for filters."""
     cluster: str = ""
-    """Set when it is sent."""
 
     @property
     def incident(self) -> str:
@@ -63,17 +58,8 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         return f"{self.word or self.state.value}: {self.subject}"
 
 
-class Unsent(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """A notification, and the IDs of the services that have yet to accept it."""
-
-    notification: Notification
-    services: list[str]
-    unconfirmed: dict[str, int] = {}
-    """How many copies may have arrived at each service."""
-
-
 class NotifiedIncident(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """An incident from its first message until its link expires."""
+    """What the link of an incident shows, from its first message until the link expires."""
 
     told: Notification
     """The last message while it was open, without its list of alerts."""
@@ -81,36 +67,5 @@ class NotifiedIncident(msgspec.Struct, kw_only=True, omit_defaults=True):
     faults: tuple[tuple[str, ...], ...] = ()
     """The `fault_of` each alert that it has had."""
     opened_at: float
-    reminded_at: float
-    """When the wait for its next repeat began."""
-    repeats: int = 0
-    acknowledged_at: float = 0.0
-    acknowledged_by: str = ""
-    run: str = ""
-    """The last failed run that was reported."""
-    runs: int = 0
-    run_causes: tuple[str, ...] = ()
-
-
-class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
-    """One file has all parts, so that a crash cannot leave an alert marked as notified without its message."""
-
-    entries: list[OutboxEntry] = []
-    open_groups: dict[str, Notification] = {}
-    """The last notification of each group that has not resolved."""
-    unsent: list[Unsent] = []
-    services: list[str] = []
-    incidents: dict[str, NotifiedIncident] = {}
-    silences: list[LocalSilence] = []
-    link_secret: bytes = b""
-
-
-def encoded(stored: StoredNotifications) -> bytes:
-    """Return the content of the file."""
-    return msgspec.json.encode(replace(stored, entries=packed_entries(stored.entries)))
-
-
-def decoded(content: bytes) -> StoredNotifications:
-    """Return what *content* has. Raises msgspec.MsgspecError."""
-    stored = msgspec.json.decode(content, type=StoredNotifications)
-    return replace(stored, entries=unpacked_entries(stored.entries))
+    owed: list[tuple[str, Notification]] = []
+    """Written messages for a service, about an incident whose members are lost: by a damaged file, or an upgrade."""

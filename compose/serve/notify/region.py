@@ -7,19 +7,19 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from alert_rules.model.spec import OUTAGE
-from compose.serve.notify.notifications import StoredNotifications, decoded
+from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
+from compose.serve.incidents.ledger import Ledger
+from compose.serve.messages.writer import Messages
+from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotifyService
-from compose.serve.outbox.feed import STEP_SECONDS, OutboxFeed
-from compose.serve.outbox.messages import Messages
-from compose.serve.outbox.outbox import Outbox
+from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.serve.sending.threads import repeat_in_thread
 from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
 from telemetry.exporting.exporter import RegionExporter
-from telemetry.shared.clock import Clock
 from telemetry.shared.region_log import log_for
 
 STOP_SECONDS = 5.0
@@ -46,16 +46,13 @@ class RegionNotifications:
     is_cut_off = False
     """No fall-back could take over."""
 
-    def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings, clock: Clock) -> None:
+    def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings) -> None:
         self._state = state
         stored = read_state(state.notifications_file, decoded, "the notifications") or StoredNotifications()
-        outbox = Outbox(self._messages(settings), stored.entries, is_standalone=True)
-        outbox.instance = socket.gethostname()
-        self._feed = OutboxFeed(
-            outbox=outbox, region_state=exporter.region_state, clock=exporter.clock, host_clock=clock
-        )
+        ledger = Ledger(self._messages(settings), stored.incidents, own_group)
+        self._feed = IncidentFeed(ledger=ledger, region_state=exporter.region_state, clock=exporter.clock)
         self.file = KeptFile(state.notifications_file)
-        self.notifier = Notifier(self._feed, stored, self.file.write, self._request)
+        self.notifier = Notifier(self._feed, stored, self.file.write, self._request, socket.gethostname())
         self._senders: dict[str, threading.Thread] = {}
         self._writer: threading.Thread | None = None
         self._is_stopped = False
@@ -64,8 +61,8 @@ class RegionNotifications:
         """Use these settings from now on."""
         messages = self._messages(settings)
         with self._feed.lock:
-            self._feed.outbox.messages = messages
-        self.notifier.names_cluster = standalone.has_listed_servers
+            self._feed.ledger.messages = messages
+        self.notifier.book.names_cluster = standalone.has_listed_servers
         self.notifier.follow(
             standalone.services, has_signed_links=settings.serve is None or settings.serve.signed_links
         )
@@ -90,19 +87,20 @@ class RegionNotifications:
             thread.join(max(0.0, deadline - clock.monotonic()))
         while self.notifier.is_sending and clock.monotonic() < deadline:
             threading.Event().wait(STEP_SECONDS)
-        self.notifier.save()
+        if self._writer is not None:
+            self._writer.join(max(0.0, deadline - clock.monotonic()))
+        self.notifier.save(is_final=True)
 
     @property
     def messages(self) -> Messages:
         """Writes the messages of the region."""
-        return self._feed.outbox.messages
+        return self._feed.ledger.messages
 
     @property
     def has_open_outage(self) -> bool:
         """Whether the end of a page about the whole region has yet to be written."""
         with self._feed.lock:
-            outages = (entry for entry in self._feed.outbox.entries.values() if entry.record.alert in OUTAGE)
-            return any(entry.resolved_at is None or entry.holders for entry in outages)
+            return any(alert in OUTAGE for alert in self._feed.ledger.firing_alerts())
 
     def problems(self) -> list[str]:
         """Say why notifications may not arrive."""

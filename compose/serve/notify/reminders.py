@@ -1,10 +1,13 @@
-"""Decides when a person is reminded of an incident whose alerts have not changed. Pure. Times are Unix seconds."""
+"""Decides when a person is reminded of an incident that has no news. Pure. Times are Unix seconds."""
 
+from collections.abc import Sequence
 from enum import Enum
 
 from alert_rules.choices.settings import Times
-from compose.serve.notify.notifications import NotificationState, NotifiedIncident
+from compose.serve.incidents.incident import Acknowledgement, Incident, Member, Told
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertEvidence
+from telemetry.exporting.present import Present
 
 PAGE_GAPS = (900.0, 2_700.0, 14_400.0)
 """A page repeats after 15 minutes, after an hour, and then every four hours."""
@@ -22,45 +25,63 @@ class Reminder(Enum):
     NOT_ACKNOWLEDGED = "Nobody has acknowledged it."
     STILL_OPEN = "It is still open."
     FAILED_RUN = "Another run has failed."
+    MAY_BE_NEW = "It is still open, or has failed again. Outrider was interrupted, and cannot tell which."
 
 
-def repeat_due(incident: NotifiedIncident, times: Times, now: float) -> Reminder | None:
-    """Return the repeat that is due *now*, if any."""
-    if incident.acknowledged_at:
+def acknowledgement_of(incident: Incident, present: Present) -> Acknowledgement | None:
+    """Return the acknowledgement if it covers the present outage of every member that is as severe as the incident."""
+    acknowledgement = incident.acknowledgement
+    if acknowledgement is None:
         return None
-    waited = abs(now - incident.reminded_at)
-    if incident.told.state is not NotificationState.CRITICAL:
-        return Reminder.STILL_OPEN if waited >= WARNING_SECONDS else None
-    return Reminder.NOT_ACKNOWLEDGED if waited >= _page_gap(incident, times) else None
+    named = {name for told in incident.told.values() for name in told.down}
+    down = [member for name, member in incident.members.items() if name in named and member.is_open]
+    worst = [member for member in down if member.is_page] or down
+    began_at = max((max(each.joined_at, present.outage_began_at(each.record)) for each in worst), default=0.0)
+    return acknowledgement if acknowledgement.covers(began_at, present.now) else None
 
 
-def is_for_pagers(reminder: Reminder, incident: NotifiedIncident, times: Times) -> bool:
-    """Return whether a pager gets *reminder*. It has its own escalation, so it gets no early repeat."""
-    if reminder is Reminder.NOT_ACKNOWLEDGED:
-        return times.has_repeat_interval or _page_gap(incident, times) == PAGE_GAPS[-1]
-    return reminder is not Reminder.STILL_OPEN
+def urgent_reminder(incident: Incident, told: Told, audible: Sequence[Member], present: Present) -> Reminder | None:
+    """Return why the *audible* members must be reported again, even just after a start."""
+    if told.is_doubted and any(each.is_page and present.health(each.record) is BAD for each in audible):
+        return Reminder.MAY_BE_NEW
+    latest = audible[0].record.evidence
+    if not told.run:
+        note_run(told, latest)  # An older release has reported it.
+    if not latest.run or latest.run == told.run:
+        return None
+    if latest.cause not in told.run_causes and len(told.run_causes) < RUN_CAUSES_MAX:
+        return Reminder.FAILED_RUN
+    has_waited = told.runs < 2 or abs(present.now - told.sent_at) >= RUNS_SECONDS
+    return Reminder.FAILED_RUN if has_waited and not acknowledgement_of(incident, present) else None
 
 
-def is_run_due(incident: NotifiedIncident, latest: AlertEvidence, now: float) -> bool:
-    """Return whether the *latest* failed run must be reported."""
-    if not latest.run or latest.run == incident.run:
-        return False
-    if latest.cause not in incident.run_causes and len(incident.run_causes) < RUN_CAUSES_MAX:
-        return True
-    if incident.acknowledged_at:
-        return False
-    return incident.runs < 2 or abs(now - incident.told.at) >= RUNS_SECONDS
+def repeat(
+    incident: Incident, told: Told, audible: Sequence[Member], present: Present, times: Times, *, is_pager: bool
+) -> Reminder | None:
+    """Return the repeat that is due, if any. A pager has its own escalation, so it gets no early one."""
+    if any(member.unmuted_at > told.sent_at for member in audible):
+        return Reminder.SILENCE_ENDED
+    if told.is_page:
+        is_due = any(each.is_page for each in audible)
+        is_due &= abs(present.now - told.reminded_at) >= _page_gap(told, times, is_pager=is_pager)
+    else:
+        is_due = not is_pager and abs(present.now - told.reminded_at) >= WARNING_SECONDS
+    if not is_due or acknowledgement_of(incident, present):
+        return None
+    return Reminder.NOT_ACKNOWLEDGED if told.is_page and not incident.acknowledgement else Reminder.STILL_OPEN
 
 
-def note_run(incident: NotifiedIncident, latest: AlertEvidence) -> None:
+def note_run(told: Told, latest: AlertEvidence) -> None:
     """Remember that a message has reported the *latest* failed run."""
-    if latest.run and latest.run != incident.run:
-        incident.run = latest.run
-        incident.runs += 1
-        incident.run_causes = tuple(dict.fromkeys((*incident.run_causes, latest.cause)))[:RUN_CAUSES_MAX]
+    if latest.run and latest.run != told.run:
+        told.run = latest.run
+        told.runs += 1
+        told.run_causes = tuple(dict.fromkeys((*told.run_causes, latest.cause)))[:RUN_CAUSES_MAX]
 
 
-def _page_gap(incident: NotifiedIncident, times: Times) -> float:
+def _page_gap(told: Told, times: Times, *, is_pager: bool) -> float:
     if times.has_repeat_interval:
         return times.repeat_interval_seconds
-    return PAGE_GAPS[min(incident.repeats, len(PAGE_GAPS) - 1)]
+    if is_pager:
+        return PAGE_GAPS[-1] if told.repeats else sum(PAGE_GAPS)
+    return PAGE_GAPS[min(told.repeats, len(PAGE_GAPS) - 1)]

@@ -1,14 +1,13 @@
-"""Decides which message a service gets next, and when a failed one is tried again. Pure, and not thread-safe.
+"""Decides which incident's message a service gets next, and when a failed one is tried again. Pure, and not thread-safe.
 
 Order matters only within an incident, so each incident waits by itself. Times are monotonic seconds.
 """
 
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from compose.serve.notify.notifications import Unsent
 from compose.serve.notify.service import FAILURES_BEFORE_SHORTENING, NotSent, SendOutcome
 
 HUNG_SECONDS = 10.0
@@ -28,12 +27,18 @@ PAGE_RETRY_AFTER_SECONDS_MAX = 120.0
 RETRY_AFTER_SECONDS_MAX = 600.0
 
 
+class Waiting(NamedTuple):
+    """The message that is due for an incident. If it has *copies*, it only repeats one that may have arrived."""
+
+    is_loud: bool = False
+    is_end: bool = False
+    copies: int = 0
+
+
 class Attempt(NamedTuple):
-    """A message to send. If the service takes it, it replaces the *overtaken* messages of its incident."""
+    """The turn of an incident."""
 
     incident: str
-    unsent: Unsent
-    overtaken: Sequence[Unsent] = ()
     earlier: Sequence[str] = ()
     """Why the latest attempts for the incident have failed."""
 
@@ -51,14 +56,13 @@ class _Trying:
 
     since: float
     tried_at: float
-    newest: Unsent
-    """The incident's newest message at the last attempt."""
+    waiting: Waiting
+    """The message of the last attempt."""
     is_sending: bool = True
     reasons: tuple[str, ...] = ()
     """Why the latest attempts have failed, the newest last."""
     retry_at: float = -math.inf
-    may_overtake: bool = False
-    """Whether the oldest message has just failed in a way that a later one may not."""
+    may_have_arrived: bool = False
 
     @property
     def reason(self) -> str:
@@ -85,33 +89,24 @@ class RetrySchedule:
         """While the service fails, all incidents share one pause between their retries."""
         self._retry_after = _RetryAfter()
 
-    def begin(
-        self,
-        waiting: Mapping[str, Sequence[Unsent]],
-        paging: Collection[str],
-        now: float,
-        unconfirmed: Collection[str] = (),
-    ) -> Attempt | None:
-        """Return the next attempt, if one is due.
-
-        *waiting* has each incident's messages, the oldest first. The incidents in *paging* go first. Those in
-        *unconfirmed* send only their newest message, so that no copy of a page follows its end.
-        """
-        self._trying = {name: each for name, each in self._trying.items() if name in waiting}
-        in_order = dict.fromkeys((*paging, *waiting))
-        due = [name for name in in_order if self._is_due(name, waiting[name], now, is_page=name in paging)]
+    def begin(self, waiting: Mapping[str, Waiting], now: float) -> Attempt | None:
+        """Return the next attempt, if one is due. *waiting* has the oldest incident first, but pages go before all."""
+        self._trying = {name: each for name, each in self._trying.items() if name in waiting or each.is_sending}
+        due = [name for name, message in waiting.items() if self._is_due(name, message, now)]
         if not due:
             return None
+        due.sort(key=lambda name: not waiting[name].is_loud)
         is_failing = self._retry_at > -math.inf
         incident = min(due, key=self._turn) if is_failing else due[0]
-        messages = waiting[incident]
-        trying = self._trying.setdefault(incident, _Trying(since=now, tried_at=now, newest=messages[-1]))
+        trying = self._trying.setdefault(incident, _Trying(since=now, tried_at=now, waiting=waiting[incident]))
         trying.tried_at = now
-        trying.newest = messages[-1]
+        trying.waiting = waiting[incident]
         trying.is_sending = True
-        if trying.may_overtake or incident in unconfirmed:
-            return Attempt(incident, messages[-1], overtaken=messages[:-1], earlier=trying.reasons)
-        return Attempt(incident, messages[0], earlier=trying.reasons)
+        return Attempt(incident, trying.reasons)
+
+    def cancel(self, attempt: Attempt) -> None:
+        """Note that the incident no longer has a message."""
+        self._trying.pop(attempt.incident, None)
 
     def succeeded(self, attempt: Attempt) -> None:
         """Note that the service has taken the message."""
@@ -119,10 +114,10 @@ class RetrySchedule:
         self._retry_at = -math.inf
         self._retry_after = _RetryAfter()
 
-    def failed(self, attempt: Attempt, error: NotSent, now: float, *, is_page: bool, copies: int = 0) -> bool:
+    def failed(self, attempt: Attempt, error: NotSent, now: float) -> bool:
         """Schedule the next attempt. Return whether the reason is new.
 
-        *copies* may have arrived before this attempt. That number is stored, so a restart does not reset the pause.
+        The number of copies is stored, so a restart does not reset the pause.
         """
         trying = self._trying.get(attempt.incident)
         if trying is None:
@@ -133,11 +128,10 @@ class RetrySchedule:
         trying.reasons = (*trying.reasons, str(error))[-FAILURES_BEFORE_SHORTENING:]
         if error.wait_seconds:
             self._retry_after = _RetryAfter(now, error.wait_seconds)
-        outcome = error.outcome_after(attempt.earlier)
-        trying.may_overtake = outcome is not SendOutcome.TRY_AGAIN and attempt.unsent is not trying.newest
-        if outcome is SendOutcome.UNCONFIRMED:
-            longest = PAGE_BACKOFF_SECONDS_MAX if is_page else BACKOFF_SECONDS_MAX
-            doubled = BACKOFF_SECONDS * 2 ** min(copies - 1, _DOUBLINGS_MAX)
+        trying.may_have_arrived = error.outcome_after(attempt.earlier) is SendOutcome.UNCONFIRMED
+        if trying.may_have_arrived:
+            longest = PAGE_BACKOFF_SECONDS_MAX if trying.waiting.is_loud else BACKOFF_SECONDS_MAX
+            doubled = BACKOFF_SECONDS * 2 ** min(trying.waiting.copies - 1, _DOUBLINGS_MAX)
             trying.retry_at = now + min(max(BACKOFF_SECONDS, doubled, failing_seconds), longest)
         else:
             trying.retry_at = now + (SLOW_RETRY_SECONDS if failing_seconds >= PATIENT_SECONDS else RETRY_SECONDS)
@@ -156,19 +150,26 @@ class RetrySchedule:
             return None
         return Delay(min(trying.since for trying in self._trying.values()), reasons[max(reasons)])
 
-    def _is_due(self, incident: str, messages: Sequence[Unsent], now: float, *, is_page: bool) -> bool:
+    def _is_due(self, incident: str, message: Waiting, now: float) -> bool:
         trying = self._trying.get(incident)
         if trying and trying.is_sending:
             return False
-        has_waited = self._retry_after.is_over(now, is_page=is_page)
-        if trying is None or messages[-1] is not trying.newest:
-            return has_waited or is_page  # The answer to another message never holds back a new page.
-        return has_waited and (trying.may_overtake or now >= max(trying.retry_at, self._retry_at))
+        has_waited = self._retry_after.is_over(now, is_page=message.is_loud)
+        if trying is None or _is_other(message, trying):
+            return has_waited or message.is_loud  # The answer to another message never holds back a new page.
+        return has_waited and now >= max(trying.retry_at, self._retry_at)
 
     def _turn(self, incident: str) -> float:
         """Let the incidents take turns, so that one which always fails cannot use up every retry."""
         trying = self._trying.get(incident)
-        return -math.inf if trying is None or trying.may_overtake else trying.tried_at
+        return -math.inf if trying is None else trying.tried_at
+
+
+def _is_other(message: Waiting, trying: _Trying) -> bool:
+    """Return whether *message* is not the one that has failed, so that it need not wait for the next retry."""
+    if trying.may_have_arrived:
+        return not message.copies
+    return (message.is_loud, message.is_end) != (trying.waiting.is_loud, trying.waiting.is_end)
 
 
 def _reason(trying: _Trying, now: float) -> str:

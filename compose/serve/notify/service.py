@@ -50,8 +50,6 @@ class NotifyService(Protocol):
     id: str
     is_pager: bool
     """Whether it opens and closes incidents."""
-    reads_alerts: bool
-    """Whether it is a program that gets the list of alerts, so that every change of that list is news."""
     pause_seconds: float
     """The time between two messages that its rate limit asks for."""
 

@@ -5,7 +5,7 @@ from enum import Enum
 import msgspec
 
 from alert_rules.model.spec import OUTAGE
-from compose.serve.outbox.entries import OutboxEntry
+from compose.serve.incidents.incident import Incident, Member
 from telemetry.alerting.alerts import AT_RISK
 from telemetry.alerting.records import AlertRecord, Subject
 
@@ -17,7 +17,7 @@ class SilenceKind(Enum):
     """What a silence is about. The value is stored."""
 
     JOB = "job"
-    """A job, and the outages that it causes."""
+    """A job, and the outages that it causes while it is down."""
     AGENT = "agent"
     REGION = "region"
     """Only the warnings."""
@@ -35,7 +35,7 @@ class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     created_by: str = ""
     comment: str = ""
     with_risk: bool = False
-    """Whether a server's silence covers the warning about the quorum too."""
+    """Whether a server's silence covers the warning about the quorum too, while only this server is missing."""
     faults: tuple[Subject, ...] = ()
     """The `fault_of` each alert of the incident, so that a relapse stays quiet too."""
     covers_pages: bool = True
@@ -45,21 +45,24 @@ class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         """Return whether it applies *now*. A clock that is set back must not make it longer."""
         return self.starts_at - _CLOCK_SECONDS <= now < self.ends_at
 
-    def covers(self, entry: OutboxEntry, *, is_notified: bool) -> bool:
-        """Return whether it keeps *entry* quiet. Nothing hides the first page about a lost quorum or leader."""
-        record = entry.record
+    def covers(self, incident: Incident, member: Member, *, is_notified: bool) -> bool:
+        """Return whether it keeps *member* quiet. Nothing hides the first page about a lost quorum or leader."""
+        record = member.record
         if record.alert in OUTAGE and not is_notified:
             return False
         match self.kind:
             case SilenceKind.JOB:
-                return self.subject in {record.job, record.details.caused_by if record.details else ()}
+                return bool(record.job) and self.subject in {record.job, member.caused_by}
             case SilenceKind.AGENT:
-                return self.subject == _agent_of(record) or (self.with_risk and record.definition is AT_RISK)
+                is_its_risk = self.with_risk and record.definition is AT_RISK and self.subject == member.caused_by
+                return is_its_risk or self.subject == _agent_of(record)
             case SilenceKind.REGION:
-                return not entry.is_page and not record.alert.startswith("Outrider")
+                return not member.is_page and not record.alert.startswith("Outrider")
             case SilenceKind.INCIDENT:
-                is_member = self.subject == (entry.incident,) or fault_of(record) in self.faults
-                return is_member and (self.covers_pages or not entry.is_page)
+                is_member = (bool(incident.shared) and self.subject == (incident.group,)) or fault_of(
+                    record
+                ) in self.faults
+                return is_member and (self.covers_pages or not member.is_page)
 
 
 def fault_of(record: AlertRecord) -> Subject:

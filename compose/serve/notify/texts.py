@@ -1,153 +1,125 @@
-"""Prints the messages of a group of alerts as one notification. `message.tmpl` does the same in Alertmanager. Pure."""
+"""Prints the news of an incident as one notification. `message.tmpl` does the same in Alertmanager."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from compose.serve.incidents.describing import Describer, lead_among
+from compose.serve.incidents.incident import Incident, Member
+from compose.serve.incidents.news import News
+from compose.serve.messages.fields import DOWN_AGAIN, LATE_AND_OVER, Message, minute, name_of
+from compose.serve.messages.shared import shortened
 from compose.serve.notify.notifications import Notification, NotificationState, NotifiedAlert
-from compose.serve.outbox.entries import OutboxEntry
-from compose.serve.outbox.incident_message import shortened
-from compose.serve.outbox.leads import incident_lead
-from compose.serve.outbox.message import LATE_AND_OVER, Message, minute, name_of
-from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
-from telemetry.shared.commands import Place
 from telemetry.shared.durations import short_duration
 
 ALERTS_MAX = 100
 """The most alerts in the JSON of one notification."""
-LATE_SECONDS = 60.0
-DOWN_AGAIN = "earlier alert only, failing again:"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupChange:
-    """The alerts of one group. *new* is the part of *firing* that no message has reported."""
-
-    firing: Sequence[OutboxEntry]
-    new: Sequence[OutboxEntry]
-    ended: Sequence[OutboxEntry]
-    is_page: bool
-    reminder: str = ""
-    """Why the message is sent although no alert has changed."""
 
 
 @dataclass(frozen=True, slots=True)
 class NotificationWriter:
-    """Writes the notifications of one region. Their commands go to *place*."""
+    """Writes the notifications of one incident."""
 
-    outbox: Outbox
-    place: Place
-    now: float
+    describer: Describer
+    incident: Incident
 
-    def notification(self, change: GroupChange, members: Sequence[OutboxEntry], *, is_first: bool) -> Notification:
-        """Return the notification about *change* in the group of *members*, still without its keys."""
-        shown = sorted(change.firing or change.ended, key=_order)
-        lead, message = self._lead(shown, members, is_first=is_first)
-        others = [] if message.is_of_incident else [entry for entry in shown if entry is not lead]
-        if change.firing or message.end is None:
-            state = NotificationState.CRITICAL if change.is_page else NotificationState.WARNING
-            word, headline = "", message.effect
-            lines = self._firing(message, others, change, is_first=is_first)
+    def notification(self, news: News, keys: tuple[str, ...], reminder: str = "") -> Notification:
+        """Return the notification about *news*. *reminder* says why it is sent although nothing has changed."""
+        shown = sorted(news.down or news.over, key=_order)
+        lead = lead_among(shown, self.describer.present) if self.incident.shared else shown[0]
+        others = [] if self.incident.shared else shown[1:]
+        if news.down:
+            message = self.describer.of_down(self.incident, lead, shown, is_first=news.is_first)
+        else:
+            message = self.describer.of_end(self.incident, lead, shown)
+        if news.down or message.end is None:
+            state = NotificationState.CRITICAL if news.is_page else NotificationState.WARNING
+            word, headline = "", message.as_late().effect if news.is_late else message.effect
+            lines = self._firing(message, others, news, reminder)
         else:
             state = NotificationState.EXPIRED if message.end.word == Ending.EXPIRED.word else NotificationState.RESOLVED
             word, headline = message.end.word, message.end.outcome
+            if any(self.describer.present.health(member.record) is BAD for member in shown):
+                headline = f"{DOWN_AGAIN} {headline}"
             lines = self._ended(message, message.end.detail, others)
         more = f", and {len(others)} more" if others else ""
         place = f" in {message.place}" if message.place else ""
-        alerts = [_listed(entry, "firing") for entry in change.firing]
-        alerts += [_listed(entry, "resolved") for entry in change.ended]
         return Notification(
-            keys=(),
-            at=self.now,
+            keys=keys,
+            at=self.describer.present.now,
             state=state,
             word="" if word == state.value else word,
             subject=_one_line(headline + more + place),
             lines=tuple(_one_line(line) for line in lines if line),
-            link=f"{message.link}&fired={int(lead.starts_at)}" if message.link else "",
+            link=f"{message.link}&fired={int(lead.record.opened_at)}" if message.link else "",
+            is_loud=news.is_loud,
+            is_outdated=news.is_late,
             alert=message.alert,
-            alerts=tuple(alerts[:ALERTS_MAX]),
+            alerts=self._alerts(news),
+            cluster=self.describer.messages.cluster,
         )
 
-    def _lead(
-        self, shown: Sequence[OutboxEntry], members: Sequence[OutboxEntry], *, is_first: bool
-    ) -> tuple[OutboxEntry, Message]:
-        """Return the entry that the notification begins with, and its message."""
-        if not shown[0].incident:
-            return shown[0], self._message(shown[0])
-        lead = incident_lead(self.outbox, members, shown, is_first=is_first)
-        return lead.entry, lead.widened(self._message(lead.entry))
-
-    def _firing(
-        self, lead: Message, others: Sequence[OutboxEntry], change: GroupChange, *, is_first: bool
-    ) -> Iterator[str]:
+    def _firing(self, lead: Message, others: Sequence[Member], news: News, reminder: str) -> Iterator[str]:
+        if news.is_late:
+            yield f"This message is late. The alert ended at {minute(max(each.record.ended_at for each in news.down))}."
         yield lead.first_line
         yield lead.step
         yield f"`{lead.command}`" if lead.command else ""
-        over = self._over(change)
-        new = change.new if lead.is_of_incident and not is_first else ()
+        new = news.new if lead.is_of_incident and not news.is_first else ()
         lists = [
-            _list("New", (name_of(entry.record) for entry in sorted(new, key=_order) if entry.record.subject)),
-            _list("Over", over),
+            _list("New", (name_of(each.record) for each in sorted(new, key=_order) if each.record.subject)),
+            _list("Over", self._over(news)),
             _affected(lead),
-            _list("Also", (name_of(entry.record) for entry in others)),
+            _list("Also", (name_of(each.record) for each in others)),
         ]
         yield from lists if any(lists) else [lead.evidence]
         yield from lead.other_causes
-        yield f"{change.reminder} It began {short_duration(self.now - lead.since)} ago." if change.reminder else ""
+        age = short_duration(self.describer.present.now - lead.since)
+        yield f"{reminder} It began {age} ago." if reminder else ""
         yield f"Since: {minute(lead.since)}"
 
-    def _over(self, change: GroupChange) -> list[str]:
-        """Return the names of what has ended, unless another alert of the group still fires for it."""
-        down = set()
-        over = list(change.ended)
-        for entry in change.firing:
-            if entry.incident and not self.outbox.is_down(entry):
-                over.append(entry)
-            else:
-                down.add(name_of(entry.record))
-        ended = (entry for entry in sorted(over, key=lambda entry: entry.record.subject) if entry.record.subject)
-        return [self._message(entry).name_with_end for entry in ended if name_of(entry.record) not in down]
+    def _over(self, news: News) -> list[str]:
+        """Return the names of what has ended, unless another alert of the incident still fires for it."""
+        down = {name_of(member.record) for member in news.down}
+        records = sorted((each.record for each in news.over if each.record.subject), key=lambda record: record.subject)
+        return [self.describer.of_record(record).name_with_end for record in records if name_of(record) not in down]
 
-    def _ended(self, lead: Message, detail: str, others: Sequence[OutboxEntry]) -> Iterator[str]:
+    def _ended(self, lead: Message, detail: str, others: Sequence[Member]) -> Iterator[str]:
         yield detail
         yield f"It was: {lead.first_line}" if lead.cause else ""
         yield _affected(lead)
-        yield _list("Also", (self._message(entry).name_with_end for entry in others))
+        yield _list("Also", (self.describer.of_record(each.record).name_with_end for each in others))
 
-    def _message(self, entry: OutboxEntry) -> Message:
-        return self.outbox.messages.message(entry.record, self.place, self.outbox.instance)
+    def _alerts(self, news: News) -> tuple[NotifiedAlert, ...]:
+        alerts = [("firing", each) for each in news.down] + [("resolved", each) for each in (*news.over, *news.dropped)]
+        return tuple(self._alert(status, member) for status, member in alerts[:ALERTS_MAX])
+
+    def _alert(self, status: str, member: Member) -> NotifiedAlert:
+        record = self.incident.as_labelled(member.record)
+        labels = self.describer.messages.labels(record, self.describer.instance, member.caused_by)
+        return NotifiedAlert(status=status, labels=labels, cause=record.stated_cause)
 
 
 def expiry_of(last: Notification, now: float) -> Notification:
-    """Return the end of a group whose alerts were lost with a damaged file."""
+    """Return the end of an incident whose members were lost with a damaged file."""
     lines = (Ending.EXPIRED.explanation,)
     return replace(last, at=now, state=NotificationState.EXPIRED, lines=lines, is_loud=False, alerts=())
 
 
-def as_sent(notification: Notification, now: float, *, is_over: bool, is_down_again: bool) -> Notification:
-    """Return *notification* as it goes out at *now*.
-
-    An outage that is already over wakes nobody. An end can arrive after the next page, and must not read as its end.
-    """
-    late = f"This message is late. It was written at {minute(notification.at)}"
-    if notification.state.is_firing and is_over:
-        lines = (f"{late}, and the alert has ended.", *notification.lines)
-        subject = f"{LATE_AND_OVER} {notification.subject}"
-        return replace(notification, subject=subject, lines=lines, is_loud=False, is_outdated=True)
-    if is_down_again:
-        lines = (f"{late}, and a new alert has opened.", *notification.lines)
-        return replace(notification, subject=f"{DOWN_AGAIN} {notification.subject}", lines=lines)
-    if now - notification.at > LATE_SECONDS:
-        return replace(notification, lines=(*notification.lines, f"{late}."))
-    return notification
+def as_late(written: Notification) -> Notification:
+    """Return a stored message about an incident that has ended. It wakes nobody."""
+    if not written.state.is_firing:
+        return written
+    lines = (f"This message is late. It was written at {minute(written.at)}, and the alert has ended.", *written.lines)
+    return replace(written, subject=f"{LATE_AND_OVER} {written.subject}", lines=lines, is_loud=False, is_outdated=True)
 
 
-def _order(entry: OutboxEntry) -> tuple[bool, tuple[str, ...]]:
+def _order(member: Member) -> tuple[bool, tuple[str, ...]]:
     """An end without a recovery comes first, so that the title does not hide it."""
-    is_unrecovered = entry.resolved_at is not None and entry.record.ending not in {None, Ending.RECOVERED}
-    return not is_unrecovered, entry.record.subject
+    return member.record.ending in {None, Ending.RECOVERED}, member.record.subject
 
 
 def _list(label: str, names: Iterable[str]) -> str:
@@ -157,10 +129,6 @@ def _list(label: str, names: Iterable[str]) -> str:
 
 def _affected(message: Message) -> str:
     return f"Affected: {', '.join(message.affected)}" if message.affected else ""
-
-
-def _listed(entry: OutboxEntry, status: str) -> NotifiedAlert:
-    return NotifiedAlert(status=status, labels=entry.labels, cause=entry.record.stated_cause)
 
 
 def _one_line(text: str) -> str:

@@ -99,7 +99,7 @@ class WatchedRegion:
         self.exporter = RegionExporter(replace(plan.exporter, saved_state=state.saved_state()), clock, version)
         self.delivery: RegionDelivery | RegionNotifications
         if is_standalone:
-            self.delivery = RegionNotifications(self.exporter, state, settings, clock)
+            self.delivery = RegionNotifications(self.exporter, state, settings)
         else:
             self.delivery = RegionDelivery(self.exporter, state, settings, clock, statuses)
         self.history = JobHistory(HistoryStore(state.history_file), clock)

@@ -13,7 +13,7 @@ from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
 from compose.serve.evidence.incidents import RecordedIncident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
-from compose.serve.outbox.message import began_at
+from compose.serve.messages.fields import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView

@@ -7,7 +7,7 @@ import msgspec
 
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
 from compose.serve.evidence.incidents import RecordedIncident
-from compose.serve.outbox.message import began_at, effect_of
+from compose.serve.messages.fields import began_at, effect_of
 from compose.serve.queries.callers import CallerRefused
 from compose.serve.queries.history import region_of_caller
 from compose.serve.running.service import WatchedRegions
@@ -58,7 +58,9 @@ def _open_alerts(view: RegionView) -> OpenAlerts:
     notes = (_HIDDEN,) if view.hides_open_alerts else ()
     sightings = view.watched.incident_history.leaders if view.rights.reads_agents else []
     changes = tuple(leader_changes(sightings, view.now - RECENT_SECONDS))
-    return OpenAlerts(alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes, leader_changes=changes)
+    return OpenAlerts(
+        alerts=alerts[:ALERTS_MAX], is_complete=not notes, notes=notes, leader_changes=changes, region=view.place.region
+    )
 
 
 def _of_incident(view: RegionView, incident: RecordedIncident) -> list[OpenAlert]:

@@ -12,9 +12,9 @@ from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
+from compose.serve.messages.fields import Message
+from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
 from compose.serve.notify.answers import Answers, IncidentState
-from compose.serve.outbox.incident_message import IncidentMember, incident_message, lead_of
-from compose.serve.outbox.message import Message
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
@@ -182,10 +182,13 @@ class RegionView:
     def message(self, incident: RecordedIncident) -> Message:
         """Return the message about all records of *incident*, as if they all still fired."""
         messages = self.watched.delivery.messages
-        members = [IncidentMember(record, self.is_page(record), is_down=True) for record in incident.records]
-        lead = lead_of(members)
-        message = messages.message(lead.record, self.place, "")
-        return incident_message(members, lead, message, is_first=False) if lead.record.shared_incident else message
+        lead = lead_of(Mentioned(record, self.is_page(record)) for record in incident.records).record
+        if lead.shared_incident is None:
+            return messages.message(lead, self.place, "")
+        writer = SharedWriter(
+            shared=lead.shared_incident, message_of=lambda each: messages.message(each, self.place, "")
+        )
+        return writer.about(lead, incident.records)
 
     def cause(self, record: AlertRecord) -> str:
         """Return the cause of *record*, or "" if the visitor may not see it."""
@@ -226,7 +229,7 @@ class RegionView:
         state = self.notified(incident)
         if state is None:
             return "not sent"
-        return "acknowledged" if state.notified.acknowledged_at else "not acknowledged"
+        return "acknowledged" if state.acknowledgement else "not acknowledged"
 
     def works_again(self, records: Sequence[AlertRecord]) -> bool:
         """Return whether *records* are open only because their jobs flap and must stay healthy for a while."""

@@ -1,7 +1,6 @@
-"""Processes that watch the same region compare their records, so that one outage raises one alert.
+"""Processes that watch the same region read each other's records, and the incidents of the one that decides.
 
-Two processes that see the same outages give them the same labels. Labels differ if one process was down and missed an
-incident or a change to a job's `meta`. Each process can open and close records without its peers.
+So an outage that only one of them sees still pages, and the relay gets the same labels from both.
 """
 
 import logging
@@ -41,7 +40,7 @@ def state_for_peer(region_state: RegionState, query: Mapping[str, str]) -> bytes
             SavedState(
                 region_state.alert_store.records(),
                 started_at=region_state.started_at,
-                notified=region_state.peers.own_notified,
+                standing=region_state.peers.standing(),
             )
         )
     return encoded(msgspec.structs.replace(region_state.saved_state(), started_at=region_state.started_at))
@@ -80,17 +79,18 @@ class PeerReader:
                     "cannot compare alerts with %s, so one outage may page twice error=%r", self._url, str(error)
                 )
             self._record(has_failed=True)
+            self._reading.region_state.peers.note_failure(self._url, self._reading.clock.wall())
             return ROUND_SECONDS
         self._record(has_failed=False)
         region_state, now = self._reading.region_state, self._reading.clock.wall()
         if theirs.started_at == region_state.started_at:
             region_state.peers.own_address = urlsplit(self._url).netloc
         else:
-            region_state.peers.note(self._url, theirs.records, now, theirs.notified)
-        region_state.alert_store.learn(theirs.records, now)
-        region_state.alert_store.awaits_peer &= theirs.started_at == region_state.started_at
-        if 0 < theirs.started_at < region_state.started_at:
-            region_state.alert_store.older_seen_at = now
+            region_state.alert_store.learn(theirs.records, now)
+            region_state.alert_store.awaits_peer = False
+            region_state.peers.note(self._url, theirs.records, now, theirs.started_at, theirs.standing)
+            if not region_state.peers.decides:
+                region_state.alert_store.decider_seen_at = now
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
 
     def _record(self, *, has_failed: bool) -> None:

@@ -1,47 +1,143 @@
-"""What the other processes that watch a region have open."""
+"""What the other processes that watch a region say, and which process decides its messages.
 
-from collections.abc import Iterable
+A process that decides keeps doing so, until another one has seen more for a few seconds. It then stops, and the other
+one begins when it has read that. So the two never decide at once, unless they cannot reach each other.
+"""
+
+import math
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+import msgspec
+
+from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, RecordKey
 
+SILENT_SECONDS = 4.0
+"""A peer whose reads have failed for this long counts as gone."""
 KEPT_SECONDS = 15.0
-"""A peer that has not answered for this long counts as gone."""
+"""The same, while a read hangs."""
+OUTSEEN_SECONDS = 3.0
+"""After an election in Nomad, one process always sees a moment earlier. That is no reason to hand over."""
 
 
-class Notified(NamedTuple):
-    """A record of which an Alertmanager has notified."""
+class Sight(NamedTuple):
+    """What a process can do now, the most important first."""
 
-    key: RecordKey
-    opened_at: float
+    reaches_alertmanager: bool = False
+    sees_jobs: bool = False
+    knows_leader: bool = False
+    reaches_servers: bool = False
 
 
-class _View(NamedTuple):
+class Standing(msgspec.Struct, frozen=True, kw_only=True):
+    """What a process tells its peers about its part in the delivery."""
+
+    decides: bool = False
+    sight: Sight = Sight()
+    incidents: msgspec.Raw = msgspec.Raw(b"null")
+    """The incidents of a process that decides, or has just stopped to. `compose/serve/incidents/` reads them."""
+
+
+class PeerView(NamedTuple):
+    """The last answer of a peer. Releases up to 0.6.0 have no *standing*, and always decide."""
+
     at: float
-    open: frozenset[RecordKey]
-    notified: frozenset[Notified]
+    started_at: float
+    confirmed: frozenset[RecordKey]
+    standing: Standing | None
+
+    @property
+    def decides(self) -> bool:
+        """Whether it decides."""
+        return self.standing is None or self.standing.decides
 
 
 class PeerViews:
     """Each peer's reader writes its own view, and any thread may read."""
 
-    def __init__(self) -> None:
+    def __init__(self, started_at: float = 0.0, *, has_peers: bool = False) -> None:
         self.own_address = ""
         """The listed address at which this process has reached itself."""
-        self.own_notified: list[Notified] = []
-        """What this process has delivered, so that a peer which was cut off does not deliver it late."""
-        self._views: dict[str, _View] = {}
+        self.decides = not has_peers
+        self.own_sight: Callable[[], Sight] = Sight
+        self.own_incidents: Callable[[], bytes] = lambda: b"null"
+        self.copy: Callable[[bytes], None] = lambda _: None
+        """Takes the incidents of the process that decides."""
+        self._started_at = started_at
+        self._first_read_at = math.inf
+        self._outseen_at = math.inf
+        self._views: dict[str, PeerView] = {}
 
-    def note(self, address: str, records: Iterable[AlertRecord], now: float, notified: Iterable[Notified] = ()) -> None:
-        """Store the *records* of the peer at *address*."""
-        open_keys = frozenset(record.key for record in records if not record.ended_at)
-        self._views[address] = _View(now, open_keys, frozenset(notified))
+    def standing(self) -> Standing:
+        """Return what the peers read. The incidents are at least as new as the rest."""
+        return Standing(decides=self.decides, sight=self.own_sight(), incidents=msgspec.Raw(self.own_incidents()))
 
-    def notified(self) -> frozenset[Notified]:
-        """Return what the peers have recently delivered."""
-        return frozenset[Notified]().union(*(view.notified for view in list(self._views.values())))
+    def note(
+        self, address: str, records: Iterable[AlertRecord], now: float, started_at: float, standing: Standing | None
+    ) -> None:
+        """Store the answer of the peer at *address*, and choose who decides."""
+        sees_jobs = standing is None or standing.sight.sees_jobs
+        confirmed = frozenset(record.key for record in records if _is_confirmed(record, sees_jobs=sees_jobs))
+        before = self._views.get(address)
+        view = PeerView(now, started_at, confirmed, standing)
+        has_just_stopped = before is not None and before.decides and before.started_at == started_at
+        if self.decides:
+            self.decides = not self._must_stop(view, now)
+        if standing is not None and not self.decides and (view.decides or has_just_stopped):
+            self.copy(bytes(standing.incidents))
+        self._views[address] = view
+        self._begin_if_free(now)
 
-    def open_records(self, now: float) -> set[RecordKey] | None:
-        """Return the records that a peer has open, or None if no peer answers."""
-        views = [view for view in list(self._views.values()) if abs(now - view.at) <= KEPT_SECONDS]
-        return {key for view in views for key in view.open} if views else None
+    def note_failure(self, address: str, now: float) -> None:
+        """Note that the peer at *address* has not answered."""
+        view = self._views.get(address)
+        if view is not None and abs(now - view.at) >= SILENT_SECONDS:
+            del self._views[address]
+        self._begin_if_free(now)
+
+    def is_deciding(self, now: float) -> bool:
+        """Return whether this process decides. It begins to even if no reader reports that its peers are gone."""
+        self._begin_if_free(now)
+        return self.decides
+
+    def confirmed(self, now: float) -> frozenset[RecordKey]:
+        """Return the subjects that a peer sees as bad."""
+        return frozenset[RecordKey]().union(*(view.confirmed for view in self.answering(now)))
+
+    def answering(self, now: float) -> list[PeerView]:
+        """Return the views of the peers that answer."""
+        return [view for view in list(self._views.values()) if abs(now - view.at) <= KEPT_SECONDS]
+
+    def _must_stop(self, other: PeerView, now: float) -> bool:
+        if other.standing is None:
+            return False
+        if other.decides:
+            return self._rank() < _rank(other)
+        is_outseen = any(_rank(view)[0] > self.own_sight() for view in (other, *self.answering(now)))
+        self._outseen_at = min(self._outseen_at, now) if is_outseen else math.inf
+        return now - self._outseen_at >= OUTSEEN_SECONDS
+
+    def _begin_if_free(self, now: float) -> None:
+        """A process that starts gives a peer that starts with it time to answer."""
+        self._first_read_at = min(self._first_read_at, now)
+        others = self.answering(now)
+        if self.decides or any(view.decides for view in others):
+            return
+        if not others and not self._views and abs(now - self._first_read_at) < SILENT_SECONDS:
+            return
+        self.decides = all(self._rank() > _rank(view) for view in others)
+        self._outseen_at = math.inf
+
+    def _rank(self) -> tuple[Sight, float]:
+        return self.own_sight(), -self._started_at
+
+
+def _rank(view: PeerView) -> tuple[Sight, float]:
+    return view.standing.sight if view.standing else Sight(), -view.started_at
+
+
+def _is_confirmed(record: AlertRecord, *, sees_jobs: bool) -> bool:
+    if record.ended_at or record.unknown_since or not record.is_known or BY_NAME[record.alert].is_own:
+        return False
+    return sees_jobs or not record.job

@@ -12,7 +12,7 @@ from telemetry.alerting.stored import packed, unpacked
 from telemetry.alerting.table import StoredPending
 from telemetry.cluster.clients import KnownClient
 from telemetry.cluster.servers import KnownServer
-from telemetry.exporting.state.peer_views import Notified
+from telemetry.exporting.state.peer_views import Standing
 from telemetry.jobs.groups import GroupKey
 from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.runs import StoredRuns
@@ -38,7 +38,7 @@ class SavedState(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     consul_clients: list[str] = []
     term: int = 0
     pending: list[StoredPending] = msgspec.field(default_factory=list, name="waits")
-    notified: list[Notified] = []
+    standing: Standing | None = None
     """Like `started_at`, it is only sent to peers."""
 
 

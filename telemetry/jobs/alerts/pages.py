@@ -66,7 +66,7 @@ def evaluate_pages(
             first_line = partial(_first_line, case, cause.cause)
             early.append(Candidate(_start(case.group), case.key, cause.cause, cause.version is not None, first_line))
         if case.group.status.state.is_overdue:
-            results.append(_new_page(case, cause.cause))
+            results.append(new_page(case, cause.cause))
     alert_store.evaluate({JOB_DOWN: [*results, *lost]}, moment.now, is_complete=is_complete, early=early)
     if not alert_store.thresholds.is_enabled(JOB_DOWN):
         return set()
@@ -79,10 +79,11 @@ def _may_go_on(case: GroupCase) -> bool:
 
 
 def _first_line(case: GroupCase, cause: Cause | None) -> str:
-    return _new_page(case, cause).brief.cause
+    return new_page(case, cause).brief.cause
 
 
-def _new_page(case: GroupCase, cause: Cause | None) -> Finding:
+def new_page(case: GroupCase, cause: Cause | None) -> Finding:
+    """Return the finding about the outage of a group."""
     group = case.group
     now = case.moment.now
     finding = case.found(

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.rule_set import NOMAD_FILE, rule_files
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.alerts import WITH_PROMETHEUS

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, PostedAlert
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.outbox.stamps import STAMP
+from compose.serve.alertmanager.stamps import STAMP
 from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertEvidence, Ending

@@ -12,7 +12,7 @@ from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.outbox import entries
 from compose.serve.outbox.feed import OutboxFeed
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN

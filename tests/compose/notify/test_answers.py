@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from compose.serve.notify.answers import SILENCES_MAX, NotAnswered
 from compose.serve.notify.notifications import decoded, encoded
 from compose.serve.notify.silences import SilenceKind
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind

@@ -4,7 +4,7 @@ from compose.serve.notify.notifications import StoredNotifications, decoded
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotSent, SendOutcome
 from compose.serve.outbox.feed import OutboxFeed
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN

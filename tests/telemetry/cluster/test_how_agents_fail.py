@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from compose.serve.outbox.message import effect_of
+from compose.serve.messages.fields import effect_of
 from telemetry.alerting import alerts
 from telemetry.alerting.evidence import LossReport
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
@@ -195,7 +195,7 @@ def test_servers_with_expired_certificates_are_not_called_down():
 
 
 @pytest.mark.parametrize(
-    ("unhealthy", "problem"), [("s3", "s3 has an expired TLS certificate"), ("s2", "s2.global is unhealthy")]
+    ("unhealthy", "problem"), [("s3", "s3 has an expired TLS certificate"), ("s2", "s2 is unhealthy")]
 )
 def test_a_certificate_is_blamed_only_if_the_other_servers_miss_that_server(unhealthy, problem):
     states = dict.fromkeys(("s1", "s2", "s3"), "healthy") | {unhealthy: "unhealthy"}

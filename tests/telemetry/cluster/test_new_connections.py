@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from urllib3.util import connection
 
-from compose.serve.outbox.messages import Messages
+from compose.serve.messages.writer import Messages
 from compose.serve.web.home import headline
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending

@@ -33,6 +33,8 @@ def text_of(firing, resolved):
         title = f"{'CRITICAL' if is_page else 'WARNING'}: {fields.get('effect')}{more}"
         new = [_name(alert) for alert in firing if fields.get("leads") and _change(alert) == "new" and _is_named(alert)]
         also = [_name(alert) for alert in others if _change(alert) != "over"]
+        if fields.get("leads"):
+            also = [_name(alert) for alert in firing if _change(alert) == "muted" and alert is not lead]
         lines = [cause, _list("New", new), _list("Over", _over(firing, resolved))]
     else:
         title = f"{fields.get('ending', 'EXPIRED')}: {fields.get('outcome') or fields.get('effect')}{more}"

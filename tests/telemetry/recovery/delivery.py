@@ -1,15 +1,17 @@
-"""The product's outbox, sender and notifier in a simulated process, wired as in `compose/serve`."""
+"""The product's incidents, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
 from compose.alertmanager.api import AlertmanagerError
+from compose.serve.alertmanager import audience, stored
+from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.notify import notifications
+from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
+from compose.serve.incidents.ledger import Ledger
+from compose.serve.messages.writer import Messages
+from compose.serve.notify import stored as notifications
 from compose.serve.notify.apprise_service import AppriseService
+from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
-from compose.serve.outbox import entries
-from compose.serve.outbox.feed import STEP_SECONDS, OutboxFeed
-from compose.serve.outbox.messages import Messages
-from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.shared.whole_files import NotWritten
 from tests.telemetry.recovery.webhook import URL, Request
@@ -41,25 +43,20 @@ class _Route:
 
 
 class Direct:
-    """Sends the alerts of *process* to *alertmanager*. *file* is the stored outbox."""
+    """Sends the alerts of *process* to *alertmanager*. *file* has the stored incidents."""
 
     def __init__(self, process, file, alertmanager):
-        self._outbox = outbox = Outbox(MESSAGES, entries.decoded(file) if file else ())
-        outbox.instance, outbox.other_instances = process.name, process.peers
-        feed = OutboxFeed(
-            outbox=outbox,
-            region_state=process.region_state,
-            clock=process.clock,
-            host_clock=process.host,
-            alertmanagers=["only"],
-        )
-        self._sender = AlertmanagerSender(feed, "only", _Route(process, alertmanager), Statuses())
+        self.ledger = Ledger(MESSAGES, stored.decoded(file) if file else (), audience.own_group)
+        feed = IncidentFeed(ledger=self.ledger, region_state=process.region_state, clock=process.clock)
+        posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds)
+        posting.instance, posting.other_instances, posting.alertmanagers = process.name, process.peers, ["only"]
+        self._sender = AlertmanagerSender(posting, "only", _Route(process, alertmanager), Statuses(), process.host)
 
     def step(self):
         self._sender.step()
 
     def saved(self):
-        return entries.encoded(self._outbox.entries.values())
+        return stored.encoded(self.ledger.incidents.values())
 
     def stop(self):
         pass
@@ -69,16 +66,15 @@ class Standalone:
     """Notifies the webhook as `serve --notify` does. *file* is the stored notifications."""
 
     def __init__(self, process, file):
-        stored = notifications.decoded(file) if file else notifications.StoredNotifications()
-        outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
-        outbox.instance = process.name
-        feed = OutboxFeed(
-            outbox=outbox, region_state=process.region_state, clock=process.clock, host_clock=process.host
-        )
+        content = notifications.decoded(file) if file else notifications.StoredNotifications()
+        self.ledger = Ledger(MESSAGES, content.incidents, own_group)
+        feed = IncidentFeed(ledger=self.ledger, region_state=process.region_state, clock=process.clock)
         self._file, self._region, self._requests = file, process.region, []
         self._process = process
         self.service = AppriseService(URL, 1, None)
-        self.notifier = Notifier(feed, stored, self._store, lambda send: self._requests.append(Request(send)))
+        self.notifier = Notifier(
+            feed, content, self._store, lambda send: self._requests.append(Request(send)), process.name
+        )
         self.notifier.follow([self.service])
 
     def step(self):
@@ -97,6 +93,7 @@ class Standalone:
     def stop(self):
         for request in self._hanging():
             request.resume(is_killed=True)
+        self.notifier.save(is_final=True)
 
     def _hanging(self):
         return [request for request in self._requests if request.resumes_at is not None]

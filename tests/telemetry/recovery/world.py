@@ -128,13 +128,13 @@ class Process:
             self._delivery_file = self.delivery.saved() if self.delivery else b""
 
     def stop(self):
+        if self.delivery:
+            self.delivery.stop()
         self.save()
         if self.region_state:
             del self._network.peers[self.address]
             for reader in self.readers:
                 reader.close()
-        if self.delivery:
-            self.delivery.stop()
         self.region_state, self.readers, self.delivery = None, [], None
 
     def saved(self):

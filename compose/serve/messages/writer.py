@@ -11,10 +11,10 @@ from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INS
 from alert_rules.queries.series import judges_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
 from alert_rules.texts.causes import around_cause
-from compose.serve.outbox.message import Message, began_at, effect_of, end_of, name_of
+from compose.serve.messages.fields import Message, began_at, effect_of, end_of, name_of
 from telemetry.alerting.advice import place_word
 from telemetry.alerting.alerts import BY_NAME
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.catalogue.workload import OWNER
 from telemetry.shared.commands import Place, command, with_place
 
@@ -92,21 +92,23 @@ class Messages:
             annotations["runbook_url"] = runbook
         return {name: text for name, text in annotations.items() if text}
 
-    def labels(self, record: AlertRecord, instance: str) -> dict[str, str]:
-        """Return the labels of the alert. As in Prometheus, an external label never replaces another one."""
-        rule = self.rules[record.alert]
+    def labels(self, record: AlertRecord, instance: str, caused_by: Subject = ()) -> dict[str, str]:
+        """Return the labels of the alert. As in Prometheus, an external label never replaces another one.
+
+        *caused_by* is a job, or the servers that an alert about the region blames.
+        """
+        rule = self.rules.get(record.alert)
         of_record = {INCIDENT: record.incident, TOGETHER: record.together, ABOUT: record.about}
         if "agent" in record.definition.subject:
             of_record["datacenter"] = record.zone
-        if record.details and record.details.caused_by != record.job:
-            of_record[CAUSED_BY] = "/".join(record.details.caused_by)
+        of_record[CAUSED_BY] = cause_label(record, caused_by)
         of_subject = {self._dialect.label(name): value for name, value in self._values(record, instance).items()}
         layers = (
             self.external_labels,
             of_subject,
             of_record,
-            {"alertname": record.alert, "severity": rule.severity.value},
-            rule.labels,
+            {"alertname": record.alert, "severity": rule.severity.value if rule else ""},
+            rule.labels if rule else {},
             dict(zip(OWNER, record.owner, strict=True)),
         )
         return {name: value for layer in layers for name, value in layer.items() if name and value}
@@ -142,6 +144,11 @@ class Messages:
         for_seconds = self.rules[alert].hold_seconds if alert in self.rules else spec.hold_seconds
         parts = (*around_cause(spec.own_description(self.settings, for_seconds)), spec.closing)
         return _Description(*(with_place(" ".join(part.split()), place, place_word) for part in parts))
+
+
+def cause_label(record: AlertRecord, caused_by: Subject) -> str:
+    """Return the value of the label `caused_by`."""
+    return ("/" if record.job else ",").join(caused_by)
 
 
 def _shown_place(settings: RuleSettings, cluster: str, region: str) -> str:

@@ -13,6 +13,8 @@ from telemetry.shared.durations import short_duration
 NAME_LETTERS_MAX = 100
 LATE_AND_OVER = "(late, now over)"
 """Begins the effect in a message that could not be sent before its outage ended."""
+DOWN_AGAIN = "earlier alert only, failing again:"
+"""Begins the outcome in the end of such a message, if its subject has failed in between."""
 
 _ACTS_ON_JOBS = frozenset({Ending.STOPPED, Ending.PURGED, Ending.SCALED_TO_ZERO})
 

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from compose.alertmanager.api import ListedAlert
-from compose.serve.outbox.entries import OutboxEntry
-from compose.serve.outbox.messages import AFFECTED_JOBS
+from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.advice import plain_text
 from telemetry.alerting.records import (
     AlertEvidence,
@@ -20,6 +19,7 @@ from telemetry.alerting.records import (
     CauseDetails,
     Ending,
     IncidentDetails,
+    RecordKey,
     SharedIncident,
     Subject,
 )
@@ -33,6 +33,15 @@ class Signature(NamedTuple):
     instance: str
     at: float
     confirms: bool
+
+
+class Stamped(NamedTuple):
+    """What a stamp says. *unposted* are the members that its message has named, and that have no alert of their own."""
+
+    record: AlertRecord
+    announced_at: float
+    signature: Signature
+    unposted: tuple[RecordKey, ...] = ()
 
 
 class _Incident(NamedTuple):
@@ -62,14 +71,15 @@ class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
     ended_at: float
     ending: Ending | None
     incident: _Incident | None
+    unposted: tuple[RecordKey, ...] = ()
 
 
 _DECODER = msgspec.json.Decoder(_Stamp)
 
 
-def stamp_of(entry: OutboxEntry, description: str, place: tuple[str, str], signature: Signature) -> str:
-    """Return the annotation for *entry*. *place* is its cluster and region."""
-    record = entry.record
+def stamp_of(stamped: Stamped, description: str, place: tuple[str, str]) -> str:
+    """Return the annotation. *place* is the cluster and the region."""
+    record = stamped.record
     incident = None
     if shared := record.shared_incident:
         details = replace(shared.details or IncidentDetails(), jobs=(), has_more_jobs=False, first_lines=())
@@ -77,8 +87,8 @@ def stamp_of(entry: OutboxEntry, description: str, place: tuple[str, str], signa
     start = description.find(plain_text(record.cause))
     stamp = _Stamp(
         place=place,
-        signature=signature,
-        announced_at=round(entry.announced_at or 0.0, 1),
+        signature=stamped.signature,
+        announced_at=round(stamped.announced_at, 1),
         alert=record.alert,
         subject=record.subject,
         opened_at=record.opened_at,
@@ -91,12 +101,13 @@ def stamp_of(entry: OutboxEntry, description: str, place: tuple[str, str], signa
         ended_at=record.ended_at,
         ending=record.ending,
         incident=incident,
+        unposted=stamped.unposted,
     )
     return msgspec.json.encode(stamp).decode()
 
 
-def entry_of(alert: ListedAlert, place: tuple[str, str]) -> tuple[OutboxEntry, Signature] | None:
-    """Return the entry of a stamped *alert*, or None if it is from another place. Raises msgspec.MsgspecError."""
+def read_stamp(alert: ListedAlert, place: tuple[str, str]) -> Stamped | None:
+    """Return what the stamp of *alert* says, or None if it is from another place. Raises msgspec.MsgspecError."""
     stamp = _DECODER.decode(alert.annotations[STAMP])
     if stamp.place != place:
         return None
@@ -124,10 +135,7 @@ def entry_of(alert: ListedAlert, place: tuple[str, str]) -> tuple[OutboxEntry, S
             record.incident, record.about, jobs=alert.annotations.get(AFFECTED_JOBS, ""), **stamp.incident._asdict()
         )
         record = replace(record, shared_incident=shared)
-    entry = OutboxEntry(
-        labels=labels, record=record, starts_at=alert.starts_at.timestamp(), announced_at=stamp.announced_at
-    )
-    return entry, stamp.signature
+    return Stamped(record, stamp.announced_at, stamp.signature, stamp.unposted)
 
 
 def _without_texts(brief: Brief) -> Brief:

@@ -1,0 +1,45 @@
+"""Takes over an alert that fires in Alertmanager, and that a peer or an earlier process has posted. Pure."""
+
+from alert_rules.choices.settings import Severity
+from alert_rules.queries.dialect import AUDIENCE, FOR_TEAM
+from compose.alertmanager.api import ListedAlert
+from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.stamps import Stamped
+from compose.serve.incidents.incident import Incident, Post, member_id
+from compose.serve.incidents.ledger import Ledger, named_record
+from telemetry.alerting.records import AlertRecord
+
+
+def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> tuple[Incident, Post]:
+    """Make the subject of *alert* a member that was called down, and so are the others that its message has named."""
+    record = stamped.record
+    is_for_team = alert.labels.get(AUDIENCE) == FOR_TEAM
+    if not is_for_team:
+        _withdraw(ledger, record)
+    incident, member = ledger.admit(record, record.opened_at, is_for_team=is_for_team)
+    member.is_page = alert.labels.get("severity") == Severity.CRITICAL.value
+    told = told_of(incident)
+    told.down.setdefault(member_id(record), stamped.announced_at)
+    told.first_at = min(told.first_at or now, stamped.announced_at)
+    told.is_page |= member.is_page
+    for key in stamped.unposted:
+        named = named_record(key, record, is_only_group=True)
+        name = member_id(named)
+        if named.is_known and name not in told.over and _withdraw(ledger, named):
+            incident.members.setdefault(name, ledger.named_member(named, record.opened_at))
+            told.down.setdefault(name, stamped.announced_at)
+    post = Post(labels=alert.labels, member=member_id(record), starts_at=alert.starts_at.timestamp())
+    incident.posts.append(post)
+    return incident, post
+
+
+def _withdraw(ledger: Ledger, record: AlertRecord) -> bool:
+    """Take the subject out of an incident that would page for it a second time. Return False if one has paged."""
+    incident = ledger.incident_of(record)
+    name = member_id(record)
+    if incident is None or name not in incident.members:
+        return True
+    if name in told_of(incident).down or any(post.member == name for post in incident.posts):
+        return False
+    del incident.members[name]
+    return True

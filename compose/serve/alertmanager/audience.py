@@ -1,0 +1,97 @@
+"""The Alertmanagers of a region as one audience. They group, wait and inhibit by themselves. Pure."""
+
+from collections.abc import Collection, Hashable, Mapping
+
+from alert_rules.alertmanager.routes import TEAM, receivers_of
+from alert_rules.alerts import BY_NAME as SPECS
+from alert_rules.alerts import INHIBITING
+from alert_rules.choices.settings import NOBODY, Severity
+from compose.serve.alertmanager.others import OtherAlerts
+from compose.serve.incidents.incident import Incident, Member, MemberId, Post, Told, member_id
+from compose.serve.incidents.ledger import Ledger
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.records import AlertRecord
+
+AUDIENCE_ID = "alertmanager"
+FALLBACK_SECONDS = 75.0
+"""How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
+
+
+def own_group(record: AlertRecord) -> str:
+    """Return the group of a record that is in no shared incident. Only Alertmanager's routes know its company."""
+    return repr((record.alert, *record.subject))
+
+
+def told_of(incident: Incident) -> Told:
+    """Return what the Alertmanagers were told."""
+    return incident.told.get(AUDIENCE_ID) or incident.told.setdefault(AUDIENCE_ID, Told())
+
+
+def has_team_copy(ledger: Ledger, incident: Incident, member: Member) -> bool:
+    """Return whether the team of *member* gets its own alert, so that its page waits for no update."""
+    record = member.record
+    if incident.shared is None or not record.job or not (member.is_page or record.alert == JOB_DOWN.name):
+        return False
+    return bool(ledger.messages.settings.receivers) and bool(_team_of(ledger, record))
+
+
+class AlertmanagerAudience:
+    """Build one for each step. *firing* has the firing posts by their incident's key and their member."""
+
+    def __init__(self, ledger: Ledger, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post]) -> None:
+        self._ledger = ledger
+        self._settings = ledger.messages.settings
+        self._others = others
+        self._firing = firing
+        self._alerts = ledger.firing_alerts()
+        self._receivers: dict[tuple[bool, str], Collection[str]] = {}
+
+    def gather_seconds(self, incident: Incident, member: Member) -> float:  # noqa: ARG002
+        """Return no wait, because the routes have `group_wait`."""
+        return 0.0
+
+    def update_seconds(self, incident: Incident) -> float | None:
+        """Without receivers, the operator's own routes apply. They may send each alert to another person."""
+        return None if incident.shared and self._settings.receivers else 0.0
+
+    def may_end(self, incident: Incident, member: Member, good_seconds: float) -> bool:
+        """An alert fires until it was notified, and while its end would release an alert that it inhibits."""
+        alert = member.record.alert
+        post = self._firing.get((incident.key, member_id(member.record)))
+        if post is not None and self._others.is_silenced(post.fingerprint):
+            return True
+        if post is not None and post.is_owed and alert in self._ledger.messages.rules:
+            return False
+        if not incident.shared and alert in SPECS and any(map(self._alerts.get, SPECS[alert].silenced_by)):
+            return False  # Alertmanager would drop the end of an inhibited alert.
+        wait = self._outlasting_seconds(alert)
+        if post is not None and self._others.fallbacks_of(post.labels):
+            # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
+            wait = max(FALLBACK_SECONDS, 2 * wait)
+        return good_seconds >= wait
+
+    def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:
+        """Return who gets the alert of *member* in the group of *incident*."""
+        if not self._settings.receivers:
+            return (member.record.key,)
+        team = "" if has_team_copy(self._ledger, incident, member) else _team_of(self._ledger, member.record)
+        if (member.is_page, team) not in self._receivers:
+            severity = Severity.CRITICAL if member.is_page else Severity.WARNING
+            labels = {"cluster": self._ledger.messages.cluster, TEAM: team}
+            names = receivers_of(self._settings, member.record.alert, severity.value, labels)
+            self._receivers[member.is_page, team] = set(names) - {NOBODY}
+        return self._receivers[member.is_page, team]
+
+    def _outlasting_seconds(self, alert: str) -> float:
+        """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""
+        rule = self._ledger.messages.rules.get(alert)
+        if rule is None:
+            return 0.0
+        times = self._settings.times
+        lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
+        return max(rule.keep_firing_seconds, lag if alert in INHIBITING else 0.0)
+
+
+def _team_of(ledger: Ledger, record: AlertRecord) -> str:
+    rule = ledger.messages.rules.get(record.alert)
+    return record.owner[0] or (rule.labels.get(TEAM, "") if rule else "")

@@ -1,0 +1,144 @@
+"""Which posts one Alertmanager has, and which it lacks. Not thread-safe."""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from compose.alertmanager.api import ListedAlert
+from compose.serve.alertmanager.others import RENEWED_SECONDS
+from compose.serve.alertmanager.posting import Posting
+from compose.serve.alertmanager.roles import Outgoing, outgoing_of
+from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
+from telemetry.alerting.health import BAD
+from telemetry.exporting.present import Present
+
+RESEND_SECONDS = 60.0
+"""The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+NOTIFIED_SECONDS = 20.0
+"""An alert fires for at least this long. Alertmanager drops one that ends before its group is next sent."""
+SETTLE_SECONDS = 90.0
+"""With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
+
+
+class _Sent(NamedTuple):
+    at: float
+    is_firing: bool
+    content: tuple[object, ...] = ()
+
+
+class Holdings:
+    """The state of the Alertmanager at *url*.
+
+    An end is repeated only if Alertmanager may have lost it. Any other repeat would turn up in the group's next message.
+    """
+
+    def __init__(self, url: str, posting: Posting) -> None:
+        self.url = url
+        self.started_at = ""
+        """Tells one process of the Alertmanager from the next."""
+        self._posting = posting
+        self._listed: set[Fingerprint] = set()
+        self._sent: dict[Fingerprint, _Sent] = {}
+        self._seen: set[Fingerprint] = set()
+        """The alerts that this process has seen there, also before a restart of the Alertmanager."""
+        self._held_since: dict[Fingerprint, float] = {}
+        """The owed alerts that this process of the Alertmanager has."""
+
+    def compare(self, started_at: str, listed: Sequence[ListedAlert], now: float) -> None:
+        """Note what the Alertmanager has now."""
+        posts = self._posting.posts
+        if started_at != self.started_at:
+            self._sent, self._held_since = {}, {}
+        self.started_at = started_at
+        self._listed = {fingerprint_of(alert.labels) for alert in listed}
+        self._seen = (self._seen | self._listed) & posts.keys()
+        before, self._sent = self._sent, {}
+        settle_seconds = SETTLE_SECONDS + self._posting.feed.ledger.messages.settings.times.group_interval_seconds
+        for fingerprint, (_, post) in posts.items():
+            sent = before.get(fingerprint)
+            if fingerprint in self._listed:
+                self._note_held(post, now)
+                if sent and sent.is_firing:
+                    self._sent[fingerprint] = sent
+            elif not post.is_firing and post.holders.get(self.url) == started_at:
+                sent = self._sent[fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
+                if now - sent.at >= settle_seconds:
+                    del post.holders[self.url]
+
+    def lacking(self, present: Present) -> list[Outgoing]:
+        """Return copies of the alerts to send, in order."""
+        posting = self._posting
+        thresholds = posting.feed.region_state.alert_store.thresholds
+        lacking: list[Outgoing] = []
+        for incident in posting.feed.ledger.incidents.values():
+            if incident.posts and not self._may_have_been_ended(incident, present):
+                lacking += (each for each in outgoing_of(incident, present, thresholds) if self._lacks(each, present))
+        copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in lacking)
+        return sorted(copies, key=lambda each: each.order)
+
+    def accepted(self, sent: Iterable[Outgoing], now: float) -> None:
+        """Note that the Alertmanager has accepted these alerts."""
+        for each in sent:
+            fingerprint = each.post.fingerprint
+            self._sent[fingerprint] = _Sent(now, each.post.is_firing, each.content)
+            if each.post.is_firing:
+                self._seen.add(fingerprint)
+                self._listed.add(fingerprint)
+            else:
+                self._listed.discard(fingerprint)
+            if known := self._posting.posts.get(fingerprint):
+                self._note_held(known[1], now)
+
+    def confirm(self, now: float) -> None:
+        """Note that the same process of the Alertmanager still answers. It has notified of the alerts that it has held."""
+        for fingerprint, since in list(self._held_since.items()):
+            if abs(now - since) >= NOTIFIED_SECONDS:
+                del self._held_since[fingerprint]
+                if known := self._posting.posts.get(fingerprint):
+                    known[1].is_owed = False
+
+    def _note_held(self, post: Post, now: float) -> None:
+        post.holders[self.url] = self.started_at
+        if post.is_owed and post.is_firing:
+            self._held_since.setdefault(post.fingerprint, now)
+
+    def _may_have_been_ended(self, incident: Incident, present: Present) -> bool:
+        """Return whether another process may have sent the end of *incident*, so that posting it would page again."""
+        firing = [post for post in incident.posts if post.is_firing]
+        if not firing or any(post.fingerprint in self._listed for post in firing):
+            return False
+        has_peers = bool(self._posting.other_instances)
+        for post in firing:
+            has_vanished = post.holders.get(self.url) == self.started_at
+            is_unseen = has_peers and not post.is_owed and post.fingerprint not in self._seen
+            if not (has_vanished or is_unseen):
+                return False
+            post.is_owed = False
+        is_bad = any(present.health(incident.members[post.member].record) is BAD for post in firing)
+        return not (is_bad and self._posting.decides(incident))
+
+    def _lacks(self, outgoing: Outgoing, present: Present) -> bool:
+        post, now = outgoing.post, present.now
+        sent = self._sent.get(post.fingerprint)
+        decides = self._posting.decides(outgoing.incident)
+        if not post.is_firing:
+            is_sent = sent is not None and not sent.is_firing
+            return decides and not is_sent and self.url in post.holders and self._is_true(outgoing, present)
+        if not decides:
+            return self._is_neglected(post, sent, now)
+        # All alerts are repeated in the same moment, which takes one request.
+        return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
+
+    def _is_true(self, end: Outgoing, present: Present) -> bool:
+        """An end that this Alertmanager gets late must not arrive during the subject's next outage."""
+        is_just_decided = abs(present.now - (end.post.resolved_at or 0.0)) < NOTIFIED_SECONDS
+        return is_just_decided or not end.member.has_left or present.health(end.member.record) is not BAD
+
+    def _is_neglected(self, post: Post, sent: _Sent | None, now: float) -> bool:
+        """Return whether the process that decides has not renewed *post*, for example because it is cut off from here."""
+        if post.fingerprint not in self._listed:
+            return post.holders.get(self.url) != self.started_at and not post.is_owed
+        signature = self._posting.others.signatures.get(post.fingerprint)
+        renewed_at = max(signature.at if signature else 0.0, sent.at if sent else 0.0)
+        return bool(renewed_at) and abs(now - renewed_at) > 2 * RENEWED_SECONDS

@@ -1,0 +1,299 @@
+"""Turns the news of a region's incidents into posts, which every Alertmanager should have. Not thread-safe.
+
+Alertmanager notifies whenever a group changes. So a member is posted, or ended, only together with a message.
+"""
+
+import logging
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
+from compose.alertmanager.api import ListedAlert
+from compose.serve.alertmanager import stored
+from compose.serve.alertmanager.adoption import adopt
+from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
+from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
+from compose.serve.alertmanager.stamps import Stamped
+from compose.serve.incidents import news
+from compose.serve.incidents.feed import IncidentFeed
+from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post, fingerprint_of, member_id
+from compose.serve.incidents.news import News
+from compose.serve.messages.writer import cause_label
+from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.records import Ending
+from telemetry.exporting.present import Present, sight_of
+
+log = logging.getLogger("outrider.serve")
+
+HANDOVER_SECONDS = 30.0
+"""A process that has stopped deciding offers its incidents for this long."""
+
+
+class Posting:
+    """Call `learn` with an Alertmanager's alerts, `follow` to update the members, and then `decide`."""
+
+    def __init__(self, feed: IncidentFeed, *, reaches_alertmanager: Callable[[], bool]) -> None:
+        self.feed = feed
+        self.others = OtherAlerts(feed.ledger)
+        self.instance = ""
+        """The label `instance` of this process."""
+        self.other_instances: Collection[str] = ()
+        self.alertmanagers: Sequence[str] = ()
+        self.posts: dict[Fingerprint, tuple[Incident, Post]] = {}
+        self._ledger = feed.ledger
+        self._peers = feed.region_state.peers
+        self._decided_at = feed.clock.monotonic() - HANDOVER_SECONDS
+        self._copied = b""
+        self._index()
+        self._peers.own_sight = lambda: sight_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
+        self._peers.own_incidents = self._offer
+        self._peers.copy = self._copy
+
+    def present(self) -> Present:
+        """Return what is known now. A peer that does not answer may still reach Alertmanager, so its posts count."""
+        now = self.feed.clock.wall()
+        with self.feed.lock:
+            return self.feed.present(() if self._peers.answering(now) else self.others.confirmed(now))
+
+    def decides(self, incident: Incident) -> bool:
+        """Return whether this process decides the messages of *incident*."""
+        return self._peers.decides or _is_of_process(incident)
+
+    def follow(self) -> Present:
+        """Bring the members up to date."""
+        present = self.present()
+        ledger = self._ledger
+        decides = self._peers.is_deciding(present.now)
+        if decides:
+            self._decided_at, self._copied = self.feed.clock.monotonic(), b""
+        # After a switch to the relay, `serve` only ends the alerts that it has begun.
+        is_direct = ledger.messages.settings.is_direct
+        opened = ledger.follow(present, lambda record: decides or is_of_process(record.key), admits=is_direct)
+        for incident, member in opened if is_direct else ():
+            if has_team_copy(ledger, incident, member) and not _reaches_all(incident, member):
+                ledger.admit(member.record, present.now, is_for_team=True)
+        return present
+
+    def audience(self) -> AlertmanagerAudience:
+        """Return the Alertmanagers as the audience of one step."""
+        firing = {(incident.key, post.member): post for incident, post in self.posts.values() if post.is_firing}
+        return AlertmanagerAudience(self._ledger, self.others, firing)
+
+    def has_news(self, present: Present) -> bool:
+        """Return whether `decide` would post a message."""
+        audience = self.audience()
+        return any(news.next_message(each, told_of(each), audience, present) for each in self._decided())
+
+    def decide(self, present: Present) -> bool:
+        """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident has grown."""
+        audience, now = self.audience(), present.now
+        has_grown = False
+        for incident in self._decided():
+            told = told_of(incident)
+            _note_lateness(incident, present)
+            if (found := news.next_message(incident, told, audience, present)) is not None:
+                news.note(incident, told, found, now)
+                self._post(incident, found, now)
+                has_grown |= bool(incident.shared and found.new)
+            news.release_unheard(incident, audience, present)
+            for post in incident.posts:
+                if post.is_firing and post.member not in told.down and incident.members[post.member].has_left:
+                    post.resolved_at = now
+            self._forget(incident, now)
+        self._index()
+        return has_grown
+
+    def learn(self, listed: Sequence[ListedAlert]) -> None:
+        """Take over the alerts that no incident has, and note which members Alertmanager mutes."""
+        now = self.feed.clock.wall()
+        stamped = self.others.read(listed, self.instance)
+        follows_former_release = any(view.standing is None for view in self._peers.answering(now))
+        if follows_former_release and not self._peers.decides:
+            self._replace([])  # Such a peer offers no incidents, so its alerts are the only copy.
+        may_adopt = follows_former_release or self._peers.is_deciding(now)
+        self._ledger.index()
+        for alert, each in stamped:
+            if (may_adopt or is_of_process(each.record.key)) and (theirs := self._unknown(alert, each, now)):
+                self._keep(*adopt(self._ledger, alert, theirs, now))
+                self.feed.region_state.alert_store.restore([theirs.record], now)
+        muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
+        for incident in self._decided():
+            self._note_muted(incident, muted, now)
+
+    def note_refusal(self, fingerprint: Fingerprint) -> None:
+        """Give up on an alert that is refused in every form, a day after its end."""
+        incident, post = self.posts.get(fingerprint, (None, None))
+        if (
+            incident
+            and post
+            and 0 < incident.members[post.member].record.ended_at < self.feed.clock.wall() - RETENTION_SECONDS
+        ):
+            log.error("dropping an alert that Alertmanager keeps refusing labels=%r", post.labels)
+            post.is_owed = False
+
+    def end_all(self) -> None:
+        """Let every alert expire, because the region has been removed from the settings."""
+        self._peers.decides = True
+        self.feed.end_all()
+        for _, post in self.posts.values():
+            post.resolved_at = post.resolved_at or self.feed.clock.wall()
+
+    def firing_labels(self, alerts: Collection[str]) -> Iterator[Mapping[str, str]]:
+        """Yield the labels of the members with one of these *alerts*, also of those that wait for a message."""
+        for incident in self._ledger.incidents.values():
+            posted = {post.member: post.labels for post in incident.posts if post.is_firing}
+            for name, member in incident.members.items():
+                if name in posted and posted[name]["alertname"] in alerts:
+                    yield posted[name]
+                elif member.record.alert in alerts and member.is_open and incident.is_announced:
+                    yield self._labels(incident, member)
+
+    def has_member_like(self, labels: Mapping[str, str]) -> bool:
+        """Return whether any alert about the same subject fires."""
+        subject = self.others.subject_of(labels)
+        return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
+
+    def _decided(self) -> list[Incident]:
+        return [incident for incident in self._ledger.incidents.values() if self.decides(incident)]
+
+    def _index(self) -> None:
+        self.posts = {post.fingerprint: (each, post) for each in self._ledger.incidents.values() for post in each.posts}
+
+    def _post(self, incident: Incident, found: News, now: float) -> None:
+        firing = {post.member: post for post in incident.posts if post.is_firing}
+        for member in found.down:
+            post = firing.get(member_id(member.record))
+            if post is not None and _has_outdated_cause(post, member) and member in found.new:
+                post.resolved_at, post = now, None
+            if post is None and not member.is_only_named:
+                self._keep(incident, self._new_post(incident, member))
+        for member in found.over:
+            if member_id(member.record) not in firing and incident.shared:
+                # Its end alone makes Alertmanager send the update.
+                unsent = dict.fromkeys(self.alertmanagers, "")
+                self._keep(incident, replace(self._new_post(incident, member), resolved_at=now, holders=unsent))
+        told = told_of(incident)
+        for post in incident.posts:
+            if post.is_firing and post.member in told.over:
+                post.resolved_at = now
+
+    def _new_post(self, incident: Incident, member: Member) -> Post:
+        """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
+        record, labels = member.record, self._labels(incident, member)
+        earlier = None if record.ended_at else self.others.earlier(record, labels, self.instance)
+        if earlier is None:
+            return Post(labels=labels, member=member_id(record), starts_at=record.opened_at, is_owed=True)
+        labels = {name: value for name, value in earlier.labels.items() if name != DECIDED_BY}
+        return Post(labels=labels, member=member_id(record), starts_at=earlier.starts_at.timestamp())
+
+    def _labels(self, incident: Incident, member: Member) -> dict[str, str]:
+        labels = self._ledger.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+        if incident.is_for_team:
+            return labels | {AUDIENCE: FOR_TEAM}
+        return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._ledger, incident, member) else labels
+
+    def _keep(self, incident: Incident, post: Post) -> None:
+        """Alertmanager has one alert for each set of labels, so *post* replaces an earlier one."""
+        if (earlier := self.posts.get(post.fingerprint)) is not None:
+            earlier[0].posts = [each for each in earlier[0].posts if each is not earlier[1]]
+        if not any(each is post for each in incident.posts[-1:]):
+            incident.posts.append(post)
+        self.posts[post.fingerprint] = incident, post
+
+    def _forget(self, incident: Incident, now: float) -> None:
+        """Drop the ends that no Alertmanager needs any more, and then the incident."""
+        incident.posts = [
+            post
+            for post in incident.posts
+            if post.resolved_at is None
+            or (not post.holders.keys().isdisjoint(self.alertmanagers) and now - post.resolved_at <= RETENTION_SECONDS)
+        ]
+        if not incident.posts and incident.is_over and not told_of(incident).down:
+            del self._ledger.incidents[incident.key]
+
+    def _unknown(self, alert: ListedAlert, stamped: Stamped, now: float) -> Stamped | None:
+        """Return the stamp of *alert* if no incident has its outage, and it is no running peer's own alert."""
+        record = stamped.record
+        if known := self.posts.get(fingerprint_of(alert.labels)):
+            incident, post = known
+            if post.is_firing or record.opened_at <= incident.members[post.member].record.ended_at:
+                return None
+            if not incident.members[post.member].record.ended_at:
+                return None  # Another alert has taken its place.
+        instance = alert.labels.get(self._ledger.messages.settings.dialect.label(INSTANCE))
+        if not is_of_process(record.key) or instance == self.instance:
+            return stamped
+        if instance in self.other_instances or abs(now - stamped.signature.at) <= RENEWED_SECONDS:
+            return None
+        return stamped._replace(record=replace(record, ended_at=now, ending=Ending.REMOVED))
+
+    def _note_muted(self, incident: Incident, muted: Mapping[Fingerprint, bool], now: float) -> None:
+        """Nobody hears of a muted alert. When it is no longer muted, Alertmanager notifies by itself."""
+        told = told_of(incident)
+        firing = [post for post in incident.posts if post.is_firing]
+        for post in firing:
+            member = incident.members[post.member]
+            is_muted = muted.get(post.fingerprint)
+            if is_muted and self.others.is_silenced(post.fingerprint) and _has_outdated_cause(post, member):
+                member.mute(now, is_muted=False)  # The silence may cover only the cause, so a new alert must follow.
+                told.down.pop(post.member, None)
+            elif is_muted:
+                member.mute(now, is_muted=True)
+                told.down.pop(post.member, None)
+            elif is_muted is False and member.is_muted:
+                member.mute(now, is_muted=False)
+                told.down[post.member] = now
+                told.is_page |= member.is_page
+        if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
+            told.down.clear()  # No alert has carried the names of the others.
+
+    def _offer(self) -> bytes:
+        with self.feed.lock:
+            if not self._peers.decides and self.feed.clock.monotonic() - self._decided_at >= HANDOVER_SECONDS:
+                return b"null"
+            return stored.encoded(each for each in self._ledger.incidents.values() if not _is_of_process(each))
+
+    def _copy(self, content: bytes) -> None:
+        if content in {self._copied, b"null"}:
+            return
+        try:
+            theirs = stored.decoded(content)
+        except msgspec.MsgspecError as error:
+            log.warning("cannot copy the incidents of the other `serve` error=%r", str(error))
+            theirs = []  # The stamps in Alertmanager are left.
+        with self.feed.lock:
+            self._copied = content
+            self._replace(theirs)
+            self.feed.restore_records()
+
+    def _replace(self, theirs: Sequence[Incident]) -> None:
+        own = [incident for incident in self._ledger.incidents.values() if _is_of_process(incident)]
+        self._ledger.incidents = {incident.key: incident for incident in (*own, *theirs)}
+        self._index()
+
+
+def _is_of_process(incident: Incident) -> bool:
+    return incident.shared is None and any(is_of_process(member.record.key) for member in incident.members.values())
+
+
+def _reaches_all(incident: Incident, member: Member) -> bool:
+    name = member_id(member.record)
+    return any(post.member == name and post.is_firing and AUDIENCE not in post.labels for post in incident.posts)
+
+
+def _has_outdated_cause(post: Post, member: Member) -> bool:
+    return member.is_open and post.labels.get(CAUSED_BY, "") not in {"", cause_label(member.record, member.caused_by)}
+
+
+def _note_lateness(incident: Incident, present: Present) -> None:
+    """If all is over before any Alertmanager has notified, the message must say so."""
+    told = told_of(incident)
+    firing = [post for post in incident.posts if post.is_firing and post.member in told.down]
+    if told.is_late or not firing or not all(post.is_owed for post in firing):
+        return
+    down = news.members_of(incident, told.down)
+    if all(news.is_good(incident, member, present) for member in down):
+        told.is_late = True
+        news.release(incident, News(over=down))

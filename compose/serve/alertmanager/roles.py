@@ -1,0 +1,103 @@
+"""The part of each post in the next notification of its group. Pure."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from alert_rules.alerts import SPECS, causes_first
+from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS
+from compose.serve.alertmanager.audience import told_of
+from compose.serve.incidents import news
+from compose.serve.incidents.describing import lead_among
+from compose.serve.incidents.incident import Incident, Member, Post, member_id
+from compose.serve.messages.shared import NAMES_MAX
+from telemetry.alerting.records import RecordKey
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.exporting.present import Present
+
+NEW, MUTED = "new", "muted"
+"""The values of the annotation `change`, which the templates of a shared incident read."""
+NEW_SECONDS = 120.0
+"""How long a job counts as new. A later message is a repeat."""
+
+_RANKS = {spec.alert: rank for rank, spec in enumerate(causes_first(SPECS))}
+
+
+class Outgoing(NamedTuple):
+    """An alert to send."""
+
+    incident: Incident
+    post: Post
+    member: Member
+    announced_at: float = 0.0
+    is_late: bool = False
+    is_private: bool = False
+    """Whether it reaches a team that may not see the other jobs of its incident."""
+    change: str = ""
+    speaks_for: Sequence[Member] = ()
+    """Set if its annotations have the message of the whole incident."""
+    is_first: bool = False
+    unposted: tuple[RecordKey, ...] = ()
+
+    @property
+    def content(self) -> tuple[object, ...]:
+        """What decides the annotations. If it changes, the alert is posted again."""
+        record = self.member.record
+        others = [(member.record.subject, member.record.ended_at) for member in self.speaks_for]
+        return self.post.is_firing, record.opened_at, record.ended_at, self.is_late, self.change, self.is_first, others
+
+    @property
+    def order(self) -> tuple[bool, int]:
+        """Sorts firing alerts before ends, and lets an inhibiting alert begin first and end last.
+
+        A restarted Alertmanager notifies as soon as a group has one alert, and so before it has read the others.
+        """
+        rank = _RANKS.get(self.member.record.alert, 0)
+        return (False, rank) if self.post.is_firing else (True, -rank)
+
+
+def outgoing_of(incident: Incident, present: Present, thresholds: Thresholds) -> Iterator[Outgoing]:
+    """Yield each post of *incident* with its role."""
+    told = told_of(incident)
+    posts = []
+    for post in incident.posts:
+        member = incident.members[post.member]
+        is_private = post.labels.get(AUDIENCE) != FOR_OPERATORS and thresholds.is_private(
+            member.record.definition, member.record.owner
+        )
+        is_late = told.is_late and post.is_firing and post.member in told.down
+        posts.append(Outgoing(incident, post, member, told.down.get(post.member, told.first_at), is_late, is_private))
+    yield from _with_roles(incident, posts, present) if incident.shared and posts else posts
+
+
+def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present) -> Iterator[Outgoing]:
+    told = told_of(incident)
+    changed_at = told.changed_at
+    is_first = changed_at == told.first_at
+    named, shown = _named(incident, posts, present)
+    members = [each.member for each in shown if not each.is_private]
+    lead = lead_among(members, present) if members else None
+    posted = {each.post.member for each in posts if each.post.is_firing}
+    unposted = tuple(each.record.key for each in news.members_of(incident, sorted(told.down.keys() - posted)))
+    is_recent = not is_first and abs(present.now - changed_at) < NEW_SECONDS
+    for each in posts:
+        change = NEW if is_recent and told.down.get(each.post.member) == changed_at else ""
+        change = MUTED if each.member.is_muted and each.post.is_firing else change
+        if each.member is lead and each.post.is_firing == shown[0].post.is_firing:
+            yield each._replace(change=change, speaks_for=named, is_first=is_first, unposted=unposted[:NAMES_MAX])
+        else:
+            yield each._replace(change=change) if change else each
+
+
+def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:
+    """Return the members that the notification names, and those of their alerts that Alertmanager shows."""
+    told = told_of(incident)
+    if told.down:
+        called_down = news.members_of(incident, told.down)
+        named = [member for member in called_down if news.is_down(incident, member, present)]
+        names = {member_id(member.record) for member in named}
+        if shown := [each for each in posts if each.post.is_firing and each.post.member in names]:
+            return named, shown
+        return named or called_down, [each for each in posts if each.post.is_firing and each.post.member in told.down]
+    ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == told.changed_at]
+    over = [each for each in ended if news.is_good(incident, each.member, present)] or ended
+    return [each.member for each in over], over

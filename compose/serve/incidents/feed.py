@@ -1,0 +1,50 @@
+"""Connects a region's alert store to its incidents, for both ways of sending."""
+
+import threading
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from compose.serve.incidents.ledger import Ledger
+from telemetry.alerting.records import RecordKey
+from telemetry.exporting.present import Present
+from telemetry.exporting.region_state import RegionState
+from telemetry.shared.clock import Clock
+
+STEP_SECONDS = 0.25
+"""How often a sender looks for news."""
+MEMBERS_PER_SECOND = 2_500
+"""In a large outage, its steps are one second further apart for this many members."""
+
+
+@dataclass(slots=True, kw_only=True)
+class IncidentFeed:
+    """A region's ledger, and the state that feeds it. The threads that send share it, and *lock* guards the ledger."""
+
+    ledger: Ledger
+    region_state: RegionState
+    clock: Clock
+    """The clock of the records."""
+    lock: threading.RLock = field(default_factory=threading.RLock)
+    _is_removed: bool = False
+
+    def __post_init__(self) -> None:
+        self.restore_records()
+
+    def present(self, doubted: Collection[RecordKey] = ()) -> Present:
+        """Return what is known now."""
+        return Present(self.region_state, self.clock.wall(), doubted, is_removed=self._is_removed)
+
+    def end_all(self) -> None:
+        """Let every member expire, because the region has been removed from the settings."""
+        self._is_removed = True
+        self.ledger.end_all(self.clock.wall())
+
+    def restore_records(self) -> None:
+        """Give the alert store the records of incidents that have come from outside, so that it can end them."""
+        self.region_state.alert_store.restore(self.ledger.records(), self.clock.wall())
+
+    @property
+    def size(self) -> int:
+        """The number of members."""
+        with self.lock:
+            return sum(len(incident.members) for incident in self.ledger.incidents.values())

@@ -1,0 +1,260 @@
+"""Gives the next message of an incident, from what an audience was told, the present health and the time. Pure.
+
+Nothing is queued. A message that has to wait is derived again later, and so it is true when it is sent.
+"""
+
+import math
+import re
+from collections.abc import Collection, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from compose.serve.incidents.incident import Incident, Member, MemberId, Told, member_id
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
+from telemetry.alerting.records import Ending
+from telemetry.exporting.present import Present
+
+EARLY_UPDATE_SECONDS = 30.0
+"""The wait of an update about a new failure. With Alertmanager's interval, it arrives within a minute."""
+UPDATE_SECONDS = 300.0
+"""The time between all other updates of a shared incident."""
+
+
+class Audience(Protocol):
+    """How the two ways of sending differ."""
+
+    def gather_seconds(self, incident: Incident, member: Member) -> float:
+        """Return how long a new member waits for others, and for an alert that inhibits it."""
+
+    def update_seconds(self, incident: Incident) -> float | None:
+        """Return the time between any two messages, or None for the pace of a shared incident."""
+
+    def may_end(self, incident: Incident, member: Member, good_seconds: float) -> bool:
+        """Return whether a member that has been good for this long may be called over."""
+
+    def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:
+        """Return who gets a message because of *member*."""
+
+
+@dataclass(slots=True)
+class Standings:
+    """The members of an incident that one audience has to hear of, by their health."""
+
+    still: list[Member] = field(default_factory=list)
+    """They were called down, and are."""
+    over: list[Member] = field(default_factory=list)
+    """They were called down, and are good."""
+    unknown: list[Member] = field(default_factory=list)
+    """They were called down. No message names them until more is known."""
+    new: list[Member] = field(default_factory=list)
+    missed: list[Member] = field(default_factory=list)
+    """They have failed and are good again, and no message has named them."""
+    awaited: list[Member] = field(default_factory=list)
+    """No message has named them, and they are no news yet."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class News:
+    """A message. It is the end of the incident if nothing is *down*."""
+
+    down: Sequence[Member] = ()
+    new: Sequence[Member] = ()
+    """The part of *down* that no message has named."""
+    over: Sequence[Member] = ()
+    dropped: Sequence[Member] = ()
+    """The ended warnings that an end leaves out, because their jobs have a page elsewhere or cannot be seen."""
+    is_first: bool = False
+    is_late: bool = False
+    """Whether all that is *down* is over already."""
+    is_loud: bool = False
+
+    @property
+    def is_page(self) -> bool:
+        """Whether it is critical."""
+        return _has_page(self.down)
+
+
+def next_message(incident: Incident, told: Told, audience: Audience, present: Present) -> News | None:
+    """Return the message that is due now, if any."""
+    standings = standings_of(incident, told, audience, present)
+    if told.is_late:
+        return News(over=standings.over) if standings.over and not standings.unknown else None
+    if not (standings.new or standings.missed or standings.over or (_has_page(standings.still) and not told.is_page)):
+        return None
+    news = _news(incident, told, standings, present)
+    wait = _wait_seconds(incident, told, audience, standings, news) if news else None
+    if wait is None or abs(present.now - told.changed_at) < wait:
+        return None
+    joins = (*standings.new, *standings.missed)
+    has_gathered = any(abs(present.now - each.joined_at) >= audience.gather_seconds(incident, each) for each in joins)
+    return news if has_gathered or not joins else None
+
+
+def present_message(incident: Incident, told: Told, audience: Audience, present: Present) -> News | None:
+    """Return what a message would say now, even if nothing has changed. None if nothing can be said."""
+    return _news(incident, told, standings_of(incident, told, audience, present), present)
+
+
+def note(incident: Incident, told: Told, news: News, now: float) -> None:
+    """Store that the audience has got *news*."""
+    release(incident, news)
+    if news.is_first:
+        told.first_at = now
+    for member in (*news.over, *news.dropped):
+        name = member_id(member.record)
+        told.down.pop(name, None)
+        if incident.members.get(name) is member:  # A relapse during a slow request takes its place.
+            told.over.setdefault(name, now)
+    told.down |= {member_id(member.record): now for member in news.new}
+    told.is_page, told.is_late = news.is_page, news.is_late
+
+
+def release(incident: Incident, news: News) -> None:
+    """Let the members leave that *news* calls over. Call it before a message that may arrive without a confirmation."""
+    for member in (*news.over, *news.dropped, *(news.down if news.is_late else ())):
+        member.has_left |= incident.members.get(member_id(member.record)) is member
+
+
+def release_unheard(incident: Incident, audience: Audience, present: Present) -> None:
+    """Let the good members leave that no message has named or is going to name."""
+    for name, member in incident.members.items():
+        is_unheard = member.is_muted or member.is_only_named
+        if is_unheard and not member.has_left and not any(name in told.down for told in incident.told.values()):
+            member.has_left = _is_over(incident, member, audience, present)
+
+
+def standings_of(incident: Incident, told: Told, audience: Audience, present: Present) -> Standings:
+    """Sort the members of *incident* for one audience."""
+    standings = Standings()
+    for name, member in incident.members.items():
+        if name in told.down:
+            _list_of_told(standings, incident, told, member, audience, present).append(member)
+        elif name in told.over or member.is_muted or (member.is_only_named and member.has_left):
+            continue
+        elif member.is_only_named:
+            standings.awaited.append(member)
+        elif is_down(incident, member, present) and not member.has_left:
+            standings.new.append(member)
+        elif member.has_left or _is_over(incident, member, audience, present):
+            standings.missed.append(member)
+        else:
+            standings.awaited.append(member)
+    return standings
+
+
+def health_in(incident: Incident, member: Member, present: Present) -> Health:
+    """Return the health of *member*. A shared incident lists jobs, so it calls none over while a group of it is down."""
+    health = present.health(member.record)
+    if incident.shared and isinstance(health, Good) and health.ending is Ending.RECOVERED:
+        return UNKNOWN if member.record.job and present.has_outage(member.record.job) else health
+    return health
+
+
+def _list_of_told(
+    standings: Standings, incident: Incident, told: Told, member: Member, audience: Audience, present: Present
+) -> list[Member]:
+    if told.is_late:
+        return standings.over if audience.may_end(incident, member, math.inf) else standings.unknown
+    if is_down(incident, member, present):
+        return standings.still
+    return standings.over if _is_over(incident, member, audience, present) else standings.unknown
+
+
+def is_down(incident: Incident, member: Member, present: Present) -> bool:
+    """Return whether a message may call *member* down: it is bad, or no recovery has ended its record."""
+    return member.is_open or health_in(incident, member, present) is BAD
+
+
+def is_good(incident: Incident, member: Member, present: Present) -> bool:
+    """Return whether a message may call *member* over."""
+    return bool(member.record.ended_at) and isinstance(health_in(incident, member, present), Good)
+
+
+def _is_over(incident: Incident, member: Member, audience: Audience, present: Present) -> bool:
+    record = member.record
+    good_seconds = math.inf if record.ending is Ending.EXPIRED else abs(present.now - record.ended_at)
+    return is_good(incident, member, present) and audience.may_end(incident, member, good_seconds)
+
+
+def _news(incident: Incident, told: Told, standings: Standings, present: Present) -> News | None:
+    new = standings.new
+    over = [*standings.over, *standings.missed]
+    is_first = not told.down
+    if is_first and not new:
+        if standings.awaited or not standings.missed:
+            return None
+        return News(down=standings.missed, new=standings.missed, is_first=True, is_late=True)
+    if is_first:
+        new = [*new, *(each for each in standings.awaited if health_in(incident, each, present) is BAD)]
+    down = [*standings.still, *new]
+    if not down:
+        is_end = bool(standings.over) and not any(map(_holds_the_end, standings.unknown))
+        return News(over=over, dropped=standings.unknown) if is_end else None
+    # A message begins with the most severe member, and only a record has the texts for that.
+    is_page = _has_page((*down, *standings.unknown))
+    if not any(not member.is_only_named and member.is_page == is_page for member in down):
+        return None
+    is_loud = is_page and (is_first or not told.is_page or any(_wakes(incident, member) for member in new))
+    return News(down=down, new=new, over=over, is_first=is_first, is_loud=is_loud)
+
+
+def _holds_the_end(member: Member) -> bool:
+    record = member.record
+    return member.is_page or not record.ended_at or not record.job or record.alert == JOB_DOWN.name
+
+
+def _wakes(incident: Incident, member: Member) -> bool:
+    """The first page of a shared incident has woken somebody for its cause, and for the jobs that it counts."""
+    if not member.is_page or member.is_relapse or member.unmuted_at or incident.shared is None:
+        return member.is_page
+    details = incident.shared.details
+    return bool(member.record.job) and not (details and details.has_more_jobs)
+
+
+def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings: Standings, news: News) -> float | None:
+    """Return the time from the last message to *news*, or None if it has nothing new."""
+    if news.is_first or not news.down or news.is_page != told.is_page:
+        return 0.0
+    reached = {receiver for member in standings.still for receiver in audience.receivers(incident, member)}
+    joins = [*standings.new, *standings.missed]
+    has_new_receivers = any(not reached.issuperset(audience.receivers(incident, member)) for member in standings.new)
+    implied = _implied(incident, standings.still)
+    if not (has_new_receivers or news.over or any(_name(member) not in implied for member in standings.new)):
+        return None
+    if (seconds := audience.update_seconds(incident)) is not None:
+        return 0.0 if news.is_loud else seconds
+    is_early = has_new_receivers or any(_is_early(member, incident, told) for member in joins)
+    return EARLY_UPDATE_SECONDS if is_early else UPDATE_SECONDS
+
+
+def _implied(incident: Incident, still: Iterable[Member]) -> set[tuple[str, ...]]:
+    """Return the warnings that add nothing: those about a job that is down, and about a client that is its cause."""
+    jobs = {("warning", *member.record.job) for member in still if member.record.alert == JOB_DOWN.name}
+    details = incident.shared.details if incident.shared and jobs else None
+    return jobs | {("warning", name) for name in (re.split(", | and ", details.name) if details else ())}
+
+
+def _name(member: Member) -> tuple[str, ...]:
+    record = member.record
+    is_warning = not member.is_page and record.alert != JOB_DOWN.name
+    return ("warning" if is_warning else "page", *(record.job or record.subject[:1]))
+
+
+def _is_early(member: Member, incident: Incident, told: Told) -> bool:
+    """A relapse, the end of a silence, and the first job that joins after the first message do not wait for long."""
+    if member.is_relapse or member.unmuted_at:
+        return True
+    if member.record.alert != JOB_DOWN.name:
+        return told.changed_at == told.first_at
+    earlier = (incident.members[name] for name in (*told.down, *told.over))
+    return not any(each.record.alert == JOB_DOWN.name and each.joined_at > told.first_at for each in earlier)
+
+
+def _has_page(members: Iterable[Member]) -> bool:
+    return any(member.is_page for member in members)
+
+
+def members_of(incident: Incident, names: Iterable[MemberId]) -> list[Member]:
+    """Return the members with these IDs."""
+    return [incident.members[name] for name in names if name in incident.members]

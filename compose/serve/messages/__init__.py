@@ -1,0 +1,1 @@
+"""What a message says: its `fields`, the `writer` for one record, and the message of a `shared` incident."""

@@ -1,0 +1,146 @@
+"""Writes the one message that speaks for all members of a shared incident. Pure."""
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from compose.serve.messages.fields import AlertEnd, Message, began_at, end_of, headline, job_name, name_of
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.causes import counted
+from telemetry.alerting.incidents import FIRST_LINES_MAX, shortened_line
+from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, SharedIncident, Subject
+
+NAMES_IN_TITLE = 3
+NAMES_MAX = 200
+"""It exceeds the number of jobs that `incidents.JOBS_BYTES_MAX` lets a first message name."""
+
+
+class Mentioned(NamedTuple):
+    """A record that the message names. It *is_bad* unless it is recovering, or cannot be seen."""
+
+    record: AlertRecord
+    is_page: bool
+    is_bad: bool = True
+
+
+def lead_of(mentioned: Iterable[Mentioned]) -> Mentioned:
+    """Return the one whose effect and cause come first: a page before a warning, and a cause before its effects."""
+
+    def rank(each: Mentioned) -> tuple[bool, bool, bool, bool, Subject]:
+        record = each.record
+        is_cause = not record.job or record.job == record.culprit
+        return not each.is_page, not each.is_bad, bool(record.ended_at), not is_cause, record.subject
+
+    return min(mentioned, key=rank)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SharedWriter:
+    """Writes the messages of one incident."""
+
+    shared: SharedIncident
+    message_of: Callable[[AlertRecord], Message]
+    restated: Callable[[AlertRecord], AlertRecord] = lambda record: record
+    """Gives a record its present cause."""
+
+    def about(self, lead: AlertRecord, down: Sequence[AlertRecord], *, is_first: bool = False) -> Message:
+        """Return the message that calls these records *down*. It begins with *lead*, which is one of them."""
+        lead = self.restated(lead)
+        message = replace(self.message_of(lead), since=min(map(began_at, down)), is_of_incident=True)
+        details = self.shared.details or IncidentDetails()
+        is_open_ended = is_first and details.has_more_jobs
+        has_its_cause = lead.shared_incident is not None and lead.incident == self.shared.incident
+        in_title = _alike(lead, down)
+        if len(in_title) > 1:
+            needs_lead = has_its_cause and lead.job == lead.culprit
+            message = replace(
+                message, effect=_effect(lead, in_title, needs_lead=needs_lead, is_open_ended=is_open_ended)
+            )
+            if lead.definition is JOB_DOWN and not (details.kind and has_its_cause):
+                message = self._as_example(message, lead, down, has_had_cause=bool(details.kind))
+        # The warning about a client also names the jobs that it may affect.
+        at_risk = details.jobs if is_first and not lead.job and not self.shared.is_page else ()
+        affected = _affected(down, at_risk, has_job_in_title=bool(lead.job))
+        is_counted = len(in_title) > NAMES_IN_TITLE or (len(in_title) > 1 and lead.job == lead.culprit)
+        if not is_counted and len(affected) <= len(in_title):
+            return message
+        is_cut = is_open_ended and len(affected) <= len(details.jobs)
+        return replace(message, affected=shortened([*affected, *["and more"] * is_cut]))
+
+    def end(self, lead: AlertRecord, over: Sequence[AlertRecord]) -> Message:
+        """Return the last message, which calls these records *over*."""
+        message = replace(self.about(lead, over), other_causes=())
+        return replace(message, end=_end(over, lead))
+
+    def _as_example(
+        self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord], *, has_had_cause: bool
+    ) -> Message:
+        """One job's error must not read as that of all jobs."""
+        step = "They failed together, cause unknown. Look for something that they share."
+        if has_had_cause:
+            step = f"Each has its own error now. For {message.name}: {message.step}"
+        elif lead.details and lead.details.revert_to is not None:
+            step = f"They failed together. For {message.name}: {message.step}"
+        return replace(message, example=message.name, step=step, other_causes=self._other_causes(message, lead, down))
+
+    def _other_causes(self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord]) -> tuple[str, ...]:
+        """Return why the other jobs fail. Jobs with the same error share a line."""
+        details = self.shared.details or IncidentDetails()
+        at_first = dict(zip(details.jobs, details.first_lines, strict=False))
+        others = {record.job: record for record in down if record.alert == lead.alert and record.job != lead.job}
+        jobs_by_line: dict[str, list[Subject]] = {}
+        for job in sorted(others)[: FIRST_LINES_MAX - 1]:
+            line = (self.restated(others[job]).brief.cause or at_first.get(job, "")).replace("`", "'")
+            if line not in {"", message.cause}:
+                jobs_by_line.setdefault(shortened_line(line), []).append(job)
+        return tuple(f"For {', '.join(map(job_name, alike))}: {line}" for line, alike in jobs_by_line.items())
+
+
+def _alike(lead: AlertRecord, records: Iterable[AlertRecord]) -> list[Subject]:
+    """Return the jobs with the alert of *lead*."""
+    return sorted({record.job for record in records if record.alert == lead.alert}, key=job_name) if lead.job else []
+
+
+def _effect(lead: AlertRecord, jobs: Sequence[Subject], *, needs_lead: bool, is_open_ended: bool) -> str:
+    effect = lead.definition.titles.effect
+    if not needs_lead:
+        return headline(effect, lead, _names(jobs, is_open_ended=is_open_ended), is_plural=True)
+    others = len(jobs) - 1
+    needs = "needs" if others == 1 else "need"
+    return f"{headline(effect, lead, job_name(lead.job))}, and {counted(others, 'job')} that {needs} it"
+
+
+def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
+    """An alert that has ended without a recovery decides the title, so that the incident does not read as repaired."""
+    unrecovered = [record for record in records if record.ending not in {None, Ending.RECOVERED}]
+    first = min(unrecovered, key=lambda record: (record.alert != JOB_DOWN.name, record.subject), default=lead)
+    alike = [record for record in records if (record.alert, record.ending) == (first.alert, first.ending)]
+    jobs = sorted({record.job for record in alike if record.job}, key=job_name)
+    if len(jobs) > 1:
+        return end_of(alike, _names(jobs), is_plural=True)
+    return end_of(alike if jobs else [first], name_of(first))
+
+
+def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, has_job_in_title: bool) -> list[str]:
+    """Return the names of the jobs, those that are down first."""
+    paged = {record.job for record in records if record.alert == JOB_DOWN.name}
+    warned = {record.job for record in records if record.job} - paged
+    note = " (warning)" if paged or not has_job_in_title else ""
+    others = set(at_risk) - warned
+    return [*sorted(map(job_name, paged | others)), *sorted(job_name(job) + note for job in warned)]
+
+
+def _names(jobs: Sequence[Subject], *, is_open_ended: bool = False) -> str:
+    """Return "a and b", "a, b and c", or "a, b and 5 more"."""
+    *others, last = map(job_name, jobs)
+    if len(jobs) > NAMES_IN_TITLE:
+        others = others[: NAMES_IN_TITLE - 1]
+        last = f"{'at least ' if is_open_ended else ''}{len(jobs) - len(others)} more"
+    return f"{', '.join(others)} and {last}"
+
+
+def shortened(names: list[str]) -> tuple[str, ...]:
+    """Return the first *names*, and the number of the others."""
+    if len(names) <= NAMES_MAX:
+        return tuple(names)
+    return (*names[:NAMES_MAX], f"and {len(names) - NAMES_MAX} more")

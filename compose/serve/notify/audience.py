@@ -1,0 +1,85 @@
+"""The groups, waits and inhibitions of Outrider's routes, for a service that `serve` notifies itself. Pure."""
+
+from collections.abc import Collection, Hashable, Sequence
+
+from alert_rules.alerts import BY_NAME as SPECS
+from alert_rules.alerts.blindness import BLIND
+from alert_rules.choices.settings import Choice
+from compose.serve.incidents.incident import Incident, Member, MemberId
+from compose.serve.incidents.ledger import Ledger
+from compose.serve.notify.silences import LocalSilence
+from telemetry.alerting.alerts import JOBS_UNWATCHED
+from telemetry.alerting.records import AlertRecord
+
+GATHER_SECONDS = 2.0
+"""Alerts of one group that begin within this time share a message."""
+
+
+def own_group(record: AlertRecord) -> str:
+    """Return the group of a record that is in no shared incident: its alert, its job and its number."""
+    return repr((record.alert, *record.job, record.incident))
+
+
+class ServiceAudience:
+    """Every service is notified in the same way. Build one for each step."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._times = ledger.messages.settings.times
+        self._firing = ledger.firing_alerts()
+
+    def gather_seconds(self, incident: Incident, member: Member) -> float:
+        """Return how long a new member waits for others, and for an alert that inhibits it."""
+        if _inhibitors(member):
+            return self._times.group_wait_seconds
+        return 0.0 if member.record.definition.skips_group_wait and not incident.shared else GATHER_SECONDS
+
+    def update_seconds(self, incident: Incident) -> float | None:
+        """Return the time between any two messages. A job has few groups, so their changes need not wait."""
+        if incident.shared:
+            return None
+        return 0.0 if any(each.record.job for each in incident.members.values()) else self._times.group_interval_seconds
+
+    def may_end(self, incident: Incident, member: Member, good_seconds: float) -> bool:
+        """The end of a warning must not arrive during the page that inhibits it."""
+        if not incident.shared and any(self._firing.get(alert) for alert in _inhibitors(member)):
+            return False
+        rule = self._ledger.messages.rules.get(member.record.alert)
+        # A rule on metrics keeps firing to bridge gaps in its series, which `serve` does not have.
+        return rule is None or not rule.is_judged or good_seconds >= rule.keep_firing_seconds
+
+    def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:  # noqa: ARG002
+        """Return nobody else: a service gets every alert."""
+        return ()
+
+    def mute(self, incident: Incident, silences: Sequence[LocalSilence], now: float) -> None:
+        """Note which members are silenced or inhibited. One that has ended stays as it was then."""
+        for name, member in incident.members.items():
+            is_notified = is_told(incident, name)
+            if not member.record.ended_at:
+                is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
+                is_inhibited = not is_notified and not self._firing.keys().isdisjoint(_inhibitors(member))
+                member.mute(now, is_muted=is_silenced or is_inhibited)
+            elif not is_notified and not member.has_left:
+                member.is_muted |= member.record.ended_at - member.joined_at < self.gather_seconds(incident, member)
+
+    def escalate(self, incident: Incident, now: float) -> None:
+        """Turn a long warning about unwatched jobs into a page, because no Prometheus can fire OutriderBlind."""
+        for member in incident.members.values():
+            if member.record.alert != JOBS_UNWATCHED.name or member.is_page or not member.is_open:
+                continue
+            choice = self._ledger.messages.settings.choices.get(BLIND.alert, Choice())
+            hold_seconds = BLIND.hold_seconds if choice.hold_seconds is None else choice.hold_seconds
+            if choice.enabled and now - member.record.opened_at + JOBS_UNWATCHED.for_seconds >= hold_seconds:
+                member.is_page = True
+                incident.acknowledgement = None
+
+
+def is_told(incident: Incident, name: MemberId) -> bool:
+    """Return whether any service knows the member as down."""
+    return any(name in told.down for told in incident.told.values())
+
+
+def _inhibitors(member: Member) -> tuple[str, ...]:
+    spec = SPECS.get(member.record.alert)
+    return spec.silenced_by if spec else ()

@@ -1,0 +1,97 @@
+"""What one service must get about one incident: news, a reminder, or a copy of a message that may not have arrived."""
+
+import dataclasses
+import hashlib
+from dataclasses import dataclass
+
+from alert_rules.choices.settings import Times
+from compose.serve.incidents import news
+from compose.serve.incidents.incident import Incident, Told, Unconfirmed, member_id
+from compose.serve.incidents.ledger import KEY_PREFIX
+from compose.serve.incidents.news import Audience, News
+from compose.serve.notify import reminders
+from compose.serve.notify.reminders import Reminder
+from telemetry.exporting.present import Present
+
+
+@dataclass(frozen=True, slots=True)
+class Due:
+    """A message that is due. A copy waits for the pause after the last attempt."""
+
+    news: News
+    reminder: Reminder | None = None
+    is_copy: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Deciding:
+    """One step. Nothing repeats while `serve` *is_starting*, because an outage may have ended while it was stopped."""
+
+    audience: Audience
+    present: Present
+    times: Times
+    is_starting: bool
+
+    def due(self, incident: Incident, told: Told, *, is_pager: bool) -> Due | None:
+        """Return the message that is due, if any."""
+        found = news.next_message(incident, told, self.audience, self.present)
+        reminder = None
+        if (found is None or not found.is_loud) and told.unconfirmed is None:
+            reminder = self._reminder(incident, told, is_pager=is_pager)
+        is_copy = found is None and reminder is None
+        if found is None and (reminder or told.unconfirmed):
+            found = news.present_message(incident, told, self.audience, self.present) if told.down else News()
+        if found is None:
+            return None
+        if reminder and found.is_page:
+            found = dataclasses.replace(found, is_loud=True)
+        if told.unconfirmed:
+            found = self._with_unconfirmed(incident, found, told.unconfirmed)
+        return Due(found, reminder if found.down else None, is_copy) if found.down or found.over else None
+
+    def _reminder(self, incident: Incident, told: Told, *, is_pager: bool) -> Reminder | None:
+        audible = [each for each in news.members_of(incident, told.down) if each.is_open and not each.is_muted]
+        if not audible or told.is_late:
+            return None
+        urgent = reminders.urgent_reminder(incident, told, audible, self.present)
+        if urgent or self.is_starting:
+            return urgent
+        return reminders.repeat(incident, told, audible, self.present, self.times, is_pager=is_pager)
+
+    def _with_unconfirmed(self, incident: Incident, found: News, earlier: Unconfirmed) -> News:
+        """Add what the earlier messages had, as far as it is still true."""
+        called_over = (each for each in news.members_of(incident, earlier.over) if each.has_left)
+        over = [each for each in called_over if news.is_good(incident, each, self.present)]
+        return dataclasses.replace(
+            found, over=[*found.over, *over], is_loud=found.is_loud or (earlier.is_loud and found.is_page)
+        )
+
+
+def keys_of(incident: Incident, told: Told, due: Due) -> tuple[str, ...]:
+    """A warning that becomes a page gets a second key, because a pager stays silent about a known incident."""
+    keys = told.keys or (incident.key,)
+    if due.news.is_first or told.is_page or not due.news.is_page:
+        return keys
+    return *keys, KEY_PREFIX + hashlib.sha256(keys[-1].encode()).hexdigest()[:24]
+
+
+def note_sent(incident: Incident, told: Told, due: Due, now: float, *, is_confirmed: bool) -> None:
+    """Store that the service has, or may have, got the message."""
+    sent = due.news
+    told.keys = keys_of(incident, told, due)
+    news.note(incident, told, sent, now)
+    earlier = told.unconfirmed
+    told.unconfirmed = None
+    if not is_confirmed:
+        copies = earlier.copies + 1 if earlier and due.is_copy else 1
+        over = tuple(member_id(member.record) for member in sent.over)
+        told.unconfirmed = Unconfirmed(copies=copies, is_loud=sent.is_loud, over=over)
+    told.sent_at = now
+    if sent.is_loud or not sent.is_page:
+        told.reminded_at = now
+        told.repeats = told.repeats + 1 if due.reminder in {Reminder.NOT_ACKNOWLEDGED, Reminder.STILL_OPEN} else 0
+        told.is_doubted = False
+    if due.reminder is Reminder.MAY_BE_NEW:
+        incident.acknowledgement = None
+    for member in sent.down:
+        reminders.note_run(told, member.record.evidence)

@@ -1,0 +1,159 @@
+"""What one process knows of its region at one moment. Every message and every heading of an open incident asks here."""
+
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
+from telemetry.alerting.lifecycle import GAP_SECONDS
+from telemetry.alerting.opening import restated
+from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
+from telemetry.exporting.region_state import RegionState
+from telemetry.exporting.state.peer_views import Sight
+from telemetry.jobs.alerts.present import health_of
+from telemetry.jobs.groups import Group
+from telemetry.shared.clock import Clock
+
+CAUSE_OVER_SECONDS = 60.0
+"""A job gets this long to follow the job that it needs. Nomad waits 15 to 30 s before it starts a task again."""
+
+
+class Present:
+    """*doubted* are the records that a `serve` which does not answer has lately confirmed in Alertmanager.
+
+    In a region that *is_removed* from the settings, everything expires.
+    """
+
+    def __init__(
+        self, region_state: RegionState, now: float, doubted: Collection[RecordKey] = (), *, is_removed: bool = False
+    ) -> None:
+        self._is_removed = is_removed
+        self.now = now
+        self._alerts = region_state.alert_store.survey(now)
+        self._workload = region_state.workload
+        self._visibility = region_state.visibility
+        self._sees_jobs = sees_jobs(region_state, now)
+        self._bad_at_peers = region_state.peers.confirmed(now)
+        self._doubted = doubted
+
+    @property
+    def open_records(self) -> Collection[AlertRecord]:
+        """The open records of the alert store."""
+        return self._alerts.open.values()
+
+    def open_record(self, key: RecordKey) -> AlertRecord | None:
+        """Return the subject's open record."""
+        return self._alerts.open.get(key)
+
+    def ended_record(self, key: RecordKey) -> AlertRecord | None:
+        """Return the subject's last ended record."""
+        return self._alerts.ended(key)
+
+    def health(self, record: AlertRecord) -> Health:
+        """Return the health of the subject of *record*, which may be about an earlier outage."""
+        key = record.key
+        if self._is_removed:
+            return Good(self.now, Ending.EXPIRED)
+        if key in self._bad_at_peers:
+            return BAD
+        if (latest := self._alerts.open.get(key)) is not None:
+            return BAD if not latest.unknown_since and record.alert in self._alerts.current else UNKNOWN
+        if record.ended_at and record.ending not in {None, Ending.RECOVERED}:
+            return Good(record.ended_at, record.ending or Ending.RECOVERED)
+        health = UNKNOWN if key in self._doubted else self._without_open_record(record)
+        if health is UNKNOWN and self._has_expired(record):
+            return Good(self.now, Ending.EXPIRED)
+        return health
+
+    def failing(self, alert: str, job: Subject) -> list[Subject]:
+        """Return the subjects of *job* that are bad, and have no record of *alert* yet."""
+        if alert != JOB_DOWN.name:
+            return self._alerts.pending_of(alert, job)
+        groups = self._groups(job) if self._is_seen(job) else {}
+        down = ((*job, name) for name, group in groups.items() if health_of(group, self.now) is BAD)
+        return [subject for subject in down if RecordKey(alert, subject) not in self._alerts.open]
+
+    def is_only_group(self, job: Subject) -> bool:
+        """Return whether *job* has no second group."""
+        return len(self._groups(job)) <= 1
+
+    def has_outage(self, job: Subject) -> bool:
+        """Return whether any group of *job* is in an outage."""
+        return job in self._alerts.down_jobs or any(each.status.state.is_outage for each in self._groups(job).values())
+
+    def is_cause_over(self, job: Subject) -> bool:
+        """Return whether *job* has worked for so long that it explains no other job's outage."""
+        if not self._is_seen(job) or job in self._alerts.down_jobs:
+            return False
+        wanted = [health_of(group, self.now) for group in self._groups(job).values() if group.spec.Count]
+        serving = (isinstance(each, Good) and self.now - each.since >= CAUSE_OVER_SECONDS for each in wanted)
+        return bool(wanted) and all(serving)
+
+    def outage_began_at(self, record: AlertRecord) -> float:
+        """Return the latest time at which the present outage of *record* is known to have begun.
+
+        A record stays open if its group recovers and fails again while `serve` is away. Nomad's events may show that.
+        """
+        began_at = min(record.brief.since or record.opened_at, record.opened_at)
+        group = self._groups(record.job).get(record.subject[-1]) if record.alert == JOB_DOWN.name else None
+        return began_at if group is None or record.is_flapping else max(began_at, group.steady_until)
+
+    def restated(self, record: AlertRecord) -> AlertRecord:
+        """Return a page with its present cause and advice. It has no `shared_incident` if that cause is over."""
+        names_cause = record.details is not None and bool(record.details.unmarked)
+        if record.alert != JOB_DOWN.name or not (names_cause or record.shared_incident):
+            return record
+        if self._workload is None or not self._is_seen(record.job) or self.health(record) is not BAD:
+            return record
+        finding = self._workload.present_page(record.subject)
+        if finding is None:
+            return record
+        shared = record.shared_incident
+        has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}
+        return replace(restated(record, finding), shared_incident=shared if has_same_cause else None)
+
+    def _without_open_record(self, record: AlertRecord) -> Health:
+        if record.job and not self._is_seen(record.job):
+            return UNKNOWN
+        if record.alert == JOB_DOWN.name:
+            return self._of_group(record)
+        if record.key in self._alerts.pending:
+            return BAD
+        return Good(record.ended_at or self.now) if record.alert in self._alerts.current else UNKNOWN
+
+    def _of_group(self, record: AlertRecord) -> Health:
+        groups = self._groups(record.job)
+        health = health_of(groups.get(record.subject[-1]), self.now) if groups else Good(self.now, Ending.STOPPED)
+        if record.ended_at and (health is None or isinstance(health, Good)):
+            return Good(record.ended_at)  # What a person has done after the recovery does not undo it.
+        return health or UNKNOWN
+
+    def _has_expired(self, record: AlertRecord) -> bool:
+        return self._alerts.may_expire and self.now - (record.ended_at or record.opened_at) > RETENTION_SECONDS
+
+    def _is_seen(self, job: Subject) -> bool:
+        return self._sees_jobs and job[0] not in self._visibility.denied
+
+    def _groups(self, job: Subject) -> dict[str, Group]:
+        return self._workload.groups_of(job) if self._workload else {}
+
+
+def sees_jobs(region_state: RegionState, now: float) -> bool:
+    """Return whether the jobs have a current evaluation, and their clients have had time to report."""
+    visibility = region_state.visibility
+    if region_state.workload is None or visibility.stale_reason(now) or visibility.read_times.may_miss_failures(now):
+        return False
+    evaluated_at = region_state.workload.evaluated_at
+    return evaluated_at >= visibility.settled_at and now - evaluated_at <= GAP_SECONDS
+
+
+def sight_of(region_state: RegionState, clock: Clock, *, can_send: bool) -> Sight:
+    """Return what this process can do now. One whose evaluation hangs knows nothing of the servers."""
+    is_evaluating = clock.monotonic() - region_state.cluster_evaluated_at <= GAP_SECONDS
+    return Sight(
+        reaches_alertmanager=can_send,
+        sees_jobs=sees_jobs(region_state, clock.wall()),
+        knows_leader=is_evaluating and region_state.knows_leader(),
+        reaches_servers=is_evaluating and bool(region_state.candidates()),
+    )
