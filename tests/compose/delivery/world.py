@@ -1,28 +1,34 @@
-"""Real alert stores, outboxes and senders on a simulated clock, and the model of Alertmanager."""
+"""Real alert stores, incidents and senders on a simulated clock, and the model of Alertmanager."""
 
 import math
 from collections import defaultdict
 from typing import NamedTuple
+from unittest.mock import patch
 
 import msgspec
 
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerRefused, Matcher
+from compose.serve.alertmanager import stored
+from compose.serve.alertmanager.audience import own_group
+from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.outbox import entries
-from compose.serve.outbox.feed import OutboxFeed
+from compose.serve.incidents.feed import IncidentFeed
+from compose.serve.incidents.ledger import Ledger
 from compose.serve.messages.writer import Messages
-from compose.serve.outbox.outbox import Outbox
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Clear, Finding
 from telemetry.alerting.thresholds import Thresholds
+from telemetry.exporting.polling import peers
+from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.saved_state import SavedState
+from telemetry.exporting.state.journal import Journal
+from telemetry.exporting.state.saved_state import SavedState, decoded
 from telemetry.exporting.state.settings import ExporterSettings
-from telemetry.jobs.workload import Workload
+from tests.compose.delivery.jobs import Groups, MadeUpWorkload
 from tests.harness.alertmanager_model import Alertmanager, Flush
 
 SETTINGS = """\
@@ -57,13 +63,6 @@ class Notification(NamedTuple):
 
 def name_of(labels):
     return labels.get("exported_job", labels["alertname"])
-
-
-def evaluated_workload(now):
-    """The worlds make up their findings, so it has no jobs."""
-    workload = Workload()
-    workload.evaluate(now)
-    return workload
 
 
 def template_data(flush):
@@ -140,44 +139,57 @@ class RecordedAlertmanager:
 
 
 class Serve:
-    """One process."""
+    """One process. *others* are the names of its peers."""
 
     def __init__(self, world, name, others):
         self.world, self.name, self.others = world, name, others
         self.sees_no_fault = False
         self.start(keeps_state=False)
 
-    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None):
+    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None, file=None):
+        """Restart the process. *file* replaces its stored incidents."""
         statuses = statuses or Statuses()
         world, settings = self.world, parse_settings(text)
-        stored = entries.decoded(entries.encoded(self.outbox.entries.values())) if keeps_state else ()
+        file = file or (self.saved() if keeps_state else None)
         exporter = ExporterSettings(
             servers=settings.description.regions[0].servers,
             saved_state=SavedState(self.region_state.alert_store.records() if keeps_state else []),
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)}), end_wait_seconds=0),
+            peers=tuple(self.others),
         )
-        self.region_state = RegionState(exporter, world.now, world.now)
-        self.region_state.workload = evaluated_workload(world.now)
-        self.outbox = Outbox(Messages(settings.rules, "demo", "global", settings.description.external_labels), stored)
-        self.outbox.instance, self.outbox.other_instances = self.name, self.others
+        world.starts += 1  # Peers tell each other apart by their start times.
+        self.region_state = RegionState(exporter, world.now, world.now + world.starts / 1_000)
+        self.workload = MadeUpWorkload(self.region_state)
+        messages = Messages(settings.rules, "demo", "global", settings.description.external_labels)
+        self.ledger = Ledger(messages, stored.decoded(file) if file else (), own_group)
+        feed = IncidentFeed(ledger=self.ledger, region_state=self.region_state, clock=world)
+        self.posting = Posting(
+            feed, reaches_alertmanager=lambda: not all(each.failing_seconds for each in self.senders)
+        )
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]
-        feed = OutboxFeed(
-            outbox=self.outbox, region_state=self.region_state, clock=world, host_clock=world, alertmanagers=urls
-        )
+        self.posting.instance, self.posting.other_instances, self.posting.alertmanagers = self.name, self.others, urls
         self.senders = [
-            AlertmanagerSender(feed, url, api, statuses) for url, api in zip(urls, world.alertmanagers, strict=True)
+            AlertmanagerSender(self.posting, url, api, statuses, world)
+            for url, api in zip(urls, world.alertmanagers, strict=True)
         ]
+        reading = Reading(self.region_state, Journal(), world)
+        self._readers = [peers.PeerReader(f"http://{name}/state", reading) for name in self.others]
         self.is_running = self.can_see = True
 
+    @property
+    def decides(self):
+        return self.is_running and self.region_state.peers.decides
+
+    def saved(self):
+        return stored.encoded(self.ledger.incidents.values())
+
     def tick(self):
+        self.read_peers()
         world, alert_store = self.world, self.region_state.alert_store
-        for number, peer in enumerate(world.serves):
-            if peer is not self and peer.is_running and not world.is_split:
-                self.region_state.peers.note(str(number), peer.region_state.alert_store.records(), world.now)
-                alert_store.learn(peer.region_state.alert_store.records(), world.now)
         alert_store.evaluate({}, world.now)
         self.region_state.cluster_evaluated_at = world.now
         if self.can_see:
+            self.workload.see(world.groups.all_serving() if self.sees_no_fault else world.groups.by_job, world.now)
             for alert, found in world.findings.items():
                 alert_store.evaluate(
                     {alert: [*world.clears(alert_store, alert), *(() if self.sees_no_fault else found.values())]},
@@ -185,6 +197,17 @@ class Serve:
                 )
         for sender in self.senders:
             sender.step()
+
+    def read_peers(self):
+        for reader in self._readers:
+            with patch.object(peers, "_read", self._read):
+                reader.step()
+
+    def _read(self, url, _, **query):
+        [peer] = (each for each in self.world.serves if url == f"http://{each.name}/state")
+        if self.world.is_split or not peer.is_running:
+            raise ValueError("no answer")
+        return decoded(peers.state_for_peer(peer.region_state, query))
 
 
 class World:
@@ -196,6 +219,8 @@ class World:
         names = ["serve", "peer"][:serves]
         self.findings = defaultdict(dict)
         self.endings = {}
+        self.groups = Groups()
+        self.starts = 0
         self.alertmanagers = [RecordedAlertmanager(self) for _ in range(alertmanagers)]
         self.serves = [Serve(self, name, set(names) - {name}) for name in names]
         self.alertmanager, self.serve = self.alertmanagers[0], self.serves[0]
@@ -223,9 +248,14 @@ class World:
     def clears(self, alert_store, alert):
         return [Clear(subject, self.endings.get(subject, Ending.RECOVERED)) for subject in alert_store.open(alert)]
 
+    def advance(self, seconds):
+        """Move the clock, and let the groups follow the findings."""
+        self.now += seconds
+        self.groups.follow(self.findings.get(JOB_DOWN, {}).values(), self.now, self.endings)
+
     def wait(self, seconds):
         for _ in range(seconds):
-            self.now += 1
+            self.advance(1)
             for serve in self.serves:
                 if serve.is_running:
                     serve.tick()

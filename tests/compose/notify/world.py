@@ -1,11 +1,12 @@
-"""A real alert store, outbox and notifier on a simulated clock, with services that record what they accept."""
+"""A real alert store, ledger and notifier on a simulated clock, with services that record what they accept."""
 
-from compose.serve.notify.notifications import StoredNotifications, decoded
+from compose.serve.incidents.feed import IncidentFeed
+from compose.serve.incidents.ledger import Ledger
+from compose.serve.messages.writer import Messages
+from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotSent, SendOutcome
-from compose.serve.outbox.feed import OutboxFeed
-from compose.serve.messages.writer import Messages
-from compose.serve.outbox.outbox import Outbox
+from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.thresholds import Thresholds
@@ -14,6 +15,7 @@ from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.whole_files import NotWritten
 from tests.compose.delivery import world
+from tests.compose.delivery.jobs import MadeUpWorkload
 
 SETTINGS = parse_settings(world.SETTINGS.partition("receivers:")[0])
 MESSAGES = Messages(SETTINGS.rules, "demo", "global", {})
@@ -25,7 +27,7 @@ class Killed(BaseException):
 
 class Recorder:
     pause_seconds = 0.0
-    reads_alerts = is_pager = False
+    is_pager = False
 
     def __init__(self, name, clock):
         self.name = self.id = name
@@ -74,16 +76,18 @@ class World(world.World):
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, end_wait_seconds=0),
         )
         self.region_state = RegionState(exporter, self.now, self.now)
-        self.region_state.workload = world.evaluated_workload(self.now)
+        self.workload = MadeUpWorkload(self.region_state)
         stored = decoded(self.file) if self.file else StoredNotifications()
-        outbox = Outbox(MESSAGES, stored.entries, is_standalone=True)
-        self.notifier = Notifier(
-            OutboxFeed(outbox=outbox, region_state=self.region_state, clock=self, host_clock=self),
-            stored,
-            self._store,
-            lambda send: send(),
-        )
+        ledger = Ledger(MESSAGES, stored.incidents, own_group)
+        feed = IncidentFeed(ledger=ledger, region_state=self.region_state, clock=self)
+        self.notifier = Notifier(feed, stored, self._store, lambda send: send())
         self.notifier.follow(self.services)
+        return self
+
+    def stop(self):
+        """Stop the process cleanly. Call `restart` next."""
+        self.saved_records = self.region_state.alert_store.records()
+        self.notifier.save(is_final=True)
         return self
 
     def _store(self, content):
@@ -93,7 +97,8 @@ class World(world.World):
 
     def wait(self, seconds, step=1):
         for _ in range(0, seconds, step):
-            self.now += step
+            self.advance(step)
+            self.workload.see(self.groups.by_job, self.now)
             alert_store = self.region_state.alert_store
             self.saved_records = alert_store.records()  # The state file is one evaluation behind.
             for alert, found in self.findings.items():
