@@ -22,12 +22,20 @@ CAUSE_OVER_SECONDS = 60.0
 class Present:
     """*doubted* are the records that a `serve` which does not answer has lately confirmed in Alertmanager.
 
-    In a region that *is_removed* from the settings, everything expires.
+    In a region that *is_removed* from the settings, everything expires. If the *enabled* alerts are given, all others
+    are over, although the alert store keeps their records.
     """
 
     def __init__(
-        self, region_state: RegionState, now: float, doubted: Collection[RecordKey] = (), *, is_removed: bool = False
+        self,
+        region_state: RegionState,
+        now: float,
+        doubted: Collection[RecordKey] = (),
+        *,
+        is_removed: bool = False,
+        enabled: Collection[str] | None = None,
     ) -> None:
+        self._enabled = enabled
         self._is_removed = is_removed
         self.now = now
         self._alerts = region_state.alert_store.survey(now)
@@ -55,6 +63,8 @@ class Present:
         key = record.key
         if self._is_removed:
             return Good(self.now, Ending.EXPIRED)
+        if self._enabled is not None and record.alert not in self._enabled:
+            return Good(record.ended_at or self.now, record.ending or Ending.TURNED_OFF)
         if key in self._bad_at_peers:
             return BAD
         if (latest := self._alerts.open.get(key)) is not None:

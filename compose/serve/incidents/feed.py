@@ -32,7 +32,8 @@ class IncidentFeed:
 
     def present(self, doubted: Collection[RecordKey] = ()) -> Present:
         """Return what is known now."""
-        return Present(self.region_state, self.clock.wall(), doubted, is_removed=self._is_removed)
+        enabled = self.ledger.messages.rules
+        return Present(self.region_state, self.clock.wall(), doubted, is_removed=self._is_removed, enabled=enabled)
 
     def end_all(self) -> None:
         """Let every member expire, because the region has been removed from the settings."""
