@@ -155,7 +155,8 @@ def _list_of_told(
     standings: Standings, incident: Incident, told: Told, member: Member, audience: Audience, present: Present
 ) -> list[Member]:
     if told.is_late:
-        return standings.over if audience.may_end(incident, member, math.inf) else standings.unknown
+        may_end = audience.may_end(incident, member, _good_seconds(member, present))
+        return standings.over if may_end else standings.unknown
     if is_down(incident, member, present):
         return standings.still
     return standings.over if _is_over(incident, member, audience, present) else standings.unknown
@@ -172,9 +173,12 @@ def is_good(incident: Incident, member: Member, present: Present) -> bool:
 
 
 def _is_over(incident: Incident, member: Member, audience: Audience, present: Present) -> bool:
+    return is_good(incident, member, present) and audience.may_end(incident, member, _good_seconds(member, present))
+
+
+def _good_seconds(member: Member, present: Present) -> float:
     record = member.record
-    good_seconds = math.inf if record.ending is Ending.EXPIRED else abs(present.now - record.ended_at)
-    return is_good(incident, member, present) and audience.may_end(incident, member, good_seconds)
+    return math.inf if record.ending is Ending.EXPIRED else abs(present.now - record.ended_at)
 
 
 def _news(incident: Incident, told: Told, standings: Standings, present: Present) -> News | None:
