@@ -82,6 +82,8 @@ def next_message(incident: Incident, told: Told, audience: Audience, present: Pr
         return News(over=standings.over) if standings.over and not standings.unknown else None
     if not (standings.new or standings.missed or standings.over or (_has_page(standings.still) and not told.is_page)):
         return None
+    if not standings.new and any(_has_unseen_recovery(member, present) for member in standings.unknown):
+        return None  # Alertmanager would list that job as firing.
     news = _news(incident, told, standings, present)
     wait = _wait_seconds(incident, told, audience, standings, news) if news else None
     if wait is None or abs(present.now - told.changed_at) < wait:
@@ -214,6 +216,11 @@ def _wakes(incident: Incident, member: Member) -> bool:
         return member.is_page
     details = incident.shared.details
     return bool(member.record.job) and not (details and details.has_more_jobs)
+
+
+def _has_unseen_recovery(member: Member, present: Present) -> bool:
+    record = member.record
+    return record.alert == JOB_DOWN.name and record.ending is Ending.RECOVERED and present.health(record) is UNKNOWN
 
 
 def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings: Standings, news: News) -> float | None:
