@@ -15,7 +15,9 @@ def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> t
     record = stamped.record
     is_for_team = alert.labels.get(AUDIENCE) == FOR_TEAM
     if not is_for_team:
-        _withdraw(ledger, record)
+        _withdraw(ledger.incident_of(record), record)
+    if AUDIENCE not in alert.labels:
+        _withdraw(ledger.team_copy_of(record), record)  # This alert has reached the team too.
     incident, member = ledger.admit(record, record.opened_at, is_for_team=is_for_team)
     member.is_page = alert.labels.get("severity") == Severity.CRITICAL.value
     told = told_of(incident)
@@ -25,7 +27,7 @@ def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> t
     for key in stamped.unposted:
         named = named_record(key, record, is_only_group=True)
         name = member_id(named)
-        if named.is_known and name not in told.over and _withdraw(ledger, named):
+        if named.is_known and name not in told.over and _withdraw(ledger.incident_of(named), named):
             incident.members.setdefault(name, ledger.named_member(named, record.opened_at))
             told.down.setdefault(name, stamped.announced_at)
     post = Post(labels=alert.labels, member=member_id(record), starts_at=alert.starts_at.timestamp())
@@ -33,9 +35,8 @@ def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> t
     return incident, post
 
 
-def _withdraw(ledger: Ledger, record: AlertRecord) -> bool:
+def _withdraw(incident: Incident | None, record: AlertRecord) -> bool:
     """Take the subject out of an incident that would page for it a second time. Return False if one has paged."""
-    incident = ledger.incident_of(record)
     name = member_id(record)
     if incident is None or name not in incident.members:
         return True

@@ -71,6 +71,10 @@ class Ledger:
         """Return the incident in which the subject of *record* is a member."""
         return self._memberships.get(member_id(record))
 
+    def team_copy_of(self, record: AlertRecord) -> Incident | None:
+        """Return the incident in which the team of *record* has its own copy of the page."""
+        return self._open_groups.get(self._own_group(record) + TEAM_SUFFIX)
+
     def admit(self, record: AlertRecord, now: float, *, is_for_team: bool = False) -> Membership:
         """Make *record* a member of the incident of its group, and open that if there is none."""
         shared = None if is_for_team else shared_of(record)
