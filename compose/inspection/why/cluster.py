@@ -175,13 +175,9 @@ def _merged(firing: list[Firing], served: OpenAlerts | None) -> list[Firing]:
     records = served.alerts if served else []
     merged = [_with_record(alert, served) for alert in firing if alert.name.startswith(_OURS)]
     known = {(alert.name, alert.job) for alert in merged}
-    titles = dict(alert.incident for alert in merged if alert.incident)
     for alert in records:
         if (alert.name, alert.job) in known:
             continue
-        incident = alert.incident
-        if incident and incident[0] in titles:
-            incident = incident[0], titles[incident[0]]
         merged.append(
             Firing(
                 name=alert.name,
@@ -190,11 +186,23 @@ def _merged(firing: list[Firing], served: OpenAlerts | None) -> list[Firing]:
                 is_critical=alert.is_critical,
                 job=alert.job,
                 about=alert.about,
-                incident=incident,
+                incident=alert.incident,
                 cause=alert.cause,
             )
         )
-    return merged
+    return _with_present_incidents(merged, records)
+
+
+def _with_present_incidents(alerts: Sequence[Firing], records: Sequence[OpenAlert]) -> list[Firing]:
+    """Take each incident's title and first alert from `serve`. An alert's labels keep the title of the first message."""
+    titles = dict(record.incident for record in records if record.incident)
+    retitled = []
+    for alert in alerts:
+        number, title = alert.incident or ("", "")
+        retitled.append(replace(alert, incident=(number, titles.get(number, title))) if alert.incident else alert)
+    first_records = {record.incident: record for record in reversed(records) if record.incident}
+    leads = {(record.name, record.job) for record in first_records.values()}
+    return sorted(retitled, key=lambda alert: (alert.name, alert.job) not in leads)
 
 
 def _with_record(alert: Firing, served: OpenAlerts | None) -> Firing:

@@ -92,6 +92,11 @@ class RegionNotifications:
         self.notifier.save(is_final=True)
 
     @property
+    def feed(self) -> IncidentFeed:
+        """The stored incidents. The web pages read them under its lock."""
+        return self._feed
+
+    @property
     def messages(self) -> Messages:
         """Writes the messages of the region."""
         return self._feed.ledger.messages

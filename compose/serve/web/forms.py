@@ -1,4 +1,4 @@
-"""The buttons of the web pages: acknowledge an incident, add a silence, or end one."""
+"""The buttons of the web pages: acknowledge an incident or undo that, add a silence, or end one."""
 
 from collections.abc import Mapping
 from http import HTTPStatus
@@ -13,16 +13,18 @@ HOURS = (1, 4, 24)
 
 
 def answer_incident(answers: Answers, key: str, action: str, person: str) -> None:
-    """Do one of the two things that a signed link allows. Raises CallerRefused."""
+    """Do one of the things that a signed link allows. Raises CallerRefused."""
     try:
         match action:
             case "acknowledge":
                 answers.acknowledge(key, person)
+            case "undo-acknowledgement":
+                answers.undo_acknowledgement(key, person)
             case "quiet":
                 answers.quiet(key, person)
             case _:
                 raise CallerRefused(
-                    HTTPStatus.FORBIDDEN, "This link can only acknowledge its incident, or keep it quiet."
+                    HTTPStatus.FORBIDDEN, "This link can only acknowledge its incident, undo that, or keep it quiet."
                 )
     except NotAnswered as error:
         raise CallerRefused(HTTPStatus.CONFLICT, _sentence(error)) from None

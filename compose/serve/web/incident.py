@@ -1,4 +1,4 @@
-"""What one visitor sees of one incident: what was known when it fired, and apart from that, the present state."""
+"""What one visitor sees of one incident: what is down now, and apart from that, what was known when it fired."""
 
 import json
 import re
@@ -16,6 +16,7 @@ from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.messages.fields import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE
 from compose.serve.web.lazy import lazy
+from compose.serve.web.summaries import Summary
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import CauseKind
@@ -39,6 +40,25 @@ class IncidentView:
         self._records = self.incident.records if self.incident else []
         self._down = {subject[:2] for subject in view.region_state.alert_store.open(JOB_DOWN)}
 
+    @lazy
+    def summary(self) -> Summary | None:
+        """What is down now, or what happened if the incident has ended."""
+        return self._view.summary(self.incident) if self.incident else None
+
+    @property
+    def _open_lead(self) -> AlertRecord | None:
+        return self.summary.lead if self.summary and not self.summary.lead.ended_at else None
+
+    @property
+    def cause(self) -> str:
+        """The cause of the lead. If the record has none, the stored evidence may, unless the cause has changed since."""
+        if self.summary is None:
+            return ""
+        lead, evidence = self.summary.lead, self.evidence
+        is_as_stored = lead in self._records
+        has_evidence = is_as_stored and evidence is not None and evidence.job == lead.job and not evidence.is_over
+        return self._view.cause(lead) or (evidence.cause if evidence and has_evidence else "")
+
     @property
     def namesakes(self) -> list[RecordedIncident]:
         """The earlier incidents that the link fits too, because it has no time."""
@@ -53,12 +73,20 @@ class IncidentView:
 
     @lazy
     def jobs(self) -> list[AlertRecord]:
-        """One record for each job: the job that caused the incident, and then those that are still in trouble."""
+        """One record for each job: the lead, then those that are still in trouble, and then those that are over."""
         found: dict[Subject, AlertRecord] = {}
-        for each in sorted(self._records, key=lambda each: (bool(each.ended_at), each.alert != JOB_DOWN.name)):
+        for each in sorted(self._records, key=lambda each: (self._is_over(each), each.alert != JOB_DOWN.name)):
             if each.job:
                 found.setdefault(each.job, each)
-        return sorted(found.values(), key=lambda each: each.job != each.culprit)
+        first = self._open_lead.job if self._open_lead else ()
+        return sorted(found.values(), key=lambda each: each.job != (first or each.culprit) or self._has_left(each))
+
+    def _is_over(self, record: AlertRecord) -> bool:
+        return bool(record.ended_at) or self._view.works_again([record])
+
+    def _has_left(self, record: AlertRecord) -> bool:
+        """Return whether *record* is over while the incident goes on."""
+        return self._open_lead is not None and self._is_over(record)
 
     @lazy
     def unalerted(self) -> list[Subject]:
@@ -87,11 +115,24 @@ class IncidentView:
 
     @lazy
     def job(self) -> Subject:
-        """The job to explain. A notification's link names any job of its incident, so the culprit comes first there."""
-        query, culprit = self._query, self.incident.first.culprit if self.incident else ()
+        """The job whose evidence is shown. Only a link with `at` chooses it: a notification's link names any job."""
+        query = self._query
         linked = (query.get("namespace") or "default", query["exported_job"]) if query.get("exported_job") else ()
-        jobs = (() if "at" in query else culprit, linked, *(each.job for each in self.jobs))
+        culprit = self.incident.first.culprit if self.incident else ()
+        if "at" in query:
+            preferred: list[Subject] = [linked]
+        elif self._open_lead:
+            preferred = [self._open_lead.job]
+        else:
+            preferred = [culprit, linked]
+        jobs = (*preferred, *(each.job for each in self.jobs))
         return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
+
+    @lazy
+    def explained_job(self) -> Subject:
+        """The job of the error and of the next commands. That is `job`, unless it works and another one does not."""
+        has_left = any(each.job == self.job and self._has_left(each) for each in self.jobs)
+        return self._open_lead.job if self._open_lead and has_left else self.job
 
     @lazy
     def evidence(self) -> JobSnapshot | None:
@@ -121,6 +162,12 @@ class IncidentView:
         """The present state of `job`."""
         return self._view.why(self.job)[0] if self.job else None
 
+    @lazy
+    def _explanation(self) -> Answer | None:
+        if self.explained_job == self.job:
+            return self.why
+        return self._view.why(self.explained_job)[0] if self.explained_job else None
+
     @property
     def seconds(self) -> float:
         """How long the trouble has lasted."""
@@ -142,7 +189,8 @@ class IncidentView:
     @property
     def stderr(self) -> tuple[str, ...]:
         """The last words of the failed task, as far as the visitor may read them."""
-        answers = (self._present_failure, self.evidence if self.evidence and self.evidence.job == self.job else None)
+        stored = self.evidence if self.evidence and self.evidence.job == self.explained_job else None
+        answers = (self._present_failure, stored)
         return next((answer.stderr for answer in answers if answer and answer.stderr), ())
 
     @property
@@ -153,22 +201,29 @@ class IncidentView:
 
     @property
     def _present_failure(self) -> Answer | None:
-        is_open = self.incident is not None and not self.incident.ended_at and self.incident.main.job
-        return self.why if is_open and self.why and not self.why.is_over else None
+        is_about_a_job = self._open_lead is not None and bool(self._open_lead.job)
+        answer = self._explanation if is_about_a_job else None
+        return answer if answer and not answer.is_over else None
 
     @property
     def commands(self) -> Sequence[str]:
         """The next commands."""
         if (quorum := self._view.status.quorum).is_leaderless:
             return outage_commands(quorum, self._view.place)
-        is_about_a_job = not self.incident or self.incident.main.job
-        return (self.why.next if self.why and is_about_a_job else ()) or (command(self._view.place, "outrider why"),)
+        is_about_a_job = self.summary is None or bool(self.summary.lead.job)
+        answer = self._explanation if is_about_a_job else None
+        return (answer.next if answer else ()) or (command(self._view.place, "outrider why"),)
 
     def state(self, record: AlertRecord) -> str:
         """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
             return "is down again" if record.job in self._down else _end_of(record)
-        return BY_NAME[record.alert].phrase
+        return "works again (flapping)" if self._is_over(record) else BY_NAME[record.alert].phrase
+
+    def own_cause(self, record: AlertRecord) -> str:
+        """Return why the job of *record* is down, if the jobs of the incident have no common cause."""
+        has_own = self.summary is not None and bool(self.summary.message.example) and not self._is_over(record)
+        return self._view.cause(record) if has_own else ""
 
     @property
     def changes(self) -> list[Submission]:
@@ -193,27 +248,25 @@ class IncidentView:
     @property
     def actions(self) -> dict[str, str]:
         """The addresses of the runbook, the dashboard and a new silence."""
-        view, query, first = self._view, self._query, self.incident.first if self.incident else None
+        view, query = self._view, self._query
+        first = self._open_lead or (self.incident.first if self.incident else None)
+        shared = self.incident.first.shared_incident if self.incident else None
         settings = view.plan.settings
         links, dialect, alert = settings.rules.links, settings.rules.dialect, first.alert if first else query["alert"]
         place = {"cluster": view.cluster, "region": view.region}
         labels = view.labels(first) if first else place | {name: query[name] for name in _MATCHED if query.get(name)}
-        silenced = (
-            place | {"incident": first.shared_incident.incident}
-            if first and first.shared_incident
-            else labels | {"alertname": alert}
-        )
+        silenced = place | {"incident": shared.incident} if shared else labels | {"alertname": alert}
         matchers = [
             f"{dialect.label(name)}={json.dumps(value, ensure_ascii=False)}"
             for name, value in silenced.items()
             if dialect.label(name)
         ]
-        if first and first.shared_incident and not view.rights.is_management():
+        if shared and not view.rights.is_management():
             # The incident can have jobs that the visitor does not see, also later. Its other alerts have no namespace.
             seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
-        owners = first.owner[2] if first and not first.shared_incident else ""
+        owners = first.owner[2] if first and not shared else ""
         subject = dict(zip(first.definition.subject, first.subject, strict=True)) if first else {}
         group = {"task_group": subject["task_group"]} if "task_group" in subject else {}
         return {

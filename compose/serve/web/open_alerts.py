@@ -64,9 +64,13 @@ def _open_alerts(view: RegionView) -> OpenAlerts:
 
 
 def _of_incident(view: RegionView, incident: RecordedIncident) -> list[OpenAlert]:
+    """Return the open alerts. `outrider why` explains the first one, so that is the lead."""
     shared = incident.first.shared_incident
     number_and_title = (incident.first.incident, view.title(incident)) if shared else None
-    return [_alert(view, record, number_and_title) for record in incident.records if not record.ended_at]
+    lead = view.summary(incident).lead
+    records = [view.restated(record) for record in incident.records if not record.ended_at]
+    records.sort(key=lambda record: record.key != lead.key)
+    return [_alert(view, record, number_and_title) for record in records]
 
 
 def _alert(view: RegionView, record: AlertRecord, incident: tuple[str, str] | None) -> OpenAlert:

@@ -23,6 +23,7 @@ from compose.serve.web.overview import Overview
 from compose.serve.web.report import DISABLED, ReportEndpoint
 from compose.serve.web.silencing import Silencing
 from compose.serve.web.strip import days, percent, words
+from compose.serve.web.summaries import steadying_title
 from compose.serve.web.views import RegionView
 from telemetry.apis.job_login import CHALLENGE
 from telemetry.history.availability import FAILURES, SERVING_TYPES
@@ -50,6 +51,7 @@ _TEMPLATES.globals.update(
     serving_types=SERVING_TYPES,
     failures=FAILURES,
     home=home,
+    steadying_title=steadying_title,
     tables_of=tables_of,
     hours=forms.HOURS,
     duration=short_duration,
@@ -147,7 +149,7 @@ class PageWriter:
         match self.request.path:
             case "/incident" if TEST_QUERY.items() <= query.items():
                 return "test_link.html", HTTPStatus.OK, {}
-            case _ if self.link and (locked or not _has_own_access(chosen[0], query)):
+            case _ if self.link and (locked or not _has_own_page(chosen[0], query, self.link.incident)):
                 unsigned = {name: value for name, value in query.items() if name != SIGNATURE}
                 return "signed.html", HTTPStatus.OK, {"view": chosen[0], "unsigned": unsigned}
             case _ if locked and not views:
@@ -189,6 +191,11 @@ class PageWriter:
             return view, None, str(error)
 
 
-def _has_own_access(view: RegionView, query: Mapping[str, str]) -> bool:
-    """Return whether the visitor may see the incident without its link. A stranger does not wait for a hanging Nomad."""
-    return (view.is_signed_in or view.rights.lacks_acls) and view.find(query) is not None
+def _has_own_page(view: RegionView, query: Mapping[str, str], notified: IncidentState) -> bool:
+    """Return whether the visitor sees the incident without its link. A stranger does not wait for a hanging Nomad."""
+    found = view.find(query) if view.is_signed_in or view.rights.lacks_acls else None
+    if found is None:
+        return False
+    # What is still down can be hidden from this visitor, or have a record in another incident.
+    is_still_down = notified.notified.end is None and bool(notified.records)
+    return not (found.ended_at and is_still_down)

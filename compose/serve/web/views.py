@@ -12,21 +12,23 @@ from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
-from compose.serve.messages.fields import Message
-from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
+from compose.serve.incidents.describing import Describer
 from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web.lazy import lazy
+from compose.serve.web.members import RecordId, id_of, number_of, regrouped, shared_numbers
 from compose.serve.web.rows import OutageRow, rows_of
+from compose.serve.web.summaries import Summary, SummaryWriter
 from compose.serve.web.visitors import Rights
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.cluster.quorum_texts import LastSeen, need, state
 from telemetry.explaining.evidence import JobEvidence
+from telemetry.exporting.present import Present
 from telemetry.nomad.answers import Answer as ServerAnswer
 from telemetry.nomad.bodies import ListedClient
 
@@ -103,13 +105,18 @@ class RegionView:
 
     @lazy
     def _all(self) -> list[RecordedIncident]:
-        return self.watched.incident_history.incidents(self.region_state.alert_store.records())
+        recorded = self.watched.incident_history.incidents(self.region_state.alert_store.records())
+        return regrouped(recorded, shared_numbers(self.watched.delivery.feed))
 
     @lazy
-    def _sizes(self) -> dict[str, int]:
-        return {
-            each.first.shared_incident.incident: len(each.records) for each in self._all if each.first.shared_incident
-        }
+    def _all_by_record(self) -> dict[RecordId, RecordedIncident]:
+        return {id_of(record): incident for incident in self._all for record in incident.records}
+
+    @lazy
+    def _summaries(self) -> SummaryWriter:
+        present = Present(self.region_state, self.now)
+        describer = Describer(self.watched.delivery.messages, present, self.place, instance="")
+        return SummaryWriter(describer=describer, is_page=self.is_page, works_again=self.works_again)
 
     @lazy
     def incidents(self) -> list[RecordedIncident]:
@@ -170,34 +177,33 @@ class RegionView:
         is_its_own = fired.isdecimal() and float(fired) <= found.ended_at
         return found if is_its_own or self.region_state.alert_store.is_evaluated(BY_NAME[found.first.alert]) else None
 
-    def title(self, incident: RecordedIncident) -> str:
-        """Return the title. A shared incident's title describes all its alerts, so it requires access to all of them."""
-        first = incident.first
-        if first.shared_incident and (
-            len(incident.records) < self._sizes[first.shared_incident.incident] or not self.rights.reads_cause_of(first)
-        ):
-            return f"{counted(len(incident.records), 'alert')} of a larger incident"
-        return self.message(incident).effect
+    def summary(self, incident: RecordedIncident) -> Summary:
+        """Return what is down in *incident*, or what happened if it has ended. Show its texts only after a check."""
+        return self._summaries.of(incident)
 
-    def message(self, incident: RecordedIncident) -> Message:
-        """Return the message about all records of *incident*, as if they all still fired."""
-        messages = self.watched.delivery.messages
-        lead = lead_of(Mentioned(record, self.is_page(record)) for record in incident.records).record
-        if lead.shared_incident is None:
-            return messages.message(lead, self.place, "")
-        writer = SharedWriter(
-            shared=lead.shared_incident, message_of=lambda each: messages.message(each, self.place, "")
-        )
-        return writer.about(lead, incident.records)
+    def restated(self, record: AlertRecord) -> AlertRecord:
+        """Return *record* with its present cause, if it is open."""
+        return self._summaries.restated(record)
+
+    def title(self, incident: RecordedIncident) -> str:
+        """Return the title. A shared incident's title requires access to every alert that it describes."""
+        summary = self.summary(incident)
+        if not number_of(incident):
+            return summary.message.effect
+        whole = self._all_by_record[id_of(incident.first)]
+        described = (record for record in whole.records if incident.ended_at or not record.ended_at)
+        if all(map(self.rights.reads, described)) and self.rights.reads_cause_of(summary.lead):
+            return summary.message.effect
+        return f"{counted(len(summary.records), 'alert')} of a larger incident"
 
     def cause(self, record: AlertRecord) -> str:
-        """Return the cause of *record*, or "" if the visitor may not see it."""
+        """Return the cause of *record*, or "" if the visitor may not see it. An open record gives its present cause."""
+        record = self.restated(record)
         return self.rights.cause(record) and (record.evidence.cause or record.brief.cause or record.plain_cause)
 
-    def step(self, record: AlertRecord) -> str:
-        """Return what to do about *record*. That can name its cause, so it needs the same rights."""
-        message = self.watched.delivery.messages.message(record, self.place, "")
-        return message.step.replace("`", "") if self.rights.cause(record) else ""
+    def step(self, summary: Summary) -> str:
+        """Return what to do. That can name the cause, so it needs the same rights."""
+        return summary.message.step.replace("`", "") if self.rights.cause(summary.lead) else ""
 
     def server_logs(self, records: Sequence[AlertRecord]) -> tuple[str, ...]:
         """Return what the servers logged after *records* had opened; nothing if that has not been read."""
@@ -216,8 +222,9 @@ class RegionView:
 
     def notified(self, incident: RecordedIncident) -> IncidentState | None:
         """Return what `--notify` knows of an open *incident* that it has notified."""
-        record = next((record for record in incident.records if not record.ended_at), None)
-        return self.answers.of_record(record) if self.answers and record else None
+        if self.answers is None:
+            return None
+        return next(filter(None, map(self.answers.of_record, incident.records)), None)
 
     def response(self, incident: RecordedIncident) -> str:
         """Return in a word how a person has answered an open *incident*; "" without `--notify`."""

@@ -175,6 +175,25 @@ def test_trouble_begins_with_the_first_of_the_alerts_that_came_together(other, w
     assert (KEYRING.name, 70.0) == (answer["kind"], answer["since"])
 
 
+@pytest.mark.usefixtures("calm")
+def test_an_incident_has_the_present_title_and_cause_and_not_those_of_its_labels(other, why):
+    labels = {"namespace": "default", "incident": "1f", "together": "yes", "about": "Job db is down, and 2 jobs"}
+    posted = [firing("NomadJobDown", "critical", exported_job=job, **labels) for job in ("api", "worker")]
+    other.answers["/api/v2/alerts"] = 200, json.dumps(posted).encode()
+    down = OpenAlert(name="NomadJobDown", since=5.0, effect="", is_critical=True, incident=("1f", "2 jobs are down"))
+    served(
+        other,
+        *(
+            replace(down, job=("default", job), about=f"default/{job}", cause=f"{job} exits.")
+            for job in ("worker", "api")
+        ),
+    )
+
+    answer = json.loads(why("--json", "--history", other.url, "--alertmanager", other.url).output)
+
+    assert answer["cause"].startswith("2 jobs are down. worker exits.")
+
+
 FLAPPING = OpenAlert(
     name="NomadJobDown",
     since=5.0,

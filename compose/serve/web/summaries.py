@@ -1,0 +1,79 @@
+"""Sums up an incident for a web page, with the code that writes its messages. It checks no rights."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from compose.serve.evidence.incidents import RecordedIncident
+from compose.serve.incidents.describing import Describer
+from compose.serve.messages.fields import Message, name_of
+from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
+from telemetry.alerting.causes import counted
+from telemetry.alerting.health import BAD
+from telemetry.alerting.records import AlertRecord, RecordKey
+
+
+class Summary(NamedTuple):
+    """What is down now in an open incident, or what happened in an ended one."""
+
+    records: Sequence[AlertRecord]
+    """The records that *message* is about."""
+    lead: AlertRecord
+    """The record whose cause comes first. While the incident is open, it has its present cause."""
+    message: Message
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SummaryWriter:
+    """Build one for each request."""
+
+    describer: Describer
+    is_page: Callable[[AlertRecord], bool]
+    works_again: Callable[[Sequence[AlertRecord]], bool]
+    _restated: dict[RecordKey, AlertRecord] = field(default_factory=dict)
+
+    def of(self, incident: RecordedIncident) -> Summary:
+        """Return the summary of the records in *incident*."""
+        return self._of_ended(incident) if incident.ended_at else self._of_open(incident)
+
+    def restated(self, record: AlertRecord) -> AlertRecord:
+        """Return an open *record* with its present cause.
+
+        That is read once, so that a page shows the cause for which it has checked the visitor's rights.
+        """
+        if record.ended_at:
+            return record
+        if record.key not in self._restated:
+            self._restated[record.key] = self.describer.restated(record)
+        return self._restated[record.key]
+
+    def _of_open(self, incident: RecordedIncident) -> Summary:
+        open_records = [record for record in incident.records if not record.ended_at]
+        down = [record for record in open_records if not self.works_again([record])]
+        records = down or open_records
+        health = self.describer.present.health
+        chosen = lead_of(Mentioned(record, self.is_page(record), health(record) is BAD) for record in records)
+        lead = self.restated(chosen.record)
+        message = self._message(incident, lead, records)
+        return Summary(records, lead, message if down else replace(message, effect=steadying_title(records)))
+
+    def _of_ended(self, incident: RecordedIncident) -> Summary:
+        lead = lead_of(Mentioned(record, self.is_page(record)) for record in incident.records).record
+        return Summary(incident.records, incident.main, self._message(incident, lead, incident.records))
+
+    def _message(self, incident: RecordedIncident, lead: AlertRecord, records: Sequence[AlertRecord]) -> Message:
+        shared = incident.first.shared_incident
+        if shared is None:
+            return self._message_of(lead)
+        return SharedWriter(shared=shared, message_of=self._message_of, restated=self.restated).about(lead, records)
+
+    def _message_of(self, record: AlertRecord) -> Message:
+        return self.describer.messages.message(record, self.describer.place, self.describer.instance)
+
+
+def steadying_title(records: Sequence[AlertRecord]) -> str:
+    """Return the heading for *records* whose jobs work, and which are open only because they have been flapping."""
+    jobs = {record.job for record in records}
+    if len(jobs) == 1:
+        return f"{name_of(records[0])} works again (flapping)"
+    return f"{counted(len(jobs), 'job')} work again (flapping)"
