@@ -74,13 +74,15 @@ def _migrated(former: _Version1) -> StoredNotifications:
     for incident, told in incidents_of(former.entries, own_group, lambda entry: _FORMER_HOLDER in entry.holders):
         if (last := former.open_groups.get(incident.group)) is not None:
             _continue(incident, told, last, former)
+        elif incident.is_over:
+            continue  # Its end has been written.
         incidents.append(incident)
     links = {key: _link_of(notified) for key, notified in former.incidents.items()}
     for last in former.open_groups.values():
         links.setdefault(last.incident, NotifiedIncident(told=replace(last, alerts=()), opened_at=last.at))
     known = {incident.key for incident in incidents}
     for unsent in former.unsent:
-        # An incident that has ended has no entries left.
+        # An incident that has ended has no members left.
         message = unsent.notification
         if message.incident not in known:
             link = links.setdefault(message.incident, NotifiedIncident(told=message, opened_at=message.at))
