@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from telemetry.alerting.alerts import JOB, JOB_DOWN
 from telemetry.alerting.lifecycle import GAP_SECONDS, Suspected
-from telemetry.alerting.records import AlertRecord, RecordKey, Subject
+from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
 from telemetry.alerting.table import AlertTable
 
 
@@ -22,6 +22,7 @@ class Survey:
         self.down_jobs = {subject[: len(JOB)] for subject in tables[JOB_DOWN.name].open}
         self._pending_by_job = defaultdict[RecordKey, list[Subject]](list)
         self._tables = tables
+        self._recovered_at: dict[Subject, float] | None = None
         for name, table in tables.items():
             if table.states:
                 self._add(name, table)
@@ -30,6 +31,15 @@ class Survey:
         """Return the last ended record of a subject."""
         table = self._tables.get(key.alert)
         return table.ended.get(key.subject) if table else None
+
+    def has_recovered(self, job: Subject, since: float) -> bool:
+        """Return whether a page of *job* has ended with a recovery after *since*, and it has no other."""
+        if job in self.down_jobs:
+            return False
+        if self._recovered_at is None:
+            ended = (each for each in list(self._tables[JOB_DOWN.name].ended.values()) if each.ending is Ending.RECOVERED)
+            self._recovered_at = {record.job: record.ended_at for record in ended}
+        return self._recovered_at.get(job, 0.0) > since
 
     def pending_of(self, alert: str, job: Subject) -> list[Subject]:
         """Return the pending subjects of one job."""

@@ -9,6 +9,7 @@ from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.opening import restated
 from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
+from telemetry.alerting.results import Finding
 from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.peer_views import Sight
 from telemetry.jobs.alerts.present import health_of
@@ -111,17 +112,26 @@ class Present:
 
     def restated(self, record: AlertRecord) -> AlertRecord:
         """Return a page with its present cause and advice. It has no `shared_incident` if that cause is over."""
+        if record.ended_at and self.health(record) is not BAD:
+            return record
         names_cause = record.details is not None and bool(record.details.unmarked)
         if record.alert != JOB_DOWN.name or not (names_cause or record.shared_incident):
             return record
-        if self._workload is None or not self._is_seen(record.job) or self.health(record) is not BAD:
-            return record
-        finding = self._workload.present_page(record.subject)
+        finding = self._workload.present_page(record.subject) if self._workload else None
         if finding is None:
-            return record
+            return self._without_culprit(record)
         shared = record.shared_incident
         has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}
         return replace(restated(record, finding), shared_incident=shared if has_same_cause else None)
+
+    def _without_culprit(self, record: AlertRecord) -> AlertRecord:
+        """The job's own error is not known now. It must still not be blamed on a job that has recovered."""
+        culprit = record.details.caused_by if record.details else ()
+        if record.ended_at or culprit in {(), record.job} or not self._alerts.has_recovered(culprit, record.opened_at):
+            return record
+        text = "The job that it needs works again, but it has not recovered."
+        finding = Finding(record.subject, text, record.argument, brief=replace(record.brief, cause=text, step=""))
+        return replace(restated(record, finding), shared_incident=None)
 
     def _without_open_record(self, record: AlertRecord) -> Health:
         if record.job and not self._is_seen(record.job):

@@ -209,8 +209,8 @@ class _JobHistory:
 
 
 def _with_breaks(outage, unreported):
-    """Limit 3: a crash loop looks like a recovery while its client cannot report."""
-    later = Spans(span for span in unreported if span[0] >= outage.start + STEADY)
+    """Limit 3: a crash loop looks like a recovery while its client cannot report. The outage may still page."""
+    later = Spans((start + 1.0, end) for start, end in unreported if start >= outage.start + STEADY)
     return replace(outage, down=outage.down - later)
 
 

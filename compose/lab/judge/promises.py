@@ -151,7 +151,10 @@ class Judge:
             return
         claimed = notification.down if notification.is_late else notification.over
         named_at = dict.fromkeys(claimed, -math.inf)
-        named_at |= {each.subject: each.last.at for each in incident.mentions if each.end is notification}
+        for mention in (each for each in incident.mentions if each.end is notification):
+            # Limit 8: Alertmanager leaves a silenced alert out, so the end of the others does not speak for it.
+            if mention.subject in claimed or not self._may_lose_end(mention, notification.at):
+                named_at[mention.subject] = mention.last.at
         for subject in sorted(named_at.keys() & self.deadlines.keys()):
             deadlines = self.deadlines[subject]
             outage = deadlines.outage_that_goes_on(named_at[subject], notification.at)

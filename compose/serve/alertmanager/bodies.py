@@ -15,6 +15,7 @@ from compose.serve.messages.fields import DOWN_AGAIN, Message, minute
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
+from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.durations import go_duration
 
 _OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which notifies nobody."
@@ -35,7 +36,9 @@ class AlertWriter:
         starts_at = min(post.starts_at, self.now)
         ends_at = max(self.now, self.host_time) + RETENTION_SECONDS
         if post.resolved_at is not None:
-            ends_at = max(starts_at, min(outgoing.member.record.ended_at or post.resolved_at, self.now))
+            # If this clock is a little ahead, the alerts of one group must still end together.
+            ends_at = min(outgoing.member.record.ended_at or post.resolved_at, self.now - SKEW_SECONDS)
+            starts_at = min(starts_at, ends_at)
         return PostedAlert(
             labels=post.labels,
             annotations=self._annotations(outgoing),

@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
-from compose.serve.alertmanager.roles import Outgoing, outgoing_of
+from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
 from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
 from telemetry.alerting.health import BAD
 from telemetry.exporting.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
-NOTIFIED_SECONDS = 20.0
-"""An alert fires for at least this long. Alertmanager drops one that ends before its group is next sent."""
+LISTED_SECONDS = 3.0
+"""A list may lack an alert that was posted this recently, as when another replica answers."""
 SETTLE_SECONDS = 90.0
 """With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
 
@@ -52,6 +52,7 @@ class Holdings:
             self._sent, self._held_since = {}, {}
         self.started_at = started_at
         self._listed = {fingerprint_of(alert.labels) for alert in listed}
+        self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
         before, self._sent = self._sent, {}
         settle_seconds = SETTLE_SECONDS + self._posting.feed.ledger.messages.settings.times.group_interval_seconds
@@ -65,6 +66,8 @@ class Holdings:
                 sent = self._sent[fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
                 if now - sent.at >= settle_seconds:
                     del post.holders[self.url]
+            elif post.holders.get(self.url) == started_at:
+                self._note_held(post, now)  # Another process has ended it, so it was notified.
 
     def lacking(self, present: Present) -> list[Outgoing]:
         """Return copies of the alerts to send, in order."""
@@ -114,7 +117,6 @@ class Holdings:
             is_unseen = has_peers and not post.is_owed and post.fingerprint not in self._seen
             if not (has_vanished or is_unseen):
                 return False
-            post.is_owed = False
         is_bad = any(present.health(incident.members[post.member].record) is BAD for post in firing)
         return not (is_bad and self._posting.decides(incident))
 

@@ -16,6 +16,8 @@ from telemetry.exporting.present import Present
 
 NEW, MUTED = "new", "muted"
 """The values of the annotation `change`, which the templates of a shared incident read."""
+NOTIFIED_SECONDS = 20.0
+"""Alertmanager sends a changed group within this time."""
 NEW_SECONDS = 120.0
 """How long a job counts as new. A later message is a repeat."""
 
@@ -88,16 +90,28 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
             yield each._replace(change=change) if change else each
 
 
+def _is_named(incident: Incident, member: Member, present: Present) -> bool:
+    """Until Alertmanager has sent the last message, that stays as it was decided. A repeat describes the present."""
+    told = told_of(incident)
+    if abs(present.now - told.changed_at) < NOTIFIED_SECONDS and member_id(member.record) not in told.left_out:
+        return True
+    return not member.record.ended_at or news.is_down(incident, member, present)
+
+
 def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:
     """Return the members that the notification names, and those of their alerts that Alertmanager shows."""
     told = told_of(incident)
     if told.down:
         called_down = news.members_of(incident, told.down)
-        named = [member for member in called_down if news.is_down(incident, member, present)]
+        named = [each for each in called_down if _is_named(incident, each, present)]
         names = {member_id(member.record) for member in named}
         if shown := [each for each in posts if each.post.is_firing and each.post.member in names]:
             return named, shown
-        return named or called_down, [each for each in posts if each.post.is_firing and each.post.member in told.down]
+        # Nothing is down any more, and the end follows soon. Until then, the members that recovered last stay named.
+        firing = [each for each in posts if each.post.is_firing and each.post.member in told.down]
+        last = max((each.member.record.ended_at for each in firing), default=0.0)
+        shown = [each for each in firing if told.is_late or each.member.record.ended_at == last]
+        return called_down if told.is_late else named or [each.member for each in shown], shown
     ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == told.changed_at]
     over = [each for each in ended if news.is_good(incident, each.member, present)] or ended
     return [each.member for each in over], over

@@ -58,6 +58,7 @@ class AlertmanagerSender:
         self._statuses = statuses
         self._worked_at = feed.clock.monotonic()
         self._compared_at = -math.inf
+        self._looks_again = False
 
     @property
     def failing_seconds(self) -> float:
@@ -77,7 +78,7 @@ class AlertmanagerSender:
         is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
-            if has_news or is_stale or self.problem:
+            if has_news or is_stale or self.problem or self._looks_again:
                 self._exchange()
             elif elapsed - self._worked_at >= status_seconds:
                 self._probe(status_seconds)
@@ -225,10 +226,9 @@ class AlertmanagerSender:
             self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
-            has_posted = self._posting.decide(self._posting.follow())
+            # A new alert of a shared incident may be silenced. Another one must speak for it before the group is sent.
+            self._looks_again = self._posting.decide(self._posting.follow())
         self.post()
-        if has_posted and refusal is None:
-            self._look_for_silences()
         with feed.lock:
             self._holdings.confirm(feed.clock.wall())
         if refusal is not None:
@@ -237,12 +237,6 @@ class AlertmanagerSender:
             log.info("sending alerts again alertmanager=%s", self._holdings.url)
         self.problem = ""
         self._worked_at = self._compared_at = feed.clock.monotonic()
-
-    def _look_for_silences(self) -> None:
-        """A new alert of a shared incident may be silenced. Another one must then speak for it, before the group is sent."""
-        with suppress(AlertmanagerError):  # The next exchange reports it.
-            self._compare()
-        self.post()
 
     def _compare(self) -> None:
         feed = self._feed

@@ -78,6 +78,8 @@ class Told(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     down: dict[MemberId, float] = {}
     over: dict[MemberId, float] = {}
+    left_out: frozenset[MemberId] = frozenset()
+    """The part of *down* that the last message has not named, because its health was unknown."""
     first_at: float = 0.0
     is_page: bool = False
     is_late: bool = False

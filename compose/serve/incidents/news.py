@@ -109,6 +109,7 @@ def note(incident: Incident, told: Told, news: News, now: float) -> None:
         if incident.members.get(name) is member:  # A relapse during a slow request takes its place.
             told.over.setdefault(name, now)
     told.down |= {member_id(member.record): now for member in news.new}
+    told.left_out = frozenset(told.down.keys() - {member_id(member.record) for member in news.down})
     told.is_page, told.is_late = news.is_page, news.is_late
 
 
@@ -236,7 +237,8 @@ def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings:
     if (seconds := audience.update_seconds(incident)) is not None:
         return 0.0 if news.is_loud else seconds
     is_early = has_new_receivers or any(_is_early(member, incident, told) for member in joins)
-    return EARLY_UPDATE_SECONDS if is_early else UPDATE_SECONDS
+    is_overdue = any(member.record.ended_at < told.changed_at for member in standings.over)  # It was unknown then.
+    return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
 
 
 def _implied(incident: Incident, still: Iterable[Member]) -> set[tuple[str, ...]]:

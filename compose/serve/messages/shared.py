@@ -51,17 +51,17 @@ class SharedWriter:
         is_open_ended = is_first and details.has_more_jobs
         has_its_cause = lead.shared_incident is not None and lead.incident == self.shared.incident
         in_title = _alike(lead, down)
+        culprit = lead.culprit if has_its_cause and lead.culprit in in_title else ()
         if len(in_title) > 1:
-            needs_lead = has_its_cause and lead.job == lead.culprit
             message = replace(
-                message, effect=_effect(lead, in_title, needs_lead=needs_lead, is_open_ended=is_open_ended)
+                message, effect=_effect(lead, in_title, culprit=culprit, is_open_ended=is_open_ended)
             )
             if lead.definition is JOB_DOWN and not (details.kind and has_its_cause):
                 message = self._as_example(message, lead, down, has_had_cause=bool(details.kind))
         # The warning about a client also names the jobs that it may affect.
         at_risk = details.jobs if is_first and not lead.job and not self.shared.is_page else ()
         affected = _affected(down, at_risk, has_job_in_title=bool(lead.job))
-        is_counted = len(in_title) > NAMES_IN_TITLE or (len(in_title) > 1 and lead.job == lead.culprit)
+        is_counted = len(in_title) > NAMES_IN_TITLE or (len(in_title) > 1 and bool(culprit))
         if not is_counted and len(affected) <= len(in_title):
             return message
         is_cut = is_open_ended and len(affected) <= len(details.jobs)
@@ -101,13 +101,13 @@ def _alike(lead: AlertRecord, records: Iterable[AlertRecord]) -> list[Subject]:
     return sorted({record.job for record in records if record.alert == lead.alert}, key=job_name) if lead.job else []
 
 
-def _effect(lead: AlertRecord, jobs: Sequence[Subject], *, needs_lead: bool, is_open_ended: bool) -> str:
+def _effect(lead: AlertRecord, jobs: Sequence[Subject], *, culprit: Subject, is_open_ended: bool) -> str:
     effect = lead.definition.titles.effect
-    if not needs_lead:
+    if not culprit:
         return headline(effect, lead, _names(jobs, is_open_ended=is_open_ended), is_plural=True)
     others = len(jobs) - 1
     needs = "needs" if others == 1 else "need"
-    return f"{headline(effect, lead, job_name(lead.job))}, and {counted(others, 'job')} that {needs} it"
+    return f"{headline(effect, lead, job_name(culprit))}, and {counted(others, 'job')} that {needs} it"
 
 
 def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
