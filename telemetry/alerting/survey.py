@@ -37,7 +37,9 @@ class Survey:
         if job in self.down_jobs:
             return False
         if self._recovered_at is None:
-            ended = (each for each in list(self._tables[JOB_DOWN.name].ended.values()) if each.ending is Ending.RECOVERED)
+            ended = (
+                each for each in list(self._tables[JOB_DOWN.name].ended.values()) if each.ending is Ending.RECOVERED
+            )
             self._recovered_at = {record.job: record.ended_at for record in ended}
         return self._recovered_at.get(job, 0.0) > since
 

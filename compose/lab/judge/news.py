@@ -34,7 +34,8 @@ def _may_repeat(last: Notification, update: Notification, truth: Truth, copies: 
         pause = min(COPY_PAUSE * 2 ** max(copies - 3, 0), COPY_PAUSE_MAX)
         is_copy = update.at - last.at >= pause - MARGIN or bool(truth.restarts.within(last.at, update.at))
         return is_copy or update.is_reminder != last.is_reminder
-    # The end of a silence is news.
-    silenced = (each.obstacles.silenced for each in truth.subjects if each.subject in update.down)
+    # The end of a silence is news. Alertmanager also sends it if the silence only matched the alert.
+    obstacles = (each.obstacles for each in truth.subjects if each.subject in update.down)
+    silenced = (each.silenced | each.losing_ends for each in obstacles)
     was_silenced = any(spans.within(last.at, update.at) for spans in silenced)
     return update.is_reminder or was_silenced or update.at - last.at >= REPEAT - MARGIN

@@ -3,11 +3,11 @@
 from collections.abc import Collection, Hashable, Mapping
 
 from alert_rules.alertmanager.routes import TEAM, receivers_of
-from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import NOBODY, Severity
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents.incident import Incident, Member, MemberId, Post, Told, member_id
+from compose.serve.incidents.inhibitions import Inhibitions
 from compose.serve.incidents.ledger import Ledger
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord
@@ -43,7 +43,7 @@ class AlertmanagerAudience:
         self._settings = ledger.messages.settings
         self._others = others
         self._firing = firing
-        self._alerts = ledger.firing_alerts()
+        self._inhibitions = Inhibitions(ledger.incidents.values())
         self._receivers: dict[tuple[bool, str], Collection[str]] = {}
 
     def gather_seconds(self, incident: Incident, member: Member) -> float:  # noqa: ARG002
@@ -62,7 +62,7 @@ class AlertmanagerAudience:
             return True
         if post is not None and post.is_owed and alert in self._ledger.messages.rules:
             return False
-        if not incident.shared and alert in SPECS and any(map(self._alerts.get, SPECS[alert].silenced_by)):
+        if self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
         wait = self._outlasting_seconds(alert)
         if post is not None and self._others.fallbacks_of(post.labels):

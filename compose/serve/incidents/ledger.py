@@ -104,15 +104,6 @@ class Ledger:
                 if not member.has_left:
                     member.record = replace(member.record, ended_at=now, ending=Ending.EXPIRED)
 
-    def firing_alerts(self) -> dict[str, bool]:
-        """Return the alerts that have a member, each with whether that is a page. They inhibit others."""
-        firing: dict[str, bool] = {}
-        for incident in self.incidents.values():
-            for member in incident.members.values():
-                if not member.has_left and not member.is_only_named:
-                    firing[member.record.alert] = member.is_page or firing.get(member.record.alert, False)
-        return firing
-
     def records(self) -> Iterator[AlertRecord]:
         """Yield the open records of all members."""
         members = (member for incident in self.incidents.values() for member in incident.members.values())

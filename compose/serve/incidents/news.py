@@ -139,7 +139,7 @@ def standings_of(incident: Incident, told: Told, audience: Audience, present: Pr
             standings.awaited.append(member)
         elif is_down(incident, member, present) and not member.has_left:
             standings.new.append(member)
-        elif member.has_left or _is_over(incident, member, audience, present):
+        elif _is_over(incident, member, audience, present):
             standings.missed.append(member)
         else:
             standings.awaited.append(member)

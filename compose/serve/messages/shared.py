@@ -53,9 +53,7 @@ class SharedWriter:
         in_title = _alike(lead, down)
         culprit = lead.culprit if has_its_cause and lead.culprit in in_title else ()
         if len(in_title) > 1:
-            message = replace(
-                message, effect=_effect(lead, in_title, culprit=culprit, is_open_ended=is_open_ended)
-            )
+            message = replace(message, effect=_effect(lead, in_title, culprit=culprit, is_open_ended=is_open_ended))
             if lead.definition is JOB_DOWN and not (details.kind and has_its_cause):
                 message = self._as_example(message, lead, down, has_had_cause=bool(details.kind))
         # The warning about a client also names the jobs that it may affect.

@@ -72,7 +72,9 @@ class Messages:
             since=began_at(record),
             link=self._links(record, instance).get("incident_url", ""),
             alert=record.alert,
-            name=name_of(record),
+            name=f"serve {instance}"
+            if record.definition.is_own and instance and not record.subject
+            else name_of(record),
             end=end_of([record], name_of(record)) if record.ended_at else None,
         )
 

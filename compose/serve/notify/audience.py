@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Hashable, Sequence
 
-from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
 from compose.serve.incidents.incident import Incident, Member, MemberId
+from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.ledger import Ledger
 from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.alerts import JOBS_UNWATCHED
@@ -26,11 +26,11 @@ class ServiceAudience:
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         self._times = ledger.messages.settings.times
-        self._firing = ledger.firing_alerts()
+        self._inhibitions = Inhibitions(ledger.incidents.values())
 
     def gather_seconds(self, incident: Incident, member: Member) -> float:
         """Return how long a new member waits for others, and for an alert that inhibits it."""
-        if _inhibitors(member):
+        if inhibitors_of(member):
             return self._times.group_wait_seconds
         return 0.0 if member.record.definition.skips_group_wait and not incident.shared else GATHER_SECONDS
 
@@ -41,8 +41,8 @@ class ServiceAudience:
         return 0.0 if any(each.record.job for each in incident.members.values()) else self._times.group_interval_seconds
 
     def may_end(self, incident: Incident, member: Member, good_seconds: float) -> bool:
-        """The end of a warning must not arrive during the page that inhibits it."""
-        if not incident.shared and any(self._firing.get(alert) for alert in _inhibitors(member)):
+        """Return whether a member that has been good for this long may be called over."""
+        if self._inhibitions.hold_end(incident, member):
             return False
         rule = self._ledger.messages.rules.get(member.record.alert)
         # A rule on metrics keeps firing to bridge gaps in its series, which `serve` does not have.
@@ -58,7 +58,7 @@ class ServiceAudience:
             is_notified = is_told(incident, name)
             if not member.record.ended_at:
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
-                is_inhibited = not is_notified and not self._firing.keys().isdisjoint(_inhibitors(member))
+                is_inhibited = not is_notified and self._inhibitions.hide(member)
                 member.mute(now, is_muted=is_silenced or is_inhibited)
             elif not is_notified and not member.has_left:
                 member.is_muted |= member.record.ended_at - member.joined_at < self.gather_seconds(incident, member)
@@ -78,8 +78,3 @@ class ServiceAudience:
 def is_told(incident: Incident, name: MemberId) -> bool:
     """Return whether any service knows the member as down."""
     return any(name in told.down for told in incident.told.values())
-
-
-def _inhibitors(member: Member) -> tuple[str, ...]:
-    spec = SPECS.get(member.record.alert)
-    return spec.silenced_by if spec else ()

@@ -8,6 +8,7 @@ from functools import partial
 
 from alert_rules.model.spec import OUTAGE
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
+from compose.serve.incidents.inhibitions import Inhibitions
 from compose.serve.incidents.ledger import Ledger
 from compose.serve.messages.writer import Messages
 from compose.serve.notify.audience import own_group
@@ -105,7 +106,7 @@ class RegionNotifications:
     def has_open_outage(self) -> bool:
         """Whether the end of a page about the whole region has yet to be written."""
         with self._feed.lock:
-            return any(alert in OUTAGE for alert in self._feed.ledger.firing_alerts())
+            return not Inhibitions(self._feed.ledger.incidents.values()).firing.isdisjoint(OUTAGE)
 
     def problems(self) -> list[str]:
         """Say why notifications may not arrive."""
