@@ -5,16 +5,16 @@ from pathlib import Path
 
 import pytest
 
+from compose.serve.incidents.incident import Post, member_id
 from compose.serve.notify import region as notifications
 from compose.serve.notify.region import Standalone
-from compose.serve.outbox.entries import OutboxEntry, fingerprint_of
 from compose.serve.running.changes import with_successors
 from compose.serve.running.plan import Options, plan_of
 from compose.serve.running.renames import KnownRegions
 from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.storage import state_folder
 from compose.settings.file import parse_settings
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
@@ -111,19 +111,25 @@ def test_a_reload_ends_only_the_alerts_of_a_removed_nomad(tmp_path, monkeypatch,
     service = WatchedRegions(replace(plan(a=1, b=2), standalone=standalone), tmp_path, SystemClock())
     for (cluster, _), watched in service.regions.items():
         record = AlertRecord(alert="NomadJobDown", subject=("default", "shop", "main"), number=1, opened_at=1.0)
-        entry = OutboxEntry(labels={"cluster": cluster}, record=record, starts_at=1.0, announced_at=1.0)
-        watched.delivery._feed.outbox.entries[fingerprint_of(entry.labels)] = entry
-    removed = service.regions["b", "global"].delivery._feed.outbox
+        incident, _ = watched.delivery._feed.ledger.admit(record, 1.0)
+        incident.group = cluster
+        if not standalone:
+            post = Post(labels={"cluster": cluster}, member=member_id(record), starts_at=1.0)
+            watched.delivery._posting._keep(incident, post)
+    [removed] = service.regions["b", "global"].delivery._feed.ledger.incidents.values()
 
     service.follow(replace(plan(b=1, c=3), standalone=standalone))
     service.stop()
 
-    [entry] = service.regions["b", "global"].delivery._feed.outbox.entries.values()
-    assert ({"cluster": "a"}, True) == (entry.labels, entry.is_firing)
-    assert not any(entry.is_firing for entry in removed.entries.values())
+    [kept] = service.regions["b", "global"].delivery._feed.ledger.incidents.values()
+    assert ("a", [None]) == (kept.group, [member.record.ending for member in kept.members.values()])
+    assert [Ending.EXPIRED] == [member.record.ending for member in removed.members.values()]
     assert {"a": "b"} == service.known.present_names
     if not standalone:
-        assert service.regions["c", "global"].delivery._feed.outbox.is_of_other_region(fingerprint_of(entry.labels))
+        [post] = kept.posts
+        assert ({"cluster": "a"}, True) == (post.labels, post.is_firing)
+        assert [False] == [each.is_firing for each in removed.posts]
+        assert service.regions["c", "global"].delivery._posting.others.is_of_other_region(post.fingerprint)
 
 
 def test_the_servers_of_one_nomad_do_not_succeed_those_of_another(tmp_path, monkeypatch):

@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from compose.cli import outrider
 from compose.install.builder import generate
-from compose.serve.alertmanager import region, sender
+from compose.serve.alertmanager import holdings, region, sender
 from compose.serve.http.server import ServePort
-from compose.serve.outbox import timing
+from compose.serve.incidents import news
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import JOB_DOWN
@@ -21,7 +21,7 @@ from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
-from tests.compose.delivery.world import evaluated_workload
+from tests.compose.delivery.jobs import Groups, MadeUpWorkload
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -59,6 +59,7 @@ class Chain:
         )
         generate.build(self.plan().settings, folder / "out")
         self.server = stack.enter_context(ServePort(("127.0.0.1", serve)))
+        self.groups = Groups()
         self.start("state")
         threading.Thread(target=self.server.serve_forever, args=(0.1,), daemon=True).start()
         stack.callback(self.server.shutdown)
@@ -70,7 +71,7 @@ class Chain:
     def start(self, state):
         self.server.service = WatchedRegions(self.plan(), self.folder / state, SystemClock())
         region_state = self.server.service.regions["demo", "global"].exporter.region_state
-        region_state.workload = evaluated_workload(time.time())
+        self.workload, self.jobs = MadeUpWorkload(region_state), None
         self.alert_store = region_state.alert_store
 
     def stop(self):
@@ -83,14 +84,20 @@ class Chain:
 
     def down(self, jobs):
         """Job b belongs to a team."""
+        self.jobs = jobs
         found = [
             Finding(("ns", job, "g"), "Lost.", owner=("shop" if job == "b" else "", "", ""), cause=self.cause)
             for job in jobs
         ]
+        self.groups.follow(found, time.time())
+        self.workload.see(self.groups.by_job, time.time())
         self.alert_store.evaluate({JOB_DOWN: [*map(Clear, self.alert_store.open(JOB_DOWN)), *found]}, time.time())
 
     def message(self, number):
-        wait_until(lambda: len(self.found.to("/slack")) >= number, 60, f"message {number} arrives")
+        """Go on evaluating meanwhile, because an old evaluation ends nothing."""
+        wait_until(
+            lambda: self.down(self.jobs) or len(self.found.to("/slack")) >= number, 60, f"message {number} arrives"
+        )
         [card] = self.found.to("/slack")[number - 1].body["attachments"]
         return f"{card['title']}\n{card['text']}"
 
@@ -104,8 +111,8 @@ class Chain:
 @pytest.fixture(params=ALERTMANAGERS or [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))], ids=str)
 def chain(request, tmp_path, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
-    monkeypatch.setattr(timing, "EARLY_UPDATE_SECONDS", 4.0)
-    monkeypatch.setattr(timing, "NOTIFIED_SECONDS", 3.0)
+    monkeypatch.setattr(news, "EARLY_UPDATE_SECONDS", 4.0)
+    monkeypatch.setattr(holdings, "NOTIFIED_SECONDS", 3.0)
     monkeypatch.setattr(sender, "STATUS_SECONDS", 0.25)  # An alert is confirmed before the first update is due.
     monkeypatch.setattr(region, "CUT_OFF_SECONDS", 1.0)
     with ExitStack() as stack:
@@ -116,7 +123,6 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
     with chain.alertmanager():
         chain.down("ab")
         assert chain.message(1).startswith("CRITICAL: ns/a and ns/b are down\n")
-        time.sleep(timing.FIRST_MESSAGE_SECONDS)
         chain.down("bc")
         assert chain.message(2).startswith("CRITICAL: ns/b and ns/c are down\n")
         assert "*New:* ns/c (group g)\n*Over:* ns/a (group g)\n" in chain.message(2)

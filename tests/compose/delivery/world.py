@@ -2,13 +2,14 @@
 
 import math
 from collections import defaultdict
+from datetime import UTC, datetime
 from typing import NamedTuple
 from unittest.mock import patch
 
 import msgspec
 
 from alert_rules.queries.dialect import INHIBITOR
-from compose.alertmanager.api import AlertmanagerRefused, Matcher
+from compose.alertmanager.api import AlertmanagerRefused, Matcher, PostedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.audience import own_group
 from compose.serve.alertmanager.posting import Posting
@@ -19,6 +20,7 @@ from compose.serve.incidents.ledger import Ledger
 from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Clear, Finding
 from telemetry.alerting.thresholds import Thresholds
@@ -42,6 +44,7 @@ receivers:
 """
 RULES = parse_settings(SETTINGS).rules
 START = 1_800_000_000.0
+LOST = Cause(CauseKind.CLIENTS, "c1", START)
 PAGE_SECONDS = 6
 """One tick of `serve`, and `group_wait`."""
 
@@ -63,6 +66,12 @@ class Notification(NamedTuple):
 
 def name_of(labels):
     return labels.get("exported_job", labels["alertname"])
+
+
+def from_prometheus(world, name, **labels):
+    start, end = (datetime.fromtimestamp(world.now + seconds, UTC) for seconds in (0, 240))
+    labels |= {"alertname": name, "cluster": "demo", "region": "global", "severity": "critical"}
+    return PostedAlert(labels=labels, annotations={}, starts_at=start, ends_at=end)
 
 
 def template_data(flush):
@@ -146,14 +155,14 @@ class Serve:
         self.sees_no_fault = False
         self.start(keeps_state=False)
 
-    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None, file=None):
-        """Restart the process. *file* replaces its stored incidents."""
+    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None, file=None, records=None):
+        """Restart the process. *file* replaces its stored incidents, and *records* its stored records."""
         statuses = statuses or Statuses()
         world, settings = self.world, parse_settings(text)
         file = file or (self.saved() if keeps_state else None)
         exporter = ExporterSettings(
             servers=settings.description.regions[0].servers,
-            saved_state=SavedState(self.region_state.alert_store.records() if keeps_state else []),
+            saved_state=SavedState(records or (self.region_state.alert_store.records() if keeps_state else [])),
             thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)}), end_wait_seconds=0),
             peers=tuple(self.others),
         )

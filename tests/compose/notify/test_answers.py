@@ -5,10 +5,9 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from msgspec.structs import replace
 
-from compose.serve.notify.answers import SILENCES_MAX, NotAnswered
-from compose.serve.notify.notifications import decoded, encoded
-from compose.serve.notify.silences import SilenceKind
 from compose.serve.messages.writer import Messages
+from compose.serve.notify.answers import SILENCES_MAX, NotAnswered
+from compose.serve.notify.silences import SilenceKind
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
@@ -129,9 +128,19 @@ def test_the_maintenance_of_a_client_hides_only_that_client(world):
 def test_the_maintenance_of_a_server_hides_the_risk_only_if_asked(world, with_risk, states):
     silence(world, SilenceKind.AGENT, "s2", with_risk=with_risk)
 
-    finds(finds(world, alerts.AT_RISK), alerts.SERVER_DOWN, "s2").wait(600, step=5)
+    finds(finds(world, alerts.AT_RISK, evidence=AlertEvidence(("s2",))), alerts.SERVER_DOWN, "s2").wait(600, step=5)
 
     assert states == world.phone.states
+
+
+@pytest.mark.parametrize("missing", [("s3",), ("s2", "s3")], ids=["instead", "too"])
+def test_the_silenced_risk_of_a_server_does_not_cover_another_server(world, missing):
+    silence(world, SilenceKind.AGENT, "s2", with_risk=True)
+    assert [] == finds(world, alerts.AT_RISK, evidence=AlertEvidence(("s2",))).wait(100).phone.got
+
+    finds(world, alerts.AT_RISK, evidence=AlertEvidence(missing), replaces_record=True).wait(1)
+
+    assert ["warning"] == finds(world, alerts.AT_RISK, evidence=AlertEvidence(missing)).wait(60).phone.states
 
 
 @pytest.mark.parametrize("kind", [SilenceKind.AGENT, SilenceKind.REGION, SilenceKind.INCIDENT])
@@ -174,13 +183,6 @@ def test_a_repeat_interval_in_the_settings_wins_even_if_it_is_the_default(monkey
     assert [0, 240] == minutes(world.phone)
 
 
-def test_a_page_of_an_older_release_gets_no_early_repeat(world):
-    world.down("db").wait(20)
-    world.file = encoded(replace(decoded(world.file), incidents={}, link_secret=b""))
-
-    assert [0, 240] == minutes(world.restart().wait(5 * HOUR, step=20).phone)
-
-
 def test_an_open_warning_is_repeated_daily(world):
     finds(world, alerts.CLIENT_DOWN, "c1").wait(60).wait(2 * DAY + HOUR, step=120)
 
@@ -192,8 +194,53 @@ def test_an_acknowledgement_survives_a_restart_and_stops_only_the_repeats(world)
     world.notifier.answers.acknowledge(linked(world).key, "ada")
 
     assert ["CRITICAL"] == world.restart().wait(5 * HOUR, step=20).phone.states
-    assert "ada" == linked(world).notified.acknowledged_by
+    assert "ada" == linked(world).acknowledgement.person
     assert ["CRITICAL", "resolved"] == world.up("a", "b").wait(60).phone.states
+
+
+def test_an_acknowledgement_ends_after_a_day(world):
+    world.down("db").wait(10).notifier.answers.acknowledge(linked(world).key, "ada")
+
+    assert ["CRITICAL"] == world.wait(DAY - 200, step=100).phone.states
+    assert ["CRITICAL"] * 2 == world.wait(300, step=100).phone.states
+    assert linked(world).acknowledgement is None
+
+
+def test_an_acknowledgement_can_be_undone(world):
+    world.down("db").wait(10).notifier.answers.acknowledge(linked(world).key, "ada")
+    assert ["CRITICAL"] == world.wait(HOUR, step=20).phone.states
+
+    world.notifier.answers.undo_acknowledgement(linked(world).key, "ada")
+
+    assert linked(world.restart()).acknowledgement is None
+    assert ["CRITICAL"] * 2 == world.wait(6 * MINUTE, step=20).phone.states
+
+
+def test_an_acknowledgement_does_not_cover_the_next_outage(world):
+    world.down("db").wait(10).notifier.answers.acknowledge(linked(world).key, "ada")
+
+    world.up("db").wait(60).down("db").wait(16 * MINUTE, step=5)
+
+    assert ["CRITICAL", "resolved", "CRITICAL", "CRITICAL"] == world.phone.states
+
+
+@pytest.mark.parametrize(("has_recovered", "pages"), [(False, 1), (True, 2)])
+def test_an_acknowledgement_does_not_cover_an_outage_that_began_during_a_stop(world, has_recovered, pages):
+    world.down("db").wait(10).notifier.answers.acknowledge(linked(world).key, "ada")
+    world.stop().advance(HOUR)
+    if has_recovered:
+        world.groups.steady_until["default", "db", "g"] = world.now - 10 * MINUTE
+
+    assert ["CRITICAL"] * pages == world.restart().wait(6 * MINUTE, step=5).phone.states
+
+
+def test_a_full_disk_does_not_let_an_acknowledgement_hide_the_next_outage(world):
+    world.down("db").wait(10).notifier.answers.acknowledge(linked(world).key, "ada")
+    world.is_disk_full = True
+    world.wait(60).up("db").wait(60).down("db")
+
+    assert ["CRITICAL", "resolved", "CRITICAL"] == world.restart().wait(10).phone.states
+    assert linked(world).acknowledgement is None
 
 
 def test_a_new_job_rings_and_needs_a_new_acknowledgement(world):

@@ -1,13 +1,13 @@
 """What a person receives from `serve --notify`."""
 
 import random
-from itertools import groupby
 
 import pytest
 
 from alert_rules.alerts import inhibitions
-from compose.serve.notify import backlog
-from compose.serve.notify.notifications import decoded
+from compose.serve.messages.fields import DOWN_AGAIN
+from compose.serve.notify import book
+from compose.serve.notify.stored import decoded
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief, Ending
@@ -70,17 +70,35 @@ def test_an_inhibited_alert_is_sent_only_if_it_outlasts_its_cause(source, target
 
 
 def test_a_page_does_not_repeat_for_an_outage_that_ends_after_a_long_stop():
-    world = World().down("web").wait(30)
+    world = World().down("web").wait(30).stop()
     world.now += 8 * 3600
 
     assert ["CRITICAL", "resolved"] == world.restart().wait(60).up("web").wait(60).phone.states
+
+
+@pytest.mark.parametrize(("is_clean", "gap", "pages"), [(False, 120, 2), (False, 5, 1), (True, 120, 1)])
+def test_a_page_repeats_once_only_after_an_unclean_stop_with_a_gap(is_clean, gap, pages):
+    world = World().down("web").wait(30)
+    if is_clean:
+        world.stop()
+    world.advance(gap)
+
+    assert ["CRITICAL"] * pages == world.restart().wait(10).phone.states == world.restart().wait(600).phone.states
+    assert (pages == 2) == ("cannot tell which" in " ".join(world.phone.got[-1].lines))
+
+
+def test_a_page_does_not_repeat_for_an_outage_that_has_ended_during_an_unclean_stop():
+    world = World().down("web").wait(30).up("web")
+    world.advance(120)
+
+    assert ["CRITICAL", "resolved"] == world.restart().wait(60).phone.states
 
 
 def test_an_outage_that_ends_while_the_service_refuses_wakes_nobody():
     world = World()
     world.phone.refuses = True
     world.down("web").wait(60).up("web").down("db").wait(60).restart().wait(1)
-    assert "Unsent: 3 messages" in next(world.notifier.problems()).text
+    assert "Unsent: 2 messages" in next(world.notifier.problems()).text
 
     world.phone.refuses = False
     assert ["CRITICAL", "critical", "resolved"] == sorted(world.wait(10).phone.states)
@@ -116,7 +134,7 @@ def test_a_full_disk_delays_no_page():
 
 
 def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch, caplog):
-    monkeypatch.setattr(backlog, "UNSENT_MAX", 4)
+    monkeypatch.setattr(book, "UNSENT_MAX", 2)
     world = World()
     world.phone.refuses = True
     world.down("db").wait(200)
@@ -124,8 +142,8 @@ def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch
         world.down("web").wait(30).up("web").wait(30)
     world.phone.refuses = False
 
-    assert ["CRITICAL", "critical", "resolved", "resolved"] == sorted(world.wait(40).phone.states)
-    assert 7 == caplog.text.count("too many unsent messages")
+    assert ["CRITICAL", *["critical"] * 2, *["resolved"] * 2] == sorted(world.wait(40).phone.states)
+    assert 3 == caplog.text.count("too many unsent messages")
 
 
 def test_long_unwatched_jobs_page_as_a_new_incident_and_the_recovery_resolves_both():
@@ -147,13 +165,12 @@ def test_200_jobs_that_recover_over_ten_minutes_send_one_loud_notification():
     assert ["CRITICAL", "critical", "critical", "resolved"] == world.wait(30).phone.states
 
 
-def test_an_update_that_only_confirms_the_named_jobs_goes_only_to_a_program():
+def test_no_update_only_confirms_the_named_jobs():
     world = World()
-    world.chat.reads_alerts = True
     world.down("a", cause=DRIVER).down("b", "c", cause=DRIVER, extra_for_seconds=20).wait(200)
 
     assert ["CRITICAL: a, b and c are down"] == [each.title for each in world.phone.got]
-    assert [1, 3] == [len(each.alerts) for each in world.chat.got]
+    assert [3] == [len(each.alerts) for each in world.chat.got]
     assert ["CRITICAL", "CRITICAL"] == world.down("d", cause=DRIVER).wait(400).phone.states
 
 
@@ -193,9 +210,14 @@ def test_a_removed_region_expires_its_pages():
     assert ["CRITICAL", "expired"] == world.wait(30).phone.states
 
 
-def by_incident(messages):
-    """Sort by key, and keep the order of each key's messages."""
-    return sorted(messages, key=lambda message: message[0][0])
+def named(messages):
+    """Return each job that a message has named, with the key of its incident."""
+    return {(each.incident, alert.labels["exported_job"]) for each in messages for alert in each.alerts}
+
+
+def new_pages(messages):
+    """Leave out the reminders, whose number depends on when the service has accepted the page."""
+    return [each for each in messages if each.is_loud and " It began " not in " ".join(each.lines)]
 
 
 def still_firing(messages):
@@ -209,6 +231,7 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
     world = World()
     down_since = {}
     kills = 0
+    refused_at = 0
     for _ in range(40):
         jobs = rng.sample("abcdef", rng.randint(1, 4))
         match rng.choice(("down", "down", "up", "up", "refuse", "kill", "kill in request")):
@@ -227,22 +250,25 @@ def test_nothing_is_lost_or_falsely_resolved_under_kills_and_refusals(seed):
                 kills += 1
         start = world.now
         world.wait(rng.choice((1, 3, 12, 40, 150)))
-        for message in (each for each in world.chat.got if each.at > start and not each.state.is_firing):
+        if world.phone.refuses:
+            refused_at = world.now
+        # The end that follows a late page says so if the job is down again.
+        unqualified = (each for each in world.phone.got if DOWN_AGAIN not in each.title)
+        for message in (
+            each for each in (*world.chat.got, *unqualified) if each.at > start and not each.state.is_firing
+        ):
             assert down_since.keys().isdisjoint(alert.labels["exported_job"] for alert in message.alerts)
-        assert {job for job, since in down_since.items() if world.now - since > 320} <= still_firing(world.chat.got)
+        long_down = {job for job, since in down_since.items() if world.now - since > 320}
+        assert long_down <= still_firing(world.chat.got)
+        assert long_down <= still_firing(world.phone.got) or world.now - refused_at <= 320
     world.phone.refuses = False
     world.up(*"abcdef").wait(150)
 
-    # A service that still lacks a page gets no repeat of it.
-    chat, phone = (
-        [(each.keys, each.at) for each in service.got if "Nobody has acknowledged it." not in " ".join(each.lines)]
-        for service in (world.chat, world.phone)
-    )
-    assert by_incident(chat) == [message for message, _ in groupby(by_incident(phone))]
-    assert len(phone) - len(chat) <= kills
-    assert set() == still_firing(world.chat.got)
-    stored = decoded(world.file)
-    assert ([], {}, []) == (stored.entries, stored.open_groups, stored.unsent)
+    # A service that has refused gets the present state, and so other messages about the same jobs.
+    assert named(world.chat.got) == named(world.phone.got)
+    assert len(new_pages(world.phone.got)) - len(new_pages(world.chat.got)) <= kills
+    assert set() == still_firing(world.chat.got) == still_firing(world.phone.got)
+    assert [] == decoded(world.file).incidents
 
 
 def test_the_first_message_about_jobs_that_fail_together_has_each_error():
@@ -257,11 +283,12 @@ def test_the_first_message_about_jobs_that_fail_together_has_each_error():
 
 
 def test_an_incident_does_not_resolve_for_a_job_whose_next_outage_ends_with_a_purge():
-    world = World().down("a", "b", cause=DRIVER).wait(700).up("a").wait(5).down("a").wait(60).up("b").wait(400)
+    world = World().down("a", "b", cause=DRIVER).wait(100).up("a").wait(5).down("a").wait(60).up("b").wait(400)
 
-    ends = world.end("a", Ending.PURGED).wait(60).phone.got[-2:]
+    got = world.end("a", Ending.PURGED).wait(60).phone.got
 
-    assert ["PURGED: a was purged, not fixed"] * 2 == [end.title for end in ends]
+    assert ["CRITICAL", "critical", "resolved"] == world.phone.states
+    assert ["CRITICAL: a is down", "PURGED: a was purged, not fixed"] == [each.title for each in got[1:]]
 
 
 def test_a_job_that_has_left_an_incident_is_not_listed_there_in_its_next_outage():

@@ -6,10 +6,9 @@ import pytest
 import requests
 
 from compose.serve.notify.failures import failure_of_answer
-from compose.serve.notify.notifications import Notification, NotificationState, Unsent
-from compose.serve.notify.schedule import RetrySchedule
+from compose.serve.notify.notifications import NotificationState
+from compose.serve.notify.schedule import RetrySchedule, Waiting
 from compose.serve.notify.service import NotSent, SendOutcome
-from compose.serve.notify.texts import DOWN_AGAIN
 from telemetry.alerting import alerts
 from telemetry.jobs.visibility import StaleReason
 from tests.compose.notify.test_notifier import fire
@@ -32,22 +31,20 @@ def test_a_message_that_always_fails_delays_no_other_incident(failure):
 
 
 def test_a_hung_request_does_not_block_other_incidents():
-    page = Notification(keys=("a",), at=0.0, state=NotificationState.CRITICAL, subject="", lines=())
-    waiting = {name: [Unsent(notification=page, services=["phone"])] for name in "ab"}
+    waiting = {name: Waiting(is_loud=True) for name in "ab"}
     schedule = RetrySchedule()
 
-    attempts = [schedule.begin(waiting, [], now) for now in (0.0, 2.0, 4.0)]
+    attempts = [schedule.begin(waiting, now) for now in (0.0, 2.0, 4.0)]
 
     assert ["a", "b", None] == [attempt and attempt.incident for attempt in attempts]
 
 
 def test_a_retry_that_hangs_replaces_the_earlier_reason():
-    page = Notification(keys=("a",), at=0.0, state=NotificationState.CRITICAL, subject="", lines=())
-    waiting = {"a": [Unsent(notification=page, services=["phone"])]}
+    waiting = {"a": Waiting(is_loud=True)}
     schedule = RetrySchedule()
-    schedule.failed(schedule.begin(waiting, [], 0.0), NotSent("it redirects", SendOutcome.TRY_AGAIN), 0.0, is_page=True)
+    schedule.failed(schedule.begin(waiting, 0.0), NotSent("it redirects", SendOutcome.TRY_AGAIN), 0.0)
 
-    schedule.begin(waiting, [], 5.0)
+    schedule.begin(waiting, 5.0)
 
     assert ["it redirects", "it does not answer"] == [schedule.longest_delay(now).reason for now in (6.0, 15.0)]
 
@@ -91,14 +88,15 @@ def test_a_warning_that_always_fails_does_not_hold_up_the_page_of_its_incident(f
     assert [] == list(world.notifier.problems())
 
 
-def test_a_resolved_that_arrives_after_the_next_page_says_the_job_is_down_again():
+def test_an_unsent_end_is_held_while_the_job_is_down_again():
     world = World().down("web").wait(60)
     world.phone.fails = lambda notification, _: None if notification.state.is_firing else SendOutcome.TRY_AGAIN
     world.up("web").wait(60).down("web").wait(60)
     world.phone.fails = lambda *_: None
 
-    assert ["CRITICAL", "CRITICAL", "resolved"] == world.wait(10).phone.states
-    assert world.phone.got[-1].title.startswith(f"RESOLVED: {DOWN_AGAIN}")
+    assert ["CRITICAL", "CRITICAL"] == world.wait(600).phone.states
+    assert ["resolved", "resolved"] == world.up("web").wait(10).phone.states[2:]
+    assert {each.keys for each in world.phone.got[:2]} == {each.keys for each in world.phone.got[2:]}
 
 
 def answer(status, retry_after=""):

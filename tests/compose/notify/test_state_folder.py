@@ -108,7 +108,7 @@ def test_unknown_servers_page_and_end_no_alert_about_a_server(tmp_path):
     state = RegionState(region.exporter, 0.0)
     subjects = {alerts.AT_RISK.name: (), alerts.SERVER_DOWN.name: ("b",), alerts.KEYRING_BROKEN.name: ("b",)}
     stored = [AlertRecord(alert=name, subject=subject, opened_at=1, number=1) for name, subject in subjects.items()]
-    state.alert_store.take_over(stored, 1)
+    state.alert_store.restore(stored, 1)
     state.keyring_read("a.invalid:4646", 999, is_broken=False)
 
     for now in range(2, 160):

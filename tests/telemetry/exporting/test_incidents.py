@@ -208,19 +208,19 @@ def test_one_team_does_not_crowd_another_out_of_the_first_message():
     assert {"shop/web"} == {each.shared_incident.jobs.partition(",")[0] for each in alert_store.records()}
 
 
-def test_the_younger_process_takes_the_incident_of_the_older_one():
-    """It sees one job more, and half a second sooner. A job that the older one never reports still pages."""
-    older, younger = AlertStore(), AlertStore()
+def test_a_process_takes_the_incident_of_the_one_that_decides():
+    """It sees one job more, and half a second sooner. A job that the other one never reports still pages."""
+    decider, other = AlertStore(), AlertStore()
     found = [Finding(("ns", name, "g"), age_seconds=30) for name in "abcd"]
-    younger.older_seen_at = START
+    other.decider_seen_at = START
 
-    younger.evaluate({JOB_DOWN: found}, START)
-    older.evaluate({JOB_DOWN: found[:3]}, START + 0.5)
-    assert [] == younger.records()
-    younger.learn(older.records(), START + 1)
-    younger.evaluate({JOB_DOWN: found}, START + 3)
+    other.evaluate({JOB_DOWN: found}, START)
+    decider.evaluate({JOB_DOWN: found[:3]}, START + 0.5)
+    assert [] == other.records()
+    other.learn(decider.records(), START + 1)
+    other.evaluate({JOB_DOWN: found}, START + 3)
 
-    assert [older.records()[0].about] * 3 + ["Job ns/d is down."] == [each.about for each in younger.records()]
+    assert [decider.records()[0].about] * 3 + ["Job ns/d is down."] == [each.about for each in other.records()]
 
 
 def test_a_process_that_finds_a_failure_later_takes_the_record_of_the_other_one():

@@ -1,0 +1,94 @@
+"""When the members of a shared incident are posted and ended."""
+
+import pytest
+
+from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.results import Finding
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, name_of
+
+
+@pytest.mark.slow
+def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world):
+    jobs = [f"job-{number}" for number in range(200)]
+    for first in range(0, 200, 20):
+        world.down(*jobs[first : first + 20], team="shop" if first == 100 else "", extra_for_seconds=30).wait(1)
+    world.wait(60)
+    for job in jobs:
+        world.up(job).wait(3)
+    world.wait(15)
+
+    assert 3 <= len(world.got()) <= 6
+    assert [] == world.alertmanager.firing()
+    assert sorted(jobs) == sorted(job for text in world.got() for job in text.partition("/")[2].split())
+    assert 2 * 20 == len(world.got("shop"))
+
+
+def test_the_first_update_of_an_incident_comes_within_a_minute_and_its_end_at_once(world):
+    assert ["a/", "a b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(45).got()
+    assert ["a/", "a b/"] == world.down("c", cause=LOST).up("a").wait(200).got()
+    assert ["b c/a"] == world.wait(100).got()[2:]
+    assert ["/b c"] == world.up("b", "c").wait(20).got()[3:]
+
+
+def test_a_team_is_notified_at_once_and_sees_only_its_own_job(world):
+    world.down("a", cause=LOST).wait(5).down("b", team="shop", cause=LOST).wait(PAGE_SECONDS)
+
+    assert (["a/"], ["b/"]) == (world.got(), world.got("shop"))
+    lists = {
+        each.labels.get("audience"): "affected_jobs" in each.annotations
+        for each in world.wait(60).alertmanager.firing()
+    }
+    assert {None: True, "operators": True, "team": False} == lists
+    assert ["b/", "/b"] == world.up("b").wait(15).got("shop")
+
+
+def test_an_incident_ends_with_its_members_while_its_culprit_has_its_own_page(world):
+    cause = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", cause=cause).wait(60)
+
+    assert {None, "default/db"} == {each.labels.get("caused_by") for each in world.alertmanager.firing()}
+    assert ["db/", "a b/", "/a b"] == world.up("a", "b").wait(20).got() == world.wait(700).got()
+    assert ["/db"] == world.up("db").wait(20).got()[3:]
+
+
+def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
+    world.down("a", "b", cause=LOST).wait(100)
+    world.findings[JOB_DOWN]["other group"] = Finding(("default", "a", "other"), "It failed.")
+
+    assert ["a b/", "a/"] == world.wait(5).up("a").wait(400).got()
+    assert {"/a", "/a b"} == set(world.up("other group", "b").wait(20).got()[2:])
+
+
+def test_a_job_that_an_update_resolved_is_announced_again_within_a_minute(world):
+    world.down("a", cause=LOST).wait(5).down("b", cause=LOST).up("a").wait(50)
+
+    assert ["a/", "b/a", "a b/"] == world.down("a", cause=LOST).wait(45).got()
+
+
+def test_a_reboot_of_the_monitoring_resolves_an_incident_once_and_not_its_culprit(world):
+    cause = Cause(CauseKind.JOB, "db", namespace="default")
+    world.down("db").wait(60).down("a", "b", cause=cause).wait(60).up("a").wait(260).up("b").wait(10)
+    world.alertmanager.restart()
+    for serve in world.serves:
+        serve.start()
+
+    assert ["db/", "a b/", "b/a", "/b"] == world.wait(200).got()
+    assert ["/db"] == world.up("db").wait(30).got()[4:]
+
+
+def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(world):
+    world.down("a", "b", "c", cause=LOST).wait(60).up("a", "b").wait(20).down("a").wait(20)
+    world.alertmanager.restart()
+    for serve in world.serves:
+        serve.start()
+
+    assert ["a", "b", "c"] == sorted(name_of(each.labels) for each in world.wait(3).alertmanager.firing())
+    assert not any(text.startswith("/") for text in world.up("c").wait(400).got())
+
+
+def test_a_named_job_is_posted_only_with_the_next_message(world):
+    world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(400)
+
+    assert ["a/"] == world.got()
+    assert ["a/", "a b c/"] == world.down("c", cause=LOST).wait(45).got()

@@ -1,0 +1,45 @@
+"""A silence in Alertmanager covers the planned work, and nothing else."""
+
+import pytest
+
+from compose.alertmanager.maintenance import Where, plan_agent
+from compose.settings.file import parse_settings
+from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.records import AlertEvidence
+from telemetry.alerting.results import Finding
+from tests.compose.delivery.world import LOST, SETTINGS
+
+THREE = SETTINGS.replace(
+    '4646"}]', '4646"}, {name: s2, address: "127.0.0.2:4646"}, {name: s3, address: "127.0.0.3:4646"}]'
+)
+
+
+def test_a_silence_on_the_first_job_delays_no_other_job(world):
+    world.alertmanager.silence("a")
+
+    assert ["b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(15).got()
+
+
+def test_a_silenced_job_does_not_use_up_the_early_update(world):
+    world.alertmanager.silence("b")
+    world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(40)
+
+    assert ["a/", "a c/"] == world.down("c", cause=LOST).wait(45).got()
+
+
+def blame(world, *servers, **fields):
+    world.findings[AT_RISK][0] = Finding(evidence=AlertEvidence(servers), age_seconds=1_000, **fields)
+    return world
+
+
+@pytest.mark.parametrize("missing", [("s3",), ("s2", "s3")], ids=["instead", "too"])
+def test_the_silenced_risk_of_a_server_does_not_cover_another_server(world, missing):
+    for serve in world.serves:
+        serve.start(text=THREE)
+    for _, matchers in plan_agent(parse_settings(THREE), "s2", Where(), with_risk=True).silences:
+        world.alertmanager.model.silence(matchers, 3_600)
+    assert [] == blame(world, "s2").wait(100).got()
+
+    blame(world, *missing, replaces_record=True).wait(1)
+
+    assert ["NomadQuorumAtRisk/"] == blame(world, *missing).wait(60).got()
