@@ -6,6 +6,7 @@ from compose.serve.alertmanager.others import RENEWED_SECONDS
 from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
+from telemetry.exporting.state.peer_views import PeerViews
 from tests.compose.delivery.world import LOST, PAGE_SECONDS, START, World
 
 HANDOVER_SECONDS = 10
@@ -82,6 +83,16 @@ def test_one_of_two_processes_that_start_together_decides(order):
 
     assert 1 == len(deciders(world.down("a"), PAGE_SECONDS + HANDOVER_SECONDS))
     assert ["a/"] == world.got() == world.wait(100).got()
+
+
+def test_only_the_older_process_decides_if_their_first_requests_cross():
+    older, younger = (PeerViews(started_at, has_peers=True) for started_at in (1.0, 2.0))
+    of_older, of_younger = older.standing(), younger.standing()
+
+    older.note("younger", (), 3.0, 2.0, of_younger)
+    younger.note("older", (), 3.0, 1.0, of_older)
+
+    assert (True, False) == (older.decides, younger.decides)
 
 
 def test_the_peer_takes_over_from_a_silent_process_and_keeps_deciding():
