@@ -77,11 +77,15 @@ class Present:
             return Good(self.now, Ending.EXPIRED)
         return health
 
+    def is_seen(self, job: Subject) -> bool:
+        """Return whether the view of *job* is current."""
+        return self._sees_jobs and job[0] not in self._visibility.denied
+
     def failing(self, alert: str, job: Subject) -> list[Subject]:
         """Return the subjects of *job* that are bad, and have no record of *alert* yet."""
         if alert != JOB_DOWN.name:
             return self._alerts.pending_of(alert, job)
-        groups = self._groups(job) if self._is_seen(job) else {}
+        groups = self._groups(job) if self.is_seen(job) else {}
         down = ((*job, name) for name, group in groups.items() if health_of(group, self.now) is BAD)
         return [subject for subject in down if RecordKey(alert, subject) not in self._alerts.open]
 
@@ -95,7 +99,7 @@ class Present:
 
     def is_cause_over(self, job: Subject) -> bool:
         """Return whether *job* has worked for so long that it explains no other job's outage."""
-        if not self._is_seen(job) or job in self._alerts.down_jobs:
+        if not self.is_seen(job) or job in self._alerts.down_jobs:
             return False
         wanted = [health_of(group, self.now) for group in self._groups(job).values() if group.spec.Count]
         serving = (isinstance(each, Good) and self.now - each.since >= CAUSE_OVER_SECONDS for each in wanted)
@@ -134,7 +138,7 @@ class Present:
         return replace(restated(record, finding), shared_incident=None)
 
     def _without_open_record(self, record: AlertRecord) -> Health:
-        if record.job and not self._is_seen(record.job):
+        if record.job and not self.is_seen(record.job):
             return UNKNOWN
         if record.alert == JOB_DOWN.name:
             return self._of_group(record)
@@ -151,9 +155,6 @@ class Present:
 
     def _has_expired(self, record: AlertRecord) -> bool:
         return self._alerts.may_expire and self.now - (record.ended_at or record.opened_at) > RETENTION_SECONDS
-
-    def _is_seen(self, job: Subject) -> bool:
-        return self._sees_jobs and job[0] not in self._visibility.denied
 
     def _groups(self, job: Subject) -> dict[str, Group]:
         return self._workload.groups_of(job) if self._workload else {}

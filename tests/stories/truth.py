@@ -153,11 +153,13 @@ class _JobHistory:
         return self._limits.has_alertmanager and bool(recent & union(ended))
 
     def _silenced(self, needed):
-        """The silence of a needed job covers this one while that job is down, and while this one recovers from that."""
+        """The silence of a needed job covers this one until Outrider has watched that job work for a minute."""
         silenced = self._when(Kind.SILENCE_JOB)
         if needed:
             down = Spans([(0.0, math.inf)]) - self._observer.when(Fact.SERVES, needed)
-            silenced |= self._observer.when(Kind.SILENCE_JOB, needed) & down.moved(0, 2 * STEADY + MARGIN)
+            blind = self._limits.of_jobs().blind
+            following = Spans((start, blind.after(end, 2 * STEADY + MARGIN)) for start, end in down)
+            silenced |= self._observer.when(Kind.SILENCE_JOB, needed) & following
         return silenced
 
     def _certain(self):

@@ -56,7 +56,7 @@ class Holdings:
         self._seen = (self._seen | self._listed) & posts.keys()
         before, self._sent = self._sent, {}
         settle_seconds = SETTLE_SECONDS + self._posting.feed.ledger.messages.settings.times.group_interval_seconds
-        for fingerprint, (_, post) in posts.items():
+        for fingerprint, (incident, post) in posts.items():
             sent = before.get(fingerprint)
             if fingerprint in self._listed:
                 self._note_held(post, now)
@@ -67,7 +67,10 @@ class Holdings:
                 if now - sent.at >= settle_seconds:
                     del post.holders[self.url]
             elif post.holders.get(self.url) == started_at:
-                self._note_held(post, now)  # Another process has ended it, so it was notified.
+                self._note_held(post, now)  # It was notified, or it would not have been ended.
+                self._posting.note_ended_by_other(incident, post)
+                if not post.is_firing:
+                    self._sent[fingerprint] = _Sent(now, is_firing=False)
 
     def lacking(self, present: Present) -> list[Outgoing]:
         """Return copies of the alerts to send, in order."""
@@ -129,6 +132,8 @@ class Holdings:
             return decides and not is_sent and self.url in post.holders and self._is_true(outgoing, present)
         if not decides:
             return self._is_neglected(post, sent, now)
+        if post.fingerprint not in self._listed and post.holders.get(self.url) == self.started_at:
+            return present.health(outgoing.member.record) is BAD  # Another process has ended it.
         # All alerts are repeated in the same moment, which takes one request.
         return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
 

@@ -4,7 +4,7 @@ Alertmanager notifies whenever a group changes. So a member is posted, or ended,
 """
 
 import logging
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -28,7 +28,7 @@ from telemetry.exporting.present import Present, sight_of
 log = logging.getLogger("outrider.serve")
 
 HANDOVER_SECONDS = 30.0
-"""A process that has stopped deciding offers its incidents for this long."""
+"""A process that has started, or has stopped deciding, offers its incidents for this long."""
 
 
 class Posting:
@@ -44,7 +44,7 @@ class Posting:
         self.posts: dict[Fingerprint, tuple[Incident, Post]] = {}
         self._ledger = feed.ledger
         self._peers = feed.region_state.peers
-        self._decided_at = feed.clock.monotonic() - HANDOVER_SECONDS
+        self._decided_at = feed.clock.monotonic()
         self._copied = b""
         self._index()
         self._peers.own_sight = lambda: sight_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
@@ -121,6 +121,13 @@ class Posting:
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
             self._note_muted(incident, muted, now)
+
+    def note_ended_by_other(self, incident: Incident, post: Post) -> None:
+        """Another process has ended *post*. If its record has ended here too, no message is left to send."""
+        member, told, now = incident.members[post.member], told_of(incident), self.feed.clock.wall()
+        if member.record.ended_at and self.decides(incident):
+            told.over[post.member] = told.down.pop(post.member, told.first_at)
+            member.has_left, post.resolved_at = True, now
 
     def note_refusal(self, fingerprint: Fingerprint) -> None:
         """Give up on an alert that is refused in every form, a day after its end."""
@@ -258,7 +265,8 @@ class Posting:
                 return b"null"
             return stored.encoded(each for each in self._ledger.incidents.values() if not _is_of_process(each))
 
-    def _copy(self, content: bytes) -> None:
+    def _copy(self, content: bytes, are_decided: bool) -> None:
+        """If two processes start together, the one whose file is older takes the incidents of the other."""
         if content in {self._copied, b"null"}:
             return
         try:
@@ -267,6 +275,8 @@ class Posting:
             log.warning("cannot copy the incidents of the other `serve` error=%r", str(error))
             theirs = []  # The stamps in Alertmanager are left.
         with self.feed.lock:
+            if not are_decided and _last_change(theirs) <= _last_change(self._ledger.incidents.values()):
+                return
             self._copied = content
             self._replace(theirs)
             self.feed.restore_records()
@@ -279,6 +289,13 @@ class Posting:
 
 def _is_of_process(incident: Incident) -> bool:
     return incident.shared is None and any(is_of_process(member.record.key) for member in incident.members.values())
+
+
+def _last_change(incidents: Iterable[Incident]) -> float:
+    shared = [incident for incident in incidents if not _is_of_process(incident)]
+    records = (member.record for incident in shared for member in incident.members.values())
+    times = [*(record.ended_at or record.opened_at for record in records), *(told_of(each).changed_at for each in shared)]
+    return max(times, default=0.0)
 
 
 def _reaches_all(incident: Incident, member: Member) -> bool:

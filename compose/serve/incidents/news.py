@@ -221,7 +221,7 @@ def _wakes(incident: Incident, member: Member) -> bool:
 
 def _has_unseen_recovery(member: Member, present: Present) -> bool:
     record = member.record
-    return record.alert == JOB_DOWN.name and record.ending is Ending.RECOVERED and present.health(record) is UNKNOWN
+    return record.alert == JOB_DOWN.name and record.ending is Ending.RECOVERED and not present.is_seen(record.job)
 
 
 def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings: Standings, news: News) -> float | None:

@@ -36,7 +36,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     decides: bool = False
     sight: Sight = Sight()
     incidents: msgspec.Raw = msgspec.Raw(b"null")
-    """The incidents of a process that decides, or has just stopped to. `compose/serve/incidents/` reads them."""
+    """The incidents of a process that decides, or has just stopped or started. `compose/serve/incidents/` reads them."""
 
 
 class PeerView(NamedTuple):
@@ -62,8 +62,8 @@ class PeerViews:
         self.decides = not has_peers
         self.own_sight: Callable[[], Sight] = Sight
         self.own_incidents: Callable[[], bytes] = lambda: b"null"
-        self.copy: Callable[[bytes], None] = lambda _: None
-        """Takes the incidents of the process that decides."""
+        self.copy: Callable[[bytes, bool], None] = lambda *_: None
+        """Takes the incidents of a peer, and whether that has decided them. After a start, none may have."""
         self._started_at = started_at
         self._first_read_at = math.inf
         self._outseen_at = math.inf
@@ -84,8 +84,8 @@ class PeerViews:
         has_just_stopped = before is not None and before.decides and before.started_at == started_at
         if self.decides:
             self.decides = not self._must_stop(view, now)
-        if standing is not None and not self.decides and (view.decides or has_just_stopped):
-            self.copy(bytes(standing.incidents))
+        if standing is not None and not self.decides:
+            self.copy(bytes(standing.incidents), view.decides or has_just_stopped)
         self._views[address] = view
         self._begin_if_free(now)
 
