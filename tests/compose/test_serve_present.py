@@ -255,7 +255,9 @@ def test_an_acknowledgement_can_be_undone(start, visitor):
     link = unsigned(outage.link) if visitor else outage.link
     assert "covers this outage, for a day at most" in outage.get(link, visitor)
     outage.answer(link, visitor, {"action": "acknowledge"})
-    assert re.search(r'(?s)Acknowledged.*a day at most.*value="undo-acknowledgement"', outage.get(link, visitor))
+    assert re.search(
+        r'(?s)Acknowledged.*a day at most.*stacked.*value="undo-acknowledgement"', outage.get(link, visitor)
+    )
 
     answer = outage.answer(link, visitor, {"action": "undo-acknowledgement"})
 
