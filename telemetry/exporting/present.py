@@ -11,7 +11,7 @@ from telemetry.alerting.opening import restated
 from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
 from telemetry.alerting.results import Finding
 from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.peer_views import Sight
+from telemetry.exporting.state.peer_views import Abilities
 from telemetry.jobs.alerts.present import health_of
 from telemetry.jobs.groups import Group
 from telemetry.shared.clock import Clock
@@ -88,6 +88,12 @@ class Present:
         groups = self._groups(job) if self.is_seen(job) else {}
         down = ((*job, name) for name, group in groups.items() if health_of(group, self.now) is BAD)
         return [subject for subject in down if RecordKey(alert, subject) not in self._alerts.open]
+
+    def seems_to_work(self, record: AlertRecord) -> bool:
+        """Return whether the group of an open page serves steadily, and only waits for the proof or for its flapping."""
+        is_seen = record.alert == JOB_DOWN.name and self.is_seen(record.job) and self.health(record) is not BAD
+        group = self._groups(record.job).get(record.subject[-1]) if is_seen else None
+        return group is not None and (group.seems_steady or not group.status.state.is_outage)
 
     def is_only_group(self, job: Subject) -> bool:
         """Return whether *job* has no second group."""
@@ -169,10 +175,10 @@ def sees_jobs(region_state: RegionState, now: float) -> bool:
     return evaluated_at >= visibility.settled_at and now - evaluated_at <= GAP_SECONDS
 
 
-def sight_of(region_state: RegionState, clock: Clock, *, can_send: bool) -> Sight:
+def abilities_of(region_state: RegionState, clock: Clock, *, can_send: bool) -> Abilities:
     """Return what this process can do now. One whose evaluation hangs knows nothing of the servers."""
     is_evaluating = clock.monotonic() - region_state.cluster_evaluated_at <= GAP_SECONDS
-    return Sight(
+    return Abilities(
         reaches_alertmanager=can_send,
         sees_jobs=sees_jobs(region_state, clock.wall()),
         knows_leader=is_evaluating and region_state.knows_leader(),

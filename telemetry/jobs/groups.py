@@ -49,6 +49,8 @@ class Group:
     """The failures before this time no longer count, because a revert has fixed them or their warning has ended."""
     is_failing: bool = False
     """Whether it has an outage, and either nothing serves or its crash loop has only just started a task."""
+    seems_steady: bool = False
+    """Whether it has an outage although its run is steady, because the recovery is not proven yet."""
     steady_until: float = 0.0
     """During an outage: when its last steady run ended, if Nomad still shows one."""
     _watched_from: float = 0.0
@@ -128,6 +130,11 @@ class Group:
             self.status = GroupStatus(GroupState.DOWN, since=opened_at - self.down_after_seconds, due_at=opened_at)
             self._watched_from = now
 
+    def resume(self, now: float) -> None:
+        """Note that the evaluations have paused. Checks have no history, so a recovery counts only from *now*."""
+        if self.status.state.is_paged and self.observed.checks.is_watched:
+            self._watched_from = now
+
     def record_version(self, job: Job, spec: TaskGroup) -> None:
         """Record the group's specification in the current version of *job*."""
         if not spec.Count or not self.spec.Count:
@@ -171,12 +178,13 @@ class Group:
     def _describe_outage(self, now: float) -> None:
         """Other threads read the result, and must not build a timeline."""
         if not self.status.state.is_outage:
-            self.is_failing = False
+            self.is_failing = self.seems_steady = False
             return
         running_since = self.timeline.running_since(now)
         self.is_failing = running_since == OPEN or (
             bool(self.failures.streaks) and now - running_since < SERVED_SECONDS
         )
+        self.seems_steady = is_steady(now - running_since)
         ended = (run for run in self.timeline.runs if run.end != OPEN)
         self.steady_until = max((run.end for run in ended if is_steady(run.seconds)), default=0.0)
 

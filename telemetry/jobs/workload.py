@@ -36,6 +36,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, JobState, text_of
 from telemetry.jobs.observations.checks import Passes
+from telemetry.jobs.observations.delays import PAUSE_SECONDS
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.owner import Default
 from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS, WARM_UP_SECONDS
@@ -347,7 +348,10 @@ class Workload(JobTable):
             seen = {
                 key: self._jobs[key] for key in self._restless if visibility is None or key[0] in visibility.watched
             }
+            has_paused = now - self.evaluated_at > PAUSE_SECONDS
             for key, known in seen.items():
+                for group in known.groups.values() if has_paused and self._last else ():
+                    group.resume(now)
                 self._evaluate(key, known, moment)
             self._problems = {key: samples for key, samples in self._problems.items() if key in self._restless}
 

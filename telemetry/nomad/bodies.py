@@ -395,7 +395,7 @@ class _Stats(msgspec.Struct, frozen=True):
     serf: _SerfStats
 
 
-class Member(msgspec.Struct, frozen=True):
+class ListedMember(msgspec.Struct, frozen=True):
     """A server as gossip knows it."""
 
     Name: str
@@ -442,7 +442,7 @@ class Member(msgspec.Struct, frozen=True):
         return int(self.tag("expect")) if self.tag("expect").isdecimal() else 0
 
 
-def votes(servers: Iterable[Member]) -> int:
+def votes(servers: Iterable[ListedMember]) -> int:
     """Return how many of *servers* are meant to vote."""
     return len({each.vote for each in servers} - {""})
 
@@ -450,10 +450,10 @@ def votes(servers: Iterable[Member]) -> int:
 class Gossip(msgspec.Struct, frozen=True):
     """The body of /v1/agent/members."""
 
-    Members: list[Member] | None = None
+    Members: list[ListedMember] | None = None
     ServerRegion: str = ""
 
-    def servers(self, region: str = "") -> list[Member]:
+    def servers(self, region: str = "") -> list[ListedMember]:
         """Return the servers of *region*, by default that of the agent. Federated regions gossip together."""
         region = region or self.ServerRegion
         return [each for each in self.Members or () if region in {"", each.tag("region", region)}]
@@ -461,7 +461,7 @@ class Gossip(msgspec.Struct, frozen=True):
 
 class _Self(msgspec.Struct, frozen=True):
     stats: _Stats
-    member: Member
+    member: ListedMember
 
 
 class ServerHealth(msgspec.Struct, frozen=True):

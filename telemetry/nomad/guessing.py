@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from telemetry.nomad.bodies import Member, typed
+from telemetry.nomad.bodies import ListedMember, typed
 from telemetry.shared.address import join_host_port
 
 _HTTP_PORT, _RPC_PORT = 4646, 4647
 
 
-def http_addresses(member: Member | Mapping[str, Any], asked: Mapping[str, Any], node: str) -> Iterator[str]:
+def http_addresses(member: ListedMember | Mapping[str, Any], asked: Mapping[str, Any], node: str) -> Iterator[str]:
     """Yield the distinct candidates for the HTTP address of *member*, most likely first.
 
     *asked* is the queried agent's configuration. Most clusters use the same ports everywhere, and agents that share a
@@ -21,7 +21,7 @@ def http_addresses(member: Member | Mapping[str, Any], asked: Mapping[str, Any],
     # A client's configuration also has an RPC port, but the client does not listen on it.
     is_server = bool((asked.get("Server") or {}).get("Enabled"))
     distance = http - int(ports.get("RPC") or _RPC_PORT) if is_server else _HTTP_PORT - _RPC_PORT
-    member = typed(member, Member)
+    member = typed(member, ListedMember)
     host, theirs = member.Addr, int(member.tag("port") or _RPC_PORT)
     # Servers of different regions can have the same name.
     is_elsewhere = bool(asked.get("Region")) and asked["Region"] != member.tag("region")

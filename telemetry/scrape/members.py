@@ -49,7 +49,7 @@ class DiscoveredNode:
 
 
 def servers_in(
-    members: Sequence[bodies.Member | Mapping[str, Any]], region: Region
+    members: Sequence[bodies.ListedMember | Mapping[str, Any]], region: Region
 ) -> tuple[list[Target], frozenset[str]]:
     """Return the servers of *region* in a body of /v1/agent/members, and the names of those that left.
 
@@ -58,7 +58,7 @@ def servers_in(
     port = usual_port(region)
     left = set()
     by_address: dict[str, tuple[bool, Target]] = {}
-    for member in bodies.typed(members, list[bodies.Member]):
+    for member in bodies.typed(members, list[bodies.ListedMember]):
         if not member.serves(region.name):
             continue
         name, status, address = member.agent, member.Status, join_host_port(member.Addr, port)

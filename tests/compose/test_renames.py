@@ -111,17 +111,17 @@ def test_a_reload_ends_only_the_alerts_of_a_removed_nomad(tmp_path, monkeypatch,
     service = WatchedRegions(replace(plan(a=1, b=2), standalone=standalone), tmp_path, SystemClock())
     for (cluster, _), watched in service.regions.items():
         record = AlertRecord(alert="NomadJobDown", subject=("default", "shop", "main"), number=1, opened_at=1.0)
-        incident, _ = watched.delivery._feed.ledger.admit(record, 1.0)
+        incident, _ = watched.delivery._feed.table.admit(record, 1.0)
         incident.group = cluster
         if not standalone:
             post = Post(labels={"cluster": cluster}, member=member_id(record), starts_at=1.0)
             watched.delivery._posting._keep(incident, post)
-    [removed] = service.regions["b", "global"].delivery._feed.ledger.incidents.values()
+    [removed] = service.regions["b", "global"].delivery._feed.table.incidents.values()
 
     service.follow(replace(plan(b=1, c=3), standalone=standalone))
     service.stop()
 
-    [kept] = service.regions["b", "global"].delivery._feed.ledger.incidents.values()
+    [kept] = service.regions["b", "global"].delivery._feed.table.incidents.values()
     assert ("a", [None]) == (kept.group, [member.record.ending for member in kept.members.values()])
     assert [Ending.EXPIRED] == [member.record.ending for member in removed.members.values()]
     assert {"a": "b"} == service.known.present_names

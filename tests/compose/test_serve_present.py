@@ -62,7 +62,7 @@ class Outage:
         watched.exporter.region_state, watched.exporter.clock = process.region_state, process.clock
         if self.world.delivery is Delivery.NOTIFY:
             watched.delivery.notifier.answers = process.delivery.notifier.answers
-            watched.delivery._feed = process.delivery.notifier.book.feed
+            watched.delivery._feed = process.delivery.notifier.memory.feed
 
     def fail(self, *jobs):
         self.broken.update(jobs)

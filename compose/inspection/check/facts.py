@@ -23,7 +23,7 @@ from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
 from telemetry.cluster.quorum import Quorum
-from telemetry.nomad.bodies import Member, Node, typed
+from telemetry.nomad.bodies import ListedMember, Node, typed
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
 from telemetry.shared.commands import Place
@@ -171,9 +171,9 @@ class RegionFacts:
     quorum: Quorum = field(default_factory=Quorum)
 
     @cached_property
-    def servers(self) -> list[Member]:
+    def servers(self) -> list[ListedMember]:
         """The members that have not left."""
-        return [each for each in typed(self.members, list[Member]) if each.Status != "left"]
+        return [each for each in typed(self.members, list[ListedMember]) if each.Status != "left"]
 
     @cached_property
     def ready(self) -> list[Node]:

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from compose.inspection.servers.replies import Reply
 from telemetry.cluster.quorum import RUNNING
 from telemetry.nomad.answers import Answer
-from telemetry.nomad.bodies import Member
+from telemetry.nomad.bodies import ListedMember
 from telemetry.nomad.guessing import http_addresses
 from telemetry.shared.address import is_host_port, split_address
 
@@ -18,7 +18,7 @@ class Roster:
     """The servers that some replies name: gossip's members, and the Raft peers that gossip has forgotten."""
 
     region: str
-    members: Sequence[Member]
+    members: Sequence[ListedMember]
     peer_ids: Mapping[str, str]
     """The Raft configuration: IDs by address. The IDs are empty if no server shows its Raft state."""
     own_replies: Mapping[str, Reply]
@@ -26,13 +26,13 @@ class Roster:
     example: Reply | None
     """The reply whose scheme and configuration are used to guess HTTP addresses."""
 
-    def is_peer(self, member: Member) -> bool:
+    def is_peer(self, member: ListedMember) -> bool:
         """Return whether Raft lists the member's address or ID."""
         if member.rpc_address in self.peer_ids:
             return True
         return bool(member.raft_id) and member.raft_id in self.peer_ids.values()
 
-    def urls(self, member: Member) -> list[str]:
+    def urls(self, member: ListedMember) -> list[str]:
         """Return where the member's HTTP API may be, the most likely first."""
         if self.example is None or not is_host_port(member.rpc_address):
             return []
@@ -40,7 +40,7 @@ class Roster:
         addresses = http_addresses(member, self.example.config, "")
         return [f"{scheme}://{address}" for address in addresses if is_host_port(address)]
 
-    def raft_address(self, member: Member) -> str:
+    def raft_address(self, member: ListedMember) -> str:
         """Return the address at which Raft lists the member, or else the member's own."""
         for address, raft_id in self.peer_ids.items():
             if raft_id and raft_id == member.raft_id:
@@ -97,8 +97,8 @@ def _example_of(ranked: Sequence[Reply]) -> Reply | None:
     return ranked[-1] if ranked else None
 
 
-def _members_of(ranked: Sequence[Reply], own_replies: Iterable[Reply], region: str) -> list[Member]:
-    members: dict[str, Member] = {}
+def _members_of(ranked: Sequence[Reply], own_replies: Iterable[Reply], region: str) -> list[ListedMember]:
+    members: dict[str, ListedMember] = {}
     for reply in ranked:
         for member in reply.gossip.servers(region):
             members[member.Name] = member
@@ -109,7 +109,7 @@ def _members_of(ranked: Sequence[Reply], own_replies: Iterable[Reply], region: s
     return [member for member in members.values() if member.agent]
 
 
-def _correction_from(reply: Reply, members: Mapping[str, Member], region: str) -> Member | None:
+def _correction_from(reply: Reply, members: Mapping[str, ListedMember], region: str) -> ListedMember | None:
     """Return the server as it sees itself, if *members* differs. Only a server itself is sure of its ID and address."""
     own = reply.own
     if own is None:
@@ -137,8 +137,8 @@ def _peers_without_ids(ranked: Sequence[Reply]) -> dict[str, str]:
 
 
 def _forgotten_peers(
-    peer_ids: Mapping[str, str], members: Sequence[Member], in_gossip: set[str], region: str
-) -> list[Member]:
+    peer_ids: Mapping[str, str], members: Sequence[ListedMember], in_gossip: set[str], region: str
+) -> list[ListedMember]:
     """Return the peers that are not *in_gossip*, which has IDs, or addresses if the peers have no IDs."""
     # A server that was wiped has a new ID at the address of its old one.
     wiped = {member.rpc_address for member in members if member.raft_id not in peer_ids.values()}
@@ -150,6 +150,6 @@ def _forgotten_peers(
     return forgotten
 
 
-def _member(*, name: str, address: str, raft_id: str, region: str) -> Member:
+def _member(*, name: str, address: str, raft_id: str, region: str) -> ListedMember:
     host, port = split_address(address) if is_host_port(address) else ("", 0)
-    return Member(name, {"id": raft_id, "port": str(port), "region": region}, host)
+    return ListedMember(name, {"id": raft_id, "port": str(port), "region": region}, host)

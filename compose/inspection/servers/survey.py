@@ -16,7 +16,7 @@ from compose.inspection.servers.roster import Roster, roster_of
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster.quorum import GONE, RUNNING, Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
-from telemetry.nomad.bodies import Health, Member, autopilot
+from telemetry.nomad.bodies import Health, ListedMember, autopilot
 from telemetry.nomad.probe_failures import failure_of
 from telemetry.shared.agent_names import AgentNames, can_mean, matching
 
@@ -33,7 +33,7 @@ class Found:
     """A server. *reply* is None if it has no known HTTP address, and *alias* is its name in the settings."""
 
     server: Server
-    member: Member
+    member: ListedMember
     reply: Reply | None = None
     alias: str = ""
     hosts: tuple[str, ...] = ()
@@ -194,7 +194,12 @@ def _is_any_guess_right(roster: Roster, replies: Mapping[str, Reply]) -> bool:
 
 
 def _found(
-    member: Member, roster: Roster, replies: Mapping[str, Reply], given: Mapping[str, str], *, trusts_guesses: bool
+    member: ListedMember,
+    roster: Roster,
+    replies: Mapping[str, Reply],
+    given: Mapping[str, str],
+    *,
+    trusts_guesses: bool,
 ) -> Found:
     best_guess = roster.urls(member)[:1]
     urls = [url for url, name in given.items() if name == member.agent or url in best_guess]
@@ -227,7 +232,7 @@ def _first_name(urls: Sequence[str], given: Mapping[str, str]) -> str:
     return ""
 
 
-def _server(member: Member, roster: Roster, reply: Reply | None, alias: str) -> Server:
+def _server(member: ListedMember, roster: Roster, reply: Reply | None, alias: str) -> Server:
     if reply:
         answer = reply.answer
     elif member.Status in {"failed", "left"}:
@@ -252,7 +257,7 @@ def _server(member: Member, roster: Roster, reply: Reply | None, alias: str) -> 
     )
 
 
-def _given_hosts(member: Member, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Iterator[str]:
+def _given_hosts(member: ListedMember, replies: Mapping[str, Reply], given: Mapping[str, str]) -> Iterator[str]:
     """Yield the names and addresses in *given* that belong to *member*."""
     agent = AgentNames((member.agent,))
     for url, name in given.items():

@@ -15,7 +15,7 @@ from compose.install.configure.found import ConfigureError, FoundCluster, FoundR
 from compose.install.configure.members import servers_among
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.catalogue.metric import Role
-from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails, votes
+from telemetry.nomad.bodies import Gossip, ListedMember, Node, NodeDetails, votes
 from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
@@ -125,7 +125,7 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
     )
 
 
-def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts, access: Access) -> FoundRegion:
+def _region(reader: Reader, name: str, members: list[ListedMember], agent: AgentFacts, access: Access) -> FoundRegion:
     clients = {node.Name: node for node in reader.get("/v1/nodes", list[Node], {"region": name})}
     api = replace(reader.api, token="", http_auth="", timeout_seconds=PROBE_SECONDS)
     api = replace(api, tls_server_name=access.server_name_of("server", name))
@@ -140,7 +140,7 @@ def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts,
     return FoundRegion(name=name, servers=tuple(servers), clients=hosts, voters=votes(servers_among(members, name)))
 
 
-def _server(member: Member, addresses: list[str], client: str, api: ApiSettings) -> Server:
+def _server(member: ListedMember, addresses: list[str], client: str, api: ApiSettings) -> Server:
     """Return the server at the first of *addresses* that works. *client* is the HTTP address of a matching client."""
     scheme = api.address.partition("://")[0]
     problems = {}
@@ -160,7 +160,7 @@ def _server(member: Member, addresses: list[str], client: str, api: ApiSettings)
     )
 
 
-def _server_id(member: Member) -> str:
+def _server_id(member: ListedMember) -> str:
     """Return the ID from the server's data directory; empty if gossip has none that outrider.yaml takes."""
     try:
         return str(UUID(member.tag("id")))

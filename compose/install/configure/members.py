@@ -3,21 +3,21 @@
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
-from telemetry.nomad.bodies import Member, typed
+from telemetry.nomad.bodies import ListedMember, typed
 
 ALIVE, LEFT = "alive", "left"
-_Given = TypeVar("_Given", Member, Mapping[str, Any])
+_Given = TypeVar("_Given", ListedMember, Mapping[str, Any])
 
 
 def servers_among(members: list[_Given], region: str) -> list[_Given]:
     """Return the servers of *region* by name, including failed servers but not those that left."""
     found: dict[str, _Given] = {}
-    for given, member in zip(members, typed(members, list[Member]), strict=True):
+    for given, member in zip(members, typed(members, list[ListedMember]), strict=True):
         if member.serves(region) and member.Status != LEFT and (member.agent not in found or member.Status == ALIVE):
             found[member.agent] = given
     return [found[name] for name in sorted(found)]
 
 
-def name_of(member: Member | Mapping[str, Any]) -> str:
+def name_of(member: ListedMember | Mapping[str, Any]) -> str:
     """Return the agent's name without the region suffix of the member name."""
-    return typed(member, Member).agent
+    return typed(member, ListedMember).agent

@@ -16,7 +16,7 @@ from compose.install.configure.members import servers_among
 from compose.install.standalone.roster import FoundServer, Roster
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.nomad.answers import ask_for_leader
-from telemetry.nomad.bodies import BodyError, Gossip, Member, votes
+from telemetry.nomad.bodies import BodyError, Gossip, ListedMember, votes
 from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import Reader
 from telemetry.shared.address import join_host_port
@@ -73,7 +73,7 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
     return indirect
 
 
-def _in_raft(reader: Reader, members: list[Member]) -> list[Member]:
+def _in_raft(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
     peers = reader.get("/v1/status/peers", list[str])
     hosts = {peer.rpartition(":")[0].strip("[]") for peer in peers}
     found = [member for member in members if member.Addr in hosts or member.tag("rpc_addr") in hosts]
@@ -103,7 +103,7 @@ def _answering(api: ApiSettings, candidates: list[list[str]]) -> list[str]:
         return list(threads.map(first, own))
 
 
-def _servers(members: list[Member], candidates: list[list[str]], answering: list[str]) -> tuple[FoundServer, ...]:
+def _servers(members: list[ListedMember], candidates: list[list[str]], answering: list[str]) -> tuple[FoundServer, ...]:
     """A server that was renamed is in gossip twice. The living one gets the address."""
     by_address: dict[str, FoundServer] = {}
     for member, addresses, found in zip(members, candidates, answering, strict=True):

@@ -109,7 +109,8 @@ class Judge:
         latest = stopped.after(duty.deadline, terms.update)
         is_named = any(each.at == duty.reported_at and each.names(duty.subject) for each in incident.notifications)
         may_come = latest > self._truth.end and incident.closed == math.inf
-        if is_open and deadlines.truth.obstacles.dropping.within(duty.deadline, latest):
+        obstacles = deadlines.truth.obstacles
+        if is_open and (obstacles.dropping | obstacles.silenced).within(duty.deadline, latest):
             return math.inf if duty.outage.end < latest else latest
         if not is_open or not (is_named or may_come):
             return duty.deadline

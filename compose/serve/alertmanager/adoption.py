@@ -6,19 +6,19 @@ from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents.incident import Incident, Post, member_id
-from compose.serve.incidents.ledger import Ledger, named_record
+from compose.serve.incidents.table import IncidentTable, named_record
 from telemetry.alerting.records import AlertRecord
 
 
-def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> tuple[Incident, Post]:
+def adopt(table: IncidentTable, alert: ListedAlert, stamped: Stamped, now: float) -> tuple[Incident, Post]:
     """Make the subject of *alert* a member that was called down, and so are the others that its message has named."""
     record = stamped.record
     is_for_team = alert.labels.get(AUDIENCE) == FOR_TEAM
     if not is_for_team:
-        _withdraw(ledger.incident_of(record), record)
+        _withdraw(table.incident_of(record), record)
     if AUDIENCE not in alert.labels:
-        _withdraw(ledger.team_copy_of(record), record)  # This alert has reached the team too.
-    incident, member = ledger.admit(record, record.opened_at, is_for_team=is_for_team)
+        _withdraw(table.team_copy_of(record), record)  # This alert has reached the team too.
+    incident, member = table.admit(record, record.opened_at, is_for_team=is_for_team)
     member.is_page = alert.labels.get("severity") == Severity.CRITICAL.value
     told = told_of(incident)
     told.down.setdefault(member_id(record), stamped.announced_at)
@@ -27,8 +27,8 @@ def adopt(ledger: Ledger, alert: ListedAlert, stamped: Stamped, now: float) -> t
     for key in stamped.unposted:
         named = named_record(key, record, is_only_group=True)
         name = member_id(named)
-        if named.is_known and name not in told.over and _withdraw(ledger.incident_of(named), named):
-            incident.members.setdefault(name, ledger.named_member(named, record.opened_at))
+        if named.is_known and name not in told.over and _withdraw(table.incident_of(named), named):
+            incident.members.setdefault(name, table.named_member(named, record.opened_at))
             told.down.setdefault(name, stamped.announced_at)
     post = Post(labels=alert.labels, member=member_id(record), starts_at=alert.starts_at.timestamp())
     incident.posts.append(post)

@@ -8,7 +8,7 @@ from alert_rules.choices.settings import NOBODY, Severity
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents.incident import Incident, Member, MemberId, Post, Told, member_id
 from compose.serve.incidents.inhibitions import Inhibitions
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord
 
@@ -27,23 +27,23 @@ def told_of(incident: Incident) -> Told:
     return incident.told.get(AUDIENCE_ID) or incident.told.setdefault(AUDIENCE_ID, Told())
 
 
-def has_team_copy(ledger: Ledger, incident: Incident, member: Member) -> bool:
+def has_team_copy(table: IncidentTable, incident: Incident, member: Member) -> bool:
     """Return whether the team of *member* gets its own alert, so that its page waits for no update."""
     record = member.record
     if incident.shared is None or not record.job or not (member.is_page or record.alert == JOB_DOWN.name):
         return False
-    return bool(ledger.messages.settings.receivers) and bool(_team_of(ledger, record))
+    return bool(table.messages.settings.receivers) and bool(_team_of(table, record))
 
 
 class AlertmanagerAudience:
     """Build one for each step. *firing* has the firing posts by their incident's key and their member."""
 
-    def __init__(self, ledger: Ledger, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post]) -> None:
-        self._ledger = ledger
-        self._settings = ledger.messages.settings
+    def __init__(self, table: IncidentTable, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post]) -> None:
+        self._table = table
+        self._settings = table.messages.settings
         self._others = others
         self._firing = firing
-        self._inhibitions = Inhibitions(ledger.incidents.values())
+        self._inhibitions = Inhibitions(table.incidents.values())
         self._receivers: dict[tuple[bool, str], Collection[str]] = {}
 
     def gather_seconds(self, incident: Incident, member: Member) -> float:  # noqa: ARG002
@@ -60,7 +60,7 @@ class AlertmanagerAudience:
         post = self._firing.get((incident.key, member_id(member.record)))
         if post is not None and self._others.is_silenced(post.fingerprint):
             return True
-        if post is not None and post.is_owed and alert in self._ledger.messages.rules:
+        if post is not None and post.is_owed and alert in self._table.messages.rules:
             return False
         if self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
@@ -74,17 +74,17 @@ class AlertmanagerAudience:
         """Return who gets the alert of *member* in the group of *incident*."""
         if not self._settings.receivers:
             return (member.record.key,)
-        team = "" if has_team_copy(self._ledger, incident, member) else _team_of(self._ledger, member.record)
+        team = "" if has_team_copy(self._table, incident, member) else _team_of(self._table, member.record)
         if (member.is_page, team) not in self._receivers:
             severity = Severity.CRITICAL if member.is_page else Severity.WARNING
-            labels = {"cluster": self._ledger.messages.cluster, TEAM: team}
+            labels = {"cluster": self._table.messages.cluster, TEAM: team}
             names = receivers_of(self._settings, member.record.alert, severity.value, labels)
             self._receivers[member.is_page, team] = set(names) - {NOBODY}
         return self._receivers[member.is_page, team]
 
     def _outlasting_seconds(self, alert: str) -> float:
         """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""
-        rule = self._ledger.messages.rules.get(alert)
+        rule = self._table.messages.rules.get(alert)
         if rule is None:
             return 0.0
         times = self._settings.times
@@ -92,6 +92,6 @@ class AlertmanagerAudience:
         return max(rule.keep_firing_seconds, lag if alert in INHIBITING else 0.0)
 
 
-def _team_of(ledger: Ledger, record: AlertRecord) -> str:
-    rule = ledger.messages.rules.get(record.alert)
+def _team_of(table: IncidentTable, record: AlertRecord) -> str:
+    rule = table.messages.rules.get(record.alert)
     return record.owner[0] or (rule.labels.get(TEAM, "") if rule else "")

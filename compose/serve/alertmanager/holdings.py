@@ -55,7 +55,7 @@ class Holdings:
         self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
         before, self._sent = self._sent, {}
-        settle_seconds = SETTLE_SECONDS + self._posting.feed.ledger.messages.settings.times.group_interval_seconds
+        settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
         for fingerprint, (incident, post) in posts.items():
             sent = before.get(fingerprint)
             if fingerprint in self._listed:
@@ -77,7 +77,7 @@ class Holdings:
         posting = self._posting
         thresholds = posting.feed.region_state.alert_store.thresholds
         lacking: list[Outgoing] = []
-        for incident in posting.feed.ledger.incidents.values():
+        for incident in posting.feed.table.incidents.values():
             if incident.posts and not self._may_have_been_ended(incident, present):
                 lacking += (each for each in outgoing_of(incident, present, thresholds) if self._lacks(each, present))
         copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in lacking)

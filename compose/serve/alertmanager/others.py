@@ -10,7 +10,7 @@ from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
 from compose.serve.incidents.incident import Fingerprint, fingerprint_of
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertRecord, RecordKey
 from telemetry.shared.commands import Place
@@ -24,13 +24,13 @@ _LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})
 
 
 class OtherAlerts:
-    """The last list of alerts, as far as it is about the region of *ledger*."""
+    """The last list of alerts, as far as it is about the region of *table*."""
 
-    def __init__(self, ledger: Ledger) -> None:
+    def __init__(self, table: IncidentTable) -> None:
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.signatures: dict[Fingerprint, Signature] = {}
         """Those of other processes."""
-        self._ledger = ledger
+        self._table = table
         self._confirmed_at: dict[RecordKey, float] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._relayed: dict[Fingerprint, list[ListedAlert]] = {}
@@ -67,7 +67,7 @@ class OtherAlerts:
         """Return the alert with which Prometheus has already notified the receivers of *record*."""
         for alert in self._relayed.get(self.subject_of(labels), ()):
             # The operator can have a rule of the same name.
-            summary = self._ledger.messages.annotations(record, Place(), instance)["summary"]
+            summary = self._table.messages.annotations(record, Place(), instance)["summary"]
             if alert.annotations.get("summary") == summary and alert.labels.get(INCIDENT) == labels.get(INCIDENT):
                 return alert
         if any(record.owner):
@@ -79,7 +79,7 @@ class OtherAlerts:
         name = labels.get("alertname", "")
         if name in _LEADERLESS:
             name = alerts.QUORUM_LOST.name
-        names = self._ledger.messages.subject_names.get(name, ())
+        names = self._table.messages.subject_names.get(name, ())
         return fingerprint_of({"alertname": name} | {label: labels.get(label, "") for label in names})
 
     def _by_subject(self, listed: Iterable[ListedAlert]) -> dict[Fingerprint, list[ListedAlert]]:
@@ -89,7 +89,7 @@ class OtherAlerts:
         return found
 
     def _stamped(self, listed: Iterable[ListedAlert]) -> Iterator[tuple[ListedAlert, Stamped]]:
-        messages = self._ledger.messages
+        messages = self._table.messages
         for alert in listed:
             if STAMP not in alert.annotations:
                 continue
@@ -107,7 +107,7 @@ class OtherAlerts:
 
     def _has_external_labels(self, alert: ListedAlert) -> bool:
         """Another installation may watch a cluster of the same name. A label of the alert itself tells nothing."""
-        messages = self._ledger.messages
+        messages = self._table.messages
         external = messages.external_labels
         return all(alert.labels.get(name) == external[name] for name in external.keys() - messages.own_labels)
 

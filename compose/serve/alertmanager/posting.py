@@ -23,7 +23,7 @@ from compose.serve.incidents.news import News
 from compose.serve.messages.writer import cause_label
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.records import Ending
-from telemetry.exporting.present import Present, sight_of
+from telemetry.exporting.present import Present, abilities_of
 
 log = logging.getLogger("outrider.serve")
 
@@ -36,18 +36,18 @@ class Posting:
 
     def __init__(self, feed: IncidentFeed, *, reaches_alertmanager: Callable[[], bool]) -> None:
         self.feed = feed
-        self.others = OtherAlerts(feed.ledger)
+        self.others = OtherAlerts(feed.table)
         self.instance = ""
         """The label `instance` of this process."""
         self.other_instances: Collection[str] = ()
         self.alertmanagers: Sequence[str] = ()
         self.posts: dict[Fingerprint, tuple[Incident, Post]] = {}
-        self._ledger = feed.ledger
+        self._table = feed.table
         self._peers = feed.region_state.peers
         self._decided_at = feed.clock.monotonic()
         self._copied = b""
         self._index()
-        self._peers.own_sight = lambda: sight_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
+        self._peers.own_abilities = lambda: abilities_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
         self._peers.own_incidents = self._offer
         self._peers.copy = self._copy
 
@@ -64,22 +64,22 @@ class Posting:
     def follow(self) -> Present:
         """Bring the members up to date."""
         present = self.present()
-        ledger = self._ledger
+        table = self._table
         decides = self._peers.is_deciding(present.now)
         if decides:
             self._decided_at, self._copied = self.feed.clock.monotonic(), b""
         # After a switch to the relay, `serve` only ends the alerts that it has begun.
-        is_direct = ledger.messages.settings.is_direct
-        opened = ledger.follow(present, lambda record: decides or is_of_process(record.key), admits=is_direct)
+        is_direct = table.messages.settings.is_direct
+        opened = table.follow(present, lambda record: decides or is_of_process(record.key), admits=is_direct)
         for incident, member in opened if is_direct else ():
-            if has_team_copy(ledger, incident, member) and not _reaches_all(incident, member):
-                ledger.admit(member.record, present.now, is_for_team=True)
+            if has_team_copy(table, incident, member) and not _reaches_all(incident, member):
+                table.admit(member.record, present.now, is_for_team=True)
         return present
 
     def audience(self) -> AlertmanagerAudience:
         """Return the Alertmanagers as the audience of one step."""
         firing = {(incident.key, post.member): post for incident, post in self.posts.values() if post.is_firing}
-        return AlertmanagerAudience(self._ledger, self.others, firing)
+        return AlertmanagerAudience(self._table, self.others, firing)
 
     def has_news(self, present: Present) -> bool:
         """Return whether `decide` would post a message."""
@@ -113,10 +113,10 @@ class Posting:
         if follows_former_release and not self._peers.decides:
             self._replace([])  # Such a peer offers no incidents, so its alerts are the only copy.
         may_adopt = follows_former_release or self._peers.is_deciding(now)
-        self._ledger.index()
+        self._table.index()
         for alert, each in stamped:
             if (may_adopt or is_of_process(each.record.key)) and (theirs := self._unknown(alert, each, now)):
-                self._keep(*adopt(self._ledger, alert, theirs, now))
+                self._keep(*adopt(self._table, alert, theirs, now))
                 self.feed.region_state.alert_store.restore([theirs.record], now)
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
@@ -149,7 +149,7 @@ class Posting:
 
     def firing_labels(self, alerts: Collection[str]) -> Iterator[Mapping[str, str]]:
         """Yield the labels of the members with one of these *alerts*, also of those that wait for a message."""
-        for incident in self._ledger.incidents.values():
+        for incident in self._table.incidents.values():
             posted = {post.member: post.labels for post in incident.posts if post.is_firing}
             for name, member in incident.members.items():
                 if name in posted and posted[name]["alertname"] in alerts:
@@ -163,10 +163,10 @@ class Posting:
         return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
 
     def _decided(self) -> list[Incident]:
-        return [incident for incident in self._ledger.incidents.values() if self.decides(incident)]
+        return [incident for incident in self._table.incidents.values() if self.decides(incident)]
 
     def _index(self) -> None:
-        self.posts = {post.fingerprint: (each, post) for each in self._ledger.incidents.values() for post in each.posts}
+        self.posts = {post.fingerprint: (each, post) for each in self._table.incidents.values() for post in each.posts}
 
     def _post(self, incident: Incident, found: News, now: float) -> None:
         firing = {post.member: post for post in incident.posts if post.is_firing}
@@ -196,10 +196,10 @@ class Posting:
         return Post(labels=labels, member=member_id(record), starts_at=earlier.starts_at.timestamp())
 
     def _labels(self, incident: Incident, member: Member) -> dict[str, str]:
-        labels = self._ledger.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+        labels = self._table.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
         if incident.is_for_team:
             return labels | {AUDIENCE: FOR_TEAM}
-        return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._ledger, incident, member) else labels
+        return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._table, incident, member) else labels
 
     def _keep(self, incident: Incident, post: Post) -> None:
         """Alertmanager has one alert for each set of labels, so *post* replaces an earlier one."""
@@ -218,7 +218,7 @@ class Posting:
             or (not post.holders.keys().isdisjoint(self.alertmanagers) and now - post.resolved_at <= RETENTION_SECONDS)
         ]
         if not incident.posts and incident.is_over and not told_of(incident).down:
-            del self._ledger.incidents[incident.key]
+            del self._table.incidents[incident.key]
 
     def _unknown(self, alert: ListedAlert, stamped: Stamped, now: float) -> Stamped | None:
         """Return the stamp of *alert* if no incident has its outage, and it is no running peer's own alert."""
@@ -229,7 +229,7 @@ class Posting:
                 return None
             if not incident.members[post.member].record.ended_at:
                 return None  # Another alert has taken its place.
-        instance = alert.labels.get(self._ledger.messages.settings.dialect.label(INSTANCE))
+        instance = alert.labels.get(self._table.messages.settings.dialect.label(INSTANCE))
         if not is_of_process(record.key) or instance == self.instance:
             return stamped
         if instance in self.other_instances or abs(now - stamped.signature.at) <= RENEWED_SECONDS:
@@ -263,7 +263,7 @@ class Posting:
         with self.feed.lock:
             if not self._peers.decides and self.feed.clock.monotonic() - self._decided_at >= HANDOVER_SECONDS:
                 return b"null"
-            return stored.encoded(each for each in self._ledger.incidents.values() if not _is_of_process(each))
+            return stored.encoded(each for each in self._table.incidents.values() if not _is_of_process(each))
 
     def _copy(self, content: bytes, are_decided: bool) -> None:
         """If two processes start together, the one whose file is older takes the incidents of the other."""
@@ -275,15 +275,15 @@ class Posting:
             log.warning("cannot copy the incidents of the other `serve` error=%r", str(error))
             theirs = []  # The stamps in Alertmanager are left.
         with self.feed.lock:
-            if not are_decided and _last_change(theirs) <= _last_change(self._ledger.incidents.values()):
+            if not are_decided and _last_change(theirs) <= _last_change(self._table.incidents.values()):
                 return
             self._copied = content
             self._replace(theirs)
             self.feed.restore_records()
 
     def _replace(self, theirs: Sequence[Incident]) -> None:
-        own = [incident for incident in self._ledger.incidents.values() if _is_of_process(incident)]
-        self._ledger.incidents = {incident.key: incident for incident in (*own, *theirs)}
+        own = [incident for incident in self._table.incidents.values() if _is_of_process(incident)]
+        self._table.incidents = {incident.key: incident for incident in (*own, *theirs)}
         self._index()
 
 
@@ -294,7 +294,10 @@ def _is_of_process(incident: Incident) -> bool:
 def _last_change(incidents: Iterable[Incident]) -> float:
     shared = [incident for incident in incidents if not _is_of_process(incident)]
     records = (member.record for incident in shared for member in incident.members.values())
-    times = [*(record.ended_at or record.opened_at for record in records), *(told_of(each).changed_at for each in shared)]
+    times = [
+        *(record.ended_at or record.opened_at for record in records),
+        *(told_of(each).changed_at for each in shared),
+    ]
     return max(times, default=0.0)
 
 

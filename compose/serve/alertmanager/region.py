@@ -16,7 +16,7 @@ from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.alertmanager.stored import decoded, encoded
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Fingerprint
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.sending.threads import repeat_in_thread
 from compose.serve.storage.damaged_state import read_state
@@ -52,10 +52,12 @@ class RegionDelivery:
         self._settings = settings
         self._host_clock = clock
         self._senders: dict[str, AlertmanagerSender] = {}
-        ledger = Ledger(self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or (), own_group)
-        self._feed = IncidentFeed(ledger=ledger, region_state=exporter.region_state, clock=exporter.clock)
+        table = IncidentTable(
+            self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or (), own_group
+        )
+        self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
         self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager)
-        self._saved = encoded(ledger.incidents.values())
+        self._saved = encoded(table.incidents.values())
         self._is_unsaved = False
         self._is_stopped = False
         repeat_in_thread(state, self._save, lambda: not self._is_stopped)
@@ -67,7 +69,7 @@ class RegionDelivery:
         apis = alertmanagers_of(settings)
         messages = self._messages()
         with feed.lock:
-            feed.ledger.messages = messages
+            feed.table.messages = messages
             self._posting.alertmanagers = list(apis)
         earlier = self._senders
         senders = {}
@@ -94,7 +96,7 @@ class RegionDelivery:
         senders = self._senders
         self._senders = {}
         self._is_stopped = True
-        if ends_alerts and self._feed.ledger.incidents:
+        if ends_alerts and self._feed.table.incidents:
             with self._feed.lock:
                 self._posting.end_all()
             for sender in senders.values():
@@ -112,7 +114,7 @@ class RegionDelivery:
     @property
     def messages(self) -> Messages:
         """Writes the messages of the region."""
-        return self._feed.ledger.messages
+        return self._feed.table.messages
 
     @property
     def is_cut_off(self) -> bool:
@@ -135,7 +137,7 @@ class RegionDelivery:
     def _samples(self) -> Iterator[Sampled]:
         for url, sender in self._senders.items():
             yield Sampled(DELIVERY_FAILING, math.ceil(sender.failing_seconds), (url,))
-        rules = self._feed.ledger.messages.rules
+        rules = self._feed.table.messages.rules
         alert_store = self._feed.region_state.alert_store
         reported = [record for record in alert_store.records() if not record.ended_at and record.alert in rules]
         evaluated = [] if self.is_cut_off else alert_store.evaluated(self._feed.clock.wall())
@@ -168,7 +170,7 @@ class RegionDelivery:
 
     def _step(self, sender: AlertmanagerSender) -> float:
         posting = self._posting
-        if not self._settings.rules.is_direct and not self._feed.ledger.incidents:
+        if not self._settings.rules.is_direct and not self._feed.table.incidents:
             sender.rest()
             return RETRY_SECONDS
         serve = self._settings.serve
@@ -180,7 +182,7 @@ class RegionDelivery:
 
     def _save(self) -> float:
         with self._feed.lock:
-            content = encoded(self._feed.ledger.incidents.values())
+            content = encoded(self._feed.table.incidents.values())
             size = self._feed.size
         try:
             if content != self._saved or (size and is_missing(self._state.outbox_file)):

@@ -93,8 +93,8 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
 def _is_named(incident: Incident, member: Member, present: Present) -> bool:
     """Until Alertmanager has sent the last message, that stays as it was decided. A repeat describes the present."""
     told = told_of(incident)
-    if abs(present.now - told.changed_at) < NOTIFIED_SECONDS and member_id(member.record) not in told.left_out:
-        return True
+    if abs(present.now - told.changed_at) < NOTIFIED_SECONDS:
+        return member_id(member.record) not in told.left_out
     return not member.record.ended_at or news.is_down(incident, member, present)
 
 

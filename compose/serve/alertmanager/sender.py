@@ -125,7 +125,7 @@ class AlertmanagerSender:
         if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
             now = self.api.served_at
         posting = self._posting
-        describer = Describer(feed.ledger.messages, posting.present(), feed.region_state.place(), posting.instance)
+        describer = Describer(feed.table.messages, posting.present(), feed.region_state.place(), posting.instance)
         return AlertWriter(describer=describer, now=now, host_time=host_time)
 
     def _post_inhibitors(self, writer: AlertWriter, firing: list[Outgoing]) -> list[Outgoing]:
@@ -242,7 +242,7 @@ class AlertmanagerSender:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         listed = self.api.alerts_named("(Nomad|Outrider).*")
-        started_at = self._status(0.0 if feed.ledger.incidents else IDLE_STATUS_SECONDS).started_at
+        started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
         with feed.lock:
             self._posting.learn(listed)
             self._holdings.compare(started_at, listed, feed.clock.wall())

@@ -4,7 +4,7 @@ import threading
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.records import RecordKey
 from telemetry.exporting.present import Present
 from telemetry.exporting.region_state import RegionState
@@ -18,9 +18,9 @@ MEMBERS_PER_SECOND = 2_500
 
 @dataclass(slots=True, kw_only=True)
 class IncidentFeed:
-    """A region's ledger, and the state that feeds it. The threads that send share it, and *lock* guards the ledger."""
+    """A region's table, and the state that feeds it. The threads that send share it, and *lock* guards the table."""
 
-    ledger: Ledger
+    table: IncidentTable
     region_state: RegionState
     clock: Clock
     """The clock of the records."""
@@ -32,20 +32,20 @@ class IncidentFeed:
 
     def present(self, doubted: Collection[RecordKey] = ()) -> Present:
         """Return what is known now."""
-        enabled = self.ledger.messages.rules
+        enabled = self.table.messages.rules
         return Present(self.region_state, self.clock.wall(), doubted, is_removed=self._is_removed, enabled=enabled)
 
     def end_all(self) -> None:
         """Let every member expire, because the region has been removed from the settings."""
         self._is_removed = True
-        self.ledger.end_all(self.clock.wall())
+        self.table.end_all(self.clock.wall())
 
     def restore_records(self) -> None:
         """Give the alert store the records of incidents that have come from outside, so that it can end them."""
-        self.region_state.alert_store.restore(self.ledger.records(), self.clock.wall())
+        self.region_state.alert_store.restore(self.table.records(), self.clock.wall())
 
     @property
     def size(self) -> int:
         """The number of members."""
         with self.lock:
-            return sum(len(incident.members) for incident in self.ledger.incidents.values())
+            return sum(len(incident.members) for incident in self.table.incidents.values())

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import AUDIENCE, FOR_TEAM, INCIDENT, TOGETHER
 from compose.serve.incidents.incident import Incident, Member, Post, Told, cause_of, member_id
-from compose.serve.incidents.ledger import KEY_PREFIX, TEAM_SUFFIX, shared_of
+from compose.serve.incidents.table import KEY_PREFIX, TEAM_SUFFIX, shared_of
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.stored import unpacked
 

@@ -143,7 +143,17 @@ def standings_of(incident: Incident, told: Told, audience: Audience, present: Pr
             standings.missed.append(member)
         else:
             standings.awaited.append(member)
+    if incident.shared and (standings.over or standings.new or standings.missed):
+        _leave_out_recovering(standings, present)
     return standings
+
+
+def _leave_out_recovering(standings: Standings, present: Present) -> None:
+    """An update does not call a job down that serves steadily, as long as another page can stand in its title."""
+    failing = [member for member in standings.still if not present.seems_to_work(member.record)]
+    if any(member.is_page and not member.is_only_named for member in (*failing, *standings.new)):
+        standings.unknown += (member for member in standings.still if present.seems_to_work(member.record))
+        standings.still = failing
 
 
 def health_in(incident: Incident, member: Member, present: Present) -> Health:

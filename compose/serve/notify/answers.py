@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
-from compose.serve.incidents.ledger import KEY_PREFIX, Membership
+from compose.serve.incidents.table import KEY_PREFIX, Membership
 from compose.serve.notify import links
 from compose.serve.notify.audience import is_told
-from compose.serve.notify.book import Book
-from compose.serve.notify.due import Due
+from compose.serve.notify.due import DueMessage
+from compose.serve.notify.memory import NotifyMemory
 from compose.serve.notify.notifications import NotificationState, NotifiedIncident
 from compose.serve.notify.reminders import acknowledgement_of
 from compose.serve.notify.silences import LocalSilence, SilenceKind, fault_of
@@ -45,17 +45,17 @@ class IncidentState(NamedTuple):
 class Answers:
     """*save* writes the file, and returns whether that has worked."""
 
-    def __init__(self, book: Book, save: Callable[[], bool]) -> None:
-        self._book = book
-        self._feed = book.feed
+    def __init__(self, memory: NotifyMemory, save: Callable[[], bool]) -> None:
+        self._memory = memory
+        self._feed = memory.feed
         self._save = save
 
     def of_link(self, query: Mapping[str, str]) -> IncidentState | None:
         """Return the incident for which *query* was signed; None if the link is forged or has expired."""
-        book = self._book
+        memory = self._memory
         with self._feed.lock:
-            book.forget_links(self._feed.clock.wall())
-            return self._state(links.key_in(query, book.secret)) if book.has_signed_links else None
+            memory.forget_links(self._feed.clock.wall())
+            return self._state(links.key_in(query, memory.secret)) if memory.has_signed_links else None
 
     def of_key(self, key: str) -> IncidentState | None:
         """Return the incident with this *key*."""
@@ -65,14 +65,14 @@ class Answers:
     def of_record(self, record: AlertRecord) -> IncidentState | None:
         """Return the incident in which the open *record* was notified, if it was."""
         with self._feed.lock:
-            incident = None if record.ended_at else self._feed.ledger.incident_of(record)
+            incident = None if record.ended_at else self._feed.table.incident_of(record)
             state = self._state(incident.key) if incident else None
             return state if state and not state.notified.end else None
 
     def quiet_until(self, record: AlertRecord) -> float:
         """Return until when *record* is silenced, or 0."""
         with self._feed.lock:
-            incident = self._feed.ledger.incident_of(record)
+            incident = self._feed.table.incident_of(record)
             return self._quiet_until(incident, incident.members[member_id(record)]) if incident else 0.0
 
     def acknowledge(self, key: str, person: str) -> None:
@@ -80,7 +80,7 @@ class Answers:
         with self._feed.lock:
             state = self._open(key)
             given = state.acknowledgement or Acknowledgement(self._feed.clock.wall(), person)
-            self._book.incidents[key].acknowledgement = given
+            self._memory.incidents[key].acknowledgement = given
         log.info("acknowledged title=%r by=%r", state.notified.told.title, person)
         self._store()
 
@@ -88,7 +88,7 @@ class Answers:
         """Let an incident repeat again. Raises NotAnswered."""
         with self._feed.lock:
             state = self._open(key)
-            self._book.incidents[key].acknowledgement = None
+            self._memory.incidents[key].acknowledgement = None
         log.info("undid the acknowledgement title=%r by=%r", state.notified.told.title, person)
         self._store()
 
@@ -96,7 +96,7 @@ class Answers:
         """Silence an incident for the next hour. Raises NotAnswered."""
         with self._feed.lock:
             state = self._open(key)
-            incident = self._book.incidents[key]
+            incident = self._memory.incidents[key]
         told = state.notified.told
         number = (incident.group,) if incident.shared else ()
         self.add(
@@ -119,36 +119,36 @@ class Answers:
     def add(self, silence: LocalSilence) -> None:
         """Add *silence*, in place of one with the same ID. Raises NotAnswered."""
         with self._feed.lock:
-            others = [each for each in self._book.silences if each.id != silence.id]
+            others = [each for each in self._memory.silences if each.id != silence.id]
             if len(others) >= SILENCES_MAX:
                 raise NotAnswered(f"the region has {SILENCES_MAX} silences, which is the limit; end one first")
-            self._book.silences = [*others, silence]
+            self._memory.silences = [*others, silence]
         log.info("silenced kind=%s subject=%r by=%r", silence.kind.value, silence.subject, silence.created_by)
         self._store()
 
     def end(self, silence_id: str, person: str) -> None:
         """End a silence now. Raises NotAnswered."""
         with self._feed.lock:
-            self._book.silences = [each for each in self._book.silences if each.id != silence_id]
+            self._memory.silences = [each for each in self._memory.silences if each.id != silence_id]
         log.info("ended a silence id=%s by=%r", silence_id, person)
         self._store()
 
     def silences(self) -> list[LocalSilence]:
         """Return the active silences, sorted by their end."""
         with self._feed.lock:
-            return sorted(self._book.active_silences(), key=lambda silence: silence.ends_at)
+            return sorted(self._memory.active_silences(), key=lambda silence: silence.ends_at)
 
     def _open(self, key: str) -> IncidentState:
         state = self._state(key)
-        if state is None or state.notified.end or key not in self._book.incidents:
+        if state is None or state.notified.end or key not in self._memory.incidents:
             raise NotAnswered("the incident has ended, so nothing was changed")
         return state
 
     def _state(self, key: str) -> IncidentState | None:
-        notified = self._book.links.get(key)
+        notified = self._memory.links.get(key)
         if notified is None:
             return None
-        incident = self._book.incidents.get(key)
+        incident = self._memory.incidents.get(key)
         if incident is None or notified.end:
             relapses = [each for each in self._open_members() if fault_of(each[1].record) in notified.faults]
             return self._with_members(key, replace(notified), relapses)
@@ -160,15 +160,15 @@ class Answers:
 
     def _as_of_now(self, incident: Incident, notified: NotifiedIncident) -> NotifiedIncident:
         """An update may be minutes away, and the link must not call a job down that works."""
-        deciding = self._book.deciding()
+        deciding = self._memory.deciding()
         told = max(incident.told.values(), key=lambda told: told.sent_at)
         found = news.present_message(incident, told, deciding.audience, deciding.present) if told.down else None
         if found is None or not found.down:
             return replace(notified)
-        return replace(notified, told=self._book.written(incident, told, Due(found), deciding))
+        return replace(notified, told=self._memory.written(incident, told, DueMessage(found), deciding))
 
     def _open_members(self) -> list[Membership]:
-        incidents = self._book.incidents.values()
+        incidents = self._memory.incidents.values()
         return [(incident, member) for incident in incidents for member in incident.members.values() if member.is_open]
 
     def _with_members(self, key: str, notified: NotifiedIncident, members: list[Membership]) -> IncidentState:
@@ -177,7 +177,7 @@ class Answers:
 
     def _quiet_until(self, incident: Incident, member: Member) -> float:
         is_notified = is_told(incident, member_id(member.record))
-        silences = self._book.active_silences()
+        silences = self._memory.active_silences()
         return max(
             (each.ends_at for each in silences if each.covers(incident, member, is_notified=is_notified)), default=0.0
         )

@@ -6,7 +6,7 @@ from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
 from compose.serve.incidents.incident import Incident, Member, MemberId
 from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
@@ -23,10 +23,10 @@ def own_group(record: AlertRecord) -> str:
 class ServiceAudience:
     """Every service is notified in the same way. Build one for each step."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
-        self._times = ledger.messages.settings.times
-        self._inhibitions = Inhibitions(ledger.incidents.values())
+    def __init__(self, table: IncidentTable) -> None:
+        self._table = table
+        self._times = table.messages.settings.times
+        self._inhibitions = Inhibitions(table.incidents.values())
 
     def gather_seconds(self, incident: Incident, member: Member) -> float:
         """Return how long a new member waits for others, and for an alert that inhibits it."""
@@ -44,7 +44,7 @@ class ServiceAudience:
         """Return whether a member that has been good for this long may be called over."""
         if self._inhibitions.hold_end(incident, member):
             return False
-        rule = self._ledger.messages.rules.get(member.record.alert)
+        rule = self._table.messages.rules.get(member.record.alert)
         # A rule on metrics keeps firing to bridge gaps in its series, which `serve` does not have.
         return rule is None or not rule.is_judged or good_seconds >= rule.keep_firing_seconds
 
@@ -68,7 +68,7 @@ class ServiceAudience:
         for member in incident.members.values():
             if member.record.alert != JOBS_UNWATCHED.name or member.is_page or not member.is_open:
                 continue
-            choice = self._ledger.messages.settings.choices.get(BLIND.alert, Choice())
+            choice = self._table.messages.settings.choices.get(BLIND.alert, Choice())
             hold_seconds = BLIND.hold_seconds if choice.hold_seconds is None else choice.hold_seconds
             if choice.enabled and now - member.record.opened_at + JOBS_UNWATCHED.for_seconds >= hold_seconds:
                 member.is_page = True

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from alert_rules.choices.settings import Times
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Incident, Told, Unconfirmed, member_id
-from compose.serve.incidents.ledger import KEY_PREFIX
 from compose.serve.incidents.news import Audience, News
+from compose.serve.incidents.table import KEY_PREFIX
 from compose.serve.notify import reminders
 from compose.serve.notify.reminders import Reminder
 from telemetry.exporting.present import Present
 
 
 @dataclass(frozen=True, slots=True)
-class Due:
+class DueMessage:
     """A message that is due. A copy waits for the pause after the last attempt."""
 
     news: News
@@ -32,7 +32,7 @@ class Deciding:
     times: Times
     is_starting: bool
 
-    def due(self, incident: Incident, told: Told, *, is_pager: bool) -> Due | None:
+    def due(self, incident: Incident, told: Told, *, is_pager: bool) -> DueMessage | None:
         """Return the message that is due, if any."""
         found = news.next_message(incident, told, self.audience, self.present)
         reminder = None
@@ -47,7 +47,7 @@ class Deciding:
             found = dataclasses.replace(found, is_loud=True)
         if told.unconfirmed:
             found = self._with_unconfirmed(incident, found, told.unconfirmed)
-        return Due(found, reminder if found.down else None, is_copy) if found.down or found.over else None
+        return DueMessage(found, reminder if found.down else None, is_copy) if found.down or found.over else None
 
     def _reminder(self, incident: Incident, told: Told, *, is_pager: bool) -> Reminder | None:
         audible = [each for each in news.members_of(incident, told.down) if each.is_open and not each.is_muted]
@@ -67,7 +67,7 @@ class Deciding:
         )
 
 
-def keys_of(incident: Incident, told: Told, due: Due) -> tuple[str, ...]:
+def keys_of(incident: Incident, told: Told, due: DueMessage) -> tuple[str, ...]:
     """A warning that becomes a page gets a second key, because a pager stays silent about a known incident."""
     keys = told.keys or (incident.key,)
     if due.news.is_first or told.is_page or not due.news.is_page:
@@ -75,7 +75,7 @@ def keys_of(incident: Incident, told: Told, due: Due) -> tuple[str, ...]:
     return *keys, KEY_PREFIX + hashlib.sha256(keys[-1].encode()).hexdigest()[:24]
 
 
-def note_sent(incident: Incident, told: Told, due: Due, now: float, *, is_confirmed: bool) -> None:
+def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is_confirmed: bool) -> None:
     """Store that the service has, or may have, got the message."""
     sent = due.news
     told.keys = keys_of(incident, told, due)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, urlsplit
 
-from compose.serve.incidents.ledger import KEY_PREFIX
+from compose.serve.incidents.table import KEY_PREFIX
 
 SIGNATURE = "signature"
 TEST_QUERY = {"alert": "NomadJobDown", "namespace": "default", "exported_job": "outrider-test", "test": "yes"}

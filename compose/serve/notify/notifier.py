@@ -11,8 +11,8 @@ from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS, Incid
 from compose.serve.incidents.incident import Incident
 from compose.serve.notify import texts
 from compose.serve.notify.answers import Answers
-from compose.serve.notify.book import Book
-from compose.serve.notify.due import Deciding, Due, note_sent
+from compose.serve.notify.due import Deciding, DueMessage, note_sent
+from compose.serve.notify.memory import NotifyMemory
 from compose.serve.notify.notifications import Notification
 from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, RetrySchedule, Waiting
 from compose.serve.notify.service import NotifyService, NotSent, SendOutcome, deliver
@@ -57,8 +57,8 @@ class Notifier:
         instance: str = "",
     ) -> None:
         self.services: Sequence[NotifyService] = ()
-        self.book = Book(feed, stored, instance)
-        self.answers = Answers(self.book, self.save)
+        self.memory = NotifyMemory(feed, stored, instance)
+        self.answers = Answers(self.memory, self.save)
         self._feed = feed
         self._waiting = defaultdict[str, dict[str, Waiting]](dict)
         """For each service, the incidents that had a message at the last step."""
@@ -73,19 +73,19 @@ class Notifier:
     def follow(self, services: Sequence[NotifyService], *, has_signed_links: bool = True) -> None:
         """Notify *services* from now on."""
         with self._feed.lock:
-            self.book.has_signed_links = has_signed_links
+            self.memory.has_signed_links = has_signed_links
             self.services = services
-            self.book.follow([service.id for service in services])
+            self.memory.follow([service.id for service in services])
 
     def write(self) -> float:
         """Find the messages that are due. Return the seconds until the next call."""
         feed = self._feed
         with feed.lock:
             before = self._unsent()
-            deciding = self.book.step()
-            owing = [key for key, link in self.book.links.items() if link.owed]
+            deciding = self.memory.step()
+            owing = [key for key, link in self.memory.links.items() if link.owed]
             for service in self.services:
-                found = ((key, self._waiting_of(key, service, deciding)) for key in (*owing, *self.book.incidents))
+                found = ((key, self._waiting_of(key, service, deciding)) for key in (*owing, *self.memory.incidents))
                 self._waiting[service.id] = {key: waiting for key, waiting in found if waiting}
             has_news = not self._unsent() <= before
         self._written_at = feed.clock.monotonic()
@@ -96,7 +96,7 @@ class Notifier:
     def expire_all(self) -> None:
         """End every alert, because the region has been removed from the settings."""
         with self._feed.lock:
-            self.book.is_removed = True
+            self.memory.is_removed = True
             self._feed.end_all()
         self.write()
 
@@ -115,12 +115,12 @@ class Notifier:
         return service.pause_seconds
 
     def _waiting_of(self, key: str, service: NotifyService, deciding: Deciding) -> Waiting | None:
-        book = self.book
-        incident = book.incidents.get(key)
+        memory = self.memory
+        incident = memory.incidents.get(key)
         if incident is None:
             owed = self._owed(key, service)
             return Waiting(is_end=not owed.state.is_firing) if owed else None
-        told = book.told(incident, service.id)
+        told = memory.told(incident, service.id)
         due = deciding.due(incident, told, is_pager=service.is_pager)
         if due is None:
             return None
@@ -128,27 +128,27 @@ class Notifier:
         return Waiting(is_loud=due.news.is_loud, is_end=not due.news.down, copies=copies)
 
     def _owed(self, key: str, service: NotifyService) -> Notification | None:
-        link = self.book.links.get(key)
+        link = self.memory.links.get(key)
         return next((message for owner, message in (link.owed if link else ()) if owner == service.id), None)
 
     def _sending(self, key: str, service: NotifyService) -> _Sending | None:
-        book = self.book
-        if (incident := book.incidents.get(key)) is None:
+        memory = self.memory
+        if (incident := memory.incidents.get(key)) is None:
             owed = self._owed(key, service)
             if owed is None:
                 return None
-            return _Sending(texts.as_late(owed), lambda _: book.links[key].owed.remove((service.id, owed)))
-        deciding = book.deciding()
-        told = book.told(incident, service.id)
+            return _Sending(texts.as_late(owed), lambda _: memory.links[key].owed.remove((service.id, owed)))
+        deciding = memory.deciding()
+        told = memory.told(incident, service.id)
         due = deciding.due(incident, told, is_pager=service.is_pager)
         if due is None:
             return None
-        notification = book.written(incident, told, due, deciding)
-        book.note_attempt(incident, due, notification)
+        notification = memory.written(incident, told, due, deciding)
+        memory.note_attempt(incident, due, notification)
         return _Sending(notification, partial(self._note, incident, service, due, notification.at))
 
-    def _note(self, incident: Incident, service: NotifyService, due: Due, at: float, is_confirmed: bool) -> None:
-        note_sent(incident, self.book.told(incident, service.id), due, at, is_confirmed=is_confirmed)
+    def _note(self, incident: Incident, service: NotifyService, due: DueMessage, at: float, is_confirmed: bool) -> None:
+        note_sent(incident, self.memory.told(incident, service.id), due, at, is_confirmed=is_confirmed)
 
     def _deliver(self, service: NotifyService, attempt: Attempt, sending: _Sending) -> None:
         title = sending.notification.title
@@ -182,7 +182,7 @@ class Notifier:
             log.warning("cannot notify, will try again service=%r error=%r title=%r", service.name, str(error), title)
 
     def _look_again(self, key: str, service: NotifyService) -> None:
-        if waiting := self._waiting_of(key, service, self.book.deciding()):
+        if waiting := self._waiting_of(key, service, self.memory.deciding()):
             self._waiting[service.id][key] = waiting
         else:
             self._waiting[service.id].pop(key, None)
@@ -194,7 +194,7 @@ class Notifier:
         """Write the file if it has changed, and return whether it is current. A full disk delays no notification."""
         with self._saving:
             with self._feed.lock:
-                content = encoded(self.book.stored(is_final=is_final))
+                content = encoded(self.memory.stored(is_final=is_final))
             self._saved_at = self._feed.clock.monotonic()
             try:
                 if content != self._saved:

@@ -9,7 +9,7 @@ from functools import partial
 from alert_rules.model.spec import OUTAGE
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
 from compose.serve.incidents.inhibitions import Inhibitions
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
@@ -50,8 +50,8 @@ class RegionNotifications:
     def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings) -> None:
         self._state = state
         stored = read_state(state.notifications_file, decoded, "the notifications") or StoredNotifications()
-        ledger = Ledger(self._messages(settings), stored.incidents, own_group)
-        self._feed = IncidentFeed(ledger=ledger, region_state=exporter.region_state, clock=exporter.clock)
+        table = IncidentTable(self._messages(settings), stored.incidents, own_group)
+        self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
         self.file = KeptFile(state.notifications_file)
         self.notifier = Notifier(self._feed, stored, self.file.write, self._request, socket.gethostname())
         self._senders: dict[str, threading.Thread] = {}
@@ -62,8 +62,8 @@ class RegionNotifications:
         """Use these settings from now on."""
         messages = self._messages(settings)
         with self._feed.lock:
-            self._feed.ledger.messages = messages
-        self.notifier.book.names_cluster = standalone.has_listed_servers
+            self._feed.table.messages = messages
+        self.notifier.memory.names_cluster = standalone.has_listed_servers
         self.notifier.follow(
             standalone.services, has_signed_links=settings.serve is None or settings.serve.signed_links
         )
@@ -100,13 +100,13 @@ class RegionNotifications:
     @property
     def messages(self) -> Messages:
         """Writes the messages of the region."""
-        return self._feed.ledger.messages
+        return self._feed.table.messages
 
     @property
     def has_open_outage(self) -> bool:
         """Whether the end of a page about the whole region has yet to be written."""
         with self._feed.lock:
-            return not Inhibitions(self._feed.ledger.incidents.values()).firing.isdisjoint(OUTAGE)
+            return not Inhibitions(self._feed.table.incidents.values()).firing.isdisjoint(OUTAGE)
 
     def problems(self) -> list[str]:
         """Say why notifications may not arrive."""

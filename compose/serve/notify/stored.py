@@ -40,7 +40,7 @@ class _Notified(NotifiedIncident, kw_only=True):
     run_causes: tuple[str, ...] = ()
 
 
-class _Version1(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
+class _FormerNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
     """Releases 0.5.0 and 0.6.0 stored the last message of each group, and a queue of written messages."""
 
     entries: list[FormerEntry] = []
@@ -52,7 +52,7 @@ class _Version1(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
     link_secret: bytes = b""
 
 
-_DECODER = msgspec.json.Decoder(StoredNotifications | _Version1)
+_DECODER = msgspec.json.Decoder(StoredNotifications | _FormerNotifications)
 _FORMER_HOLDER = "notify"
 
 
@@ -63,13 +63,13 @@ def encoded(stored: StoredNotifications) -> bytes:
 
 def decoded(content: bytes) -> StoredNotifications:
     """Return what *content* has. Raises msgspec.MsgspecError."""
-    stored: StoredNotifications | _Version1 = _DECODER.decode(content)
-    if isinstance(stored, _Version1):
+    stored: StoredNotifications | _FormerNotifications = _DECODER.decode(content)
+    if isinstance(stored, _FormerNotifications):
         return _migrated(stored)
     return replace(stored, incidents=unpacked(stored.incidents))
 
 
-def _migrated(former: _Version1) -> StoredNotifications:
+def _migrated(former: _FormerNotifications) -> StoredNotifications:
     incidents = []
     for incident, told in incidents_of(former.entries, own_group, lambda entry: _FORMER_HOLDER in entry.holders):
         if (last := former.open_groups.get(incident.group)) is not None:
@@ -97,7 +97,7 @@ def _migrated(former: _Version1) -> StoredNotifications:
     )
 
 
-def _continue(incident: Incident, told: Told, last: Notification, former: _Version1) -> None:
+def _continue(incident: Incident, told: Told, last: Notification, former: _FormerNotifications) -> None:
     """Give *incident* the key, the answer and the repeats of the group whose *last* message it had."""
     incident.key = last.incident
     notified = former.incidents.get(last.incident) or _Notified(

@@ -23,7 +23,7 @@ def shared_numbers(feed: IncidentFeed) -> dict[RecordId, str]:
     with feed.lock:
         return {
             id_of(member.record): incident.shared.incident
-            for incident in feed.ledger.incidents.values()
+            for incident in feed.table.incidents.values()
             if incident.shared and not incident.is_over
             for member in incident.members.values()
             if not member.is_only_named

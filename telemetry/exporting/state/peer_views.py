@@ -21,7 +21,7 @@ OUTSEEN_SECONDS = 3.0
 """After an election in Nomad, one process always sees a moment earlier. That is no reason to hand over."""
 
 
-class Sight(NamedTuple):
+class Abilities(NamedTuple):
     """What a process can do now, the most important first."""
 
     reaches_alertmanager: bool = False
@@ -34,7 +34,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """What a process tells its peers about its part in the delivery."""
 
     decides: bool = False
-    sight: Sight = Sight()
+    abilities: Abilities = Abilities()
     incidents: msgspec.Raw = msgspec.Raw(b"null")
     """The incidents of a process that decides, or has just stopped or started. `compose/serve/incidents/` reads them."""
 
@@ -60,7 +60,7 @@ class PeerViews:
         self.own_address = ""
         """The listed address at which this process has reached itself."""
         self.decides = not has_peers
-        self.own_sight: Callable[[], Sight] = Sight
+        self.own_abilities: Callable[[], Abilities] = Abilities
         self.own_incidents: Callable[[], bytes] = lambda: b"null"
         self.copy: Callable[[bytes, bool], None] = lambda *_: None
         """Takes the incidents of a peer, and whether that has decided them. After a start, none may have."""
@@ -71,13 +71,15 @@ class PeerViews:
 
     def standing(self) -> Standing:
         """Return what the peers read. The incidents are at least as new as the rest."""
-        return Standing(decides=self.decides, sight=self.own_sight(), incidents=msgspec.Raw(self.own_incidents()))
+        return Standing(
+            decides=self.decides, abilities=self.own_abilities(), incidents=msgspec.Raw(self.own_incidents())
+        )
 
     def note(
         self, address: str, records: Iterable[AlertRecord], now: float, started_at: float, standing: Standing | None
     ) -> None:
         """Store the answer of the peer at *address*, and choose who decides."""
-        sees_jobs = standing is None or standing.sight.sees_jobs
+        sees_jobs = standing is None or standing.abilities.sees_jobs
         confirmed = frozenset(record.key for record in records if _is_confirmed(record, sees_jobs=sees_jobs))
         before = self._views.get(address)
         view = PeerView(now, started_at, confirmed, standing)
@@ -114,7 +116,7 @@ class PeerViews:
             return False
         if other.decides:
             return self._rank() < _rank(other)
-        is_outseen = any(_rank(view)[0] > self.own_sight() for view in (other, *self.answering(now)))
+        is_outseen = any(_rank(view)[0] > self.own_abilities() for view in (other, *self.answering(now)))
         self._outseen_at = min(self._outseen_at, now) if is_outseen else math.inf
         return now - self._outseen_at >= OUTSEEN_SECONDS
 
@@ -129,12 +131,12 @@ class PeerViews:
         self.decides = all(self._rank() > _rank(view) for view in others)
         self._outseen_at = math.inf
 
-    def _rank(self) -> tuple[Sight, float]:
-        return self.own_sight(), -self._started_at
+    def _rank(self) -> tuple[Abilities, float]:
+        return self.own_abilities(), -self._started_at
 
 
-def _rank(view: PeerView) -> tuple[Sight, float]:
-    return view.standing.sight if view.standing else Sight(), -view.started_at
+def _rank(view: PeerView) -> tuple[Abilities, float]:
+    return view.standing.abilities if view.standing else Abilities(), -view.started_at
 
 
 def _is_confirmed(record: AlertRecord, *, sees_jobs: bool) -> bool:

@@ -15,7 +15,7 @@ def test_an_outage_pages_and_resolves_once(world):
     assert ["a/"] == world.down("a").wait(PAGE_SECONDS).got()
     assert ["a/", "/a"] == world.wait(200).up("a").wait(15).got() == world.wait(200).got()
     assert [("a", False)] == [post for post in world.alertmanager.posts if not post[1]]
-    assert not any(serve.ledger.incidents for serve in world.serves)
+    assert not any(serve.table.incidents for serve in world.serves)
 
 
 def test_a_page_that_ends_at_once_is_still_sent(world):

@@ -16,7 +16,7 @@ from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
@@ -170,8 +170,8 @@ class Serve:
         self.region_state = RegionState(exporter, world.now, world.now + world.starts / 1_000)
         self.workload = MadeUpWorkload(self.region_state)
         messages = Messages(settings.rules, "demo", "global", settings.description.external_labels)
-        self.ledger = Ledger(messages, stored.decoded(file) if file else (), own_group)
-        feed = IncidentFeed(ledger=self.ledger, region_state=self.region_state, clock=world)
+        self.table = IncidentTable(messages, stored.decoded(file) if file else (), own_group)
+        feed = IncidentFeed(table=self.table, region_state=self.region_state, clock=world)
         self.posting = Posting(
             feed, reaches_alertmanager=lambda: not all(each.failing_seconds for each in self.senders)
         )
@@ -190,7 +190,7 @@ class Serve:
         return self.is_running and self.region_state.peers.decides
 
     def saved(self):
-        return stored.encoded(self.ledger.incidents.values())
+        return stored.encoded(self.table.incidents.values())
 
     def tick(self):
         self.read_peers()

@@ -1,7 +1,7 @@
-"""A real alert store, ledger and notifier on a simulated clock, with services that record what they accept."""
+"""A real alert store, table and notifier on a simulated clock, with services that record what they accept."""
 
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
@@ -78,8 +78,8 @@ class World(world.World):
         self.region_state = RegionState(exporter, self.now, self.now)
         self.workload = MadeUpWorkload(self.region_state)
         stored = decoded(self.file) if self.file else StoredNotifications()
-        ledger = Ledger(MESSAGES, stored.incidents, own_group)
-        feed = IncidentFeed(ledger=ledger, region_state=self.region_state, clock=self)
+        table = IncidentTable(MESSAGES, stored.incidents, own_group)
+        feed = IncidentFeed(table=table, region_state=self.region_state, clock=self)
         self.notifier = Notifier(feed, stored, self._store, lambda send: send())
         self.notifier.follow(self.services)
         return self

@@ -6,7 +6,7 @@ from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
-from compose.serve.incidents.ledger import Ledger
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.notify import stored as notifications
 from compose.serve.notify.apprise_service import AppriseService
@@ -46,8 +46,8 @@ class Direct:
     """Sends the alerts of *process* to *alertmanager*. *file* has the stored incidents."""
 
     def __init__(self, process, file, alertmanager):
-        self.ledger = Ledger(MESSAGES, stored.decoded(file) if file else (), audience.own_group)
-        feed = IncidentFeed(ledger=self.ledger, region_state=process.region_state, clock=process.clock)
+        self.table = IncidentTable(MESSAGES, stored.decoded(file) if file else (), audience.own_group)
+        feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds)
         posting.instance, posting.other_instances, posting.alertmanagers = process.name, process.peers, ["only"]
         self._sender = AlertmanagerSender(posting, "only", _Route(process, alertmanager), Statuses(), process.host)
@@ -56,7 +56,7 @@ class Direct:
         self._sender.step()
 
     def saved(self):
-        return stored.encoded(self.ledger.incidents.values())
+        return stored.encoded(self.table.incidents.values())
 
     def stop(self):
         pass
@@ -67,8 +67,8 @@ class Standalone:
 
     def __init__(self, process, file):
         content = notifications.decoded(file) if file else notifications.StoredNotifications()
-        self.ledger = Ledger(MESSAGES, content.incidents, own_group)
-        feed = IncidentFeed(ledger=self.ledger, region_state=process.region_state, clock=process.clock)
+        self.table = IncidentTable(MESSAGES, content.incidents, own_group)
+        feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         self._file, self._region, self._requests = file, process.region, []
         self._process = process
         self.service = AppriseService(URL, 1, None)

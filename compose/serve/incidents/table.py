@@ -23,7 +23,7 @@ TEAM_SUFFIX = " for the team"
 Membership = tuple[Incident, Member]
 
 
-class Ledger:
+class IncidentTable:
     """*own_group* names the group of a record that is in no shared incident."""
 
     def __init__(

@@ -14,7 +14,7 @@ from compose.serve.incidents.incident import Incident, Told
 from compose.serve.messages.fields import began_at
 from compose.serve.notify import links, texts
 from compose.serve.notify.audience import ServiceAudience
-from compose.serve.notify.due import Deciding, Due, keys_of, note_sent
+from compose.serve.notify.due import Deciding, DueMessage, keys_of, note_sent
 from compose.serve.notify.notifications import Notification, NotifiedIncident
 from compose.serve.notify.silences import LocalSilence, fault_of
 from compose.serve.notify.stored import StoredNotifications
@@ -36,7 +36,7 @@ _NOBODY = ""
 _NOT_BLIND = {None, StaleReason.NO_LEADER, StaleReason.STARTING}
 
 
-class Book:
+class NotifyMemory:
     """The incidents of *feed*, with the links, silences and services that were *stored* with them."""
 
     def __init__(self, feed: IncidentFeed, stored: StoredNotifications, instance: str) -> None:
@@ -63,7 +63,7 @@ class Book:
     @property
     def incidents(self) -> dict[str, Incident]:
         """By their keys."""
-        return self.feed.ledger.incidents
+        return self.feed.table.incidents
 
     def stored(self, *, is_final: bool) -> StoredNotifications:
         """Return the content of the file."""
@@ -98,9 +98,9 @@ class Book:
         present = feed.present()
         now = present.now
         if not self.is_removed:
-            feed.ledger.follow(present, lambda _: True)
+            feed.table.follow(present, lambda _: True)
         self.silences = self.active_silences()
-        audience = ServiceAudience(feed.ledger)
+        audience = ServiceAudience(feed.table)
         deciding = self.deciding(audience)
         is_blind = feed.region_state.visibility.stale_reason(now) not in _NOT_BLIND
         for incident in self.incidents.values():
@@ -117,9 +117,9 @@ class Book:
         """Return what decides the messages now."""
         feed = self.feed
         return Deciding(
-            audience=audience or ServiceAudience(feed.ledger),
+            audience=audience or ServiceAudience(feed.table),
             present=feed.present(),
-            times=feed.ledger.messages.settings.times,
+            times=feed.table.messages.settings.times,
             is_starting=feed.clock.monotonic() - self._started_at < STARTING_SECONDS,
         )
 
@@ -127,11 +127,11 @@ class Book:
         """Return what *service* knows of *incident*."""
         return incident.told.get(service) or incident.told.setdefault(service, Told())
 
-    def written(self, incident: Incident, told: Told, due: Due, deciding: Deciding) -> Notification:
+    def written(self, incident: Incident, told: Told, due: DueMessage, deciding: Deciding) -> Notification:
         """Return the notification, with its link signed."""
         place = self.feed.region_state.place()
         place = place if self.names_cluster else replace(place, cluster="")
-        describer = Describer(self.feed.ledger.messages, deciding.present, place, self._instance)
+        describer = Describer(self.feed.table.messages, deciding.present, place, self._instance)
         reminder = due.reminder.value if due.reminder else ""
         written = texts.NotificationWriter(describer, incident).notification(
             due.news, keys_of(incident, told, due), reminder
@@ -140,7 +140,7 @@ class Book:
             return written
         return msgspec.structs.replace(written, link=links.signed(written.link, incident.key, self.secret))
 
-    def note_attempt(self, incident: Incident, due: Due, notification: Notification) -> None:
+    def note_attempt(self, incident: Incident, due: DueMessage, notification: Notification) -> None:
         """Prepare for a message that may arrive: its link must work, and a later outage must be news."""
         news.release(incident, due.news)
         shown = msgspec.structs.replace(notification, alerts=())
