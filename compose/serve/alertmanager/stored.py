@@ -10,7 +10,7 @@ from compose.serve.incidents.incident import Incident
 from compose.serve.incidents.stored import packed, unpacked
 
 
-class _StoredIncidents(msgspec.Struct, tag_field="version", tag=2):
+class _PostedIncidents(msgspec.Struct, tag_field="version", tag=2):
     incidents: list[Incident] = []
 
 
@@ -18,18 +18,18 @@ class _FormerOutbox(msgspec.Struct, tag_field="version", tag=1):
     entries: list[FormerEntry] = []
 
 
-_DECODER = msgspec.json.Decoder(_StoredIncidents | _FormerOutbox)
+_DECODER = msgspec.json.Decoder(_PostedIncidents | _FormerOutbox)
 
 
 def encoded(incidents: Iterable[Incident]) -> bytes:
     """Return *incidents* as JSON."""
-    return msgspec.json.encode(_StoredIncidents(packed(incidents)))
+    return msgspec.json.encode(_PostedIncidents(packed(incidents)))
 
 
 def decoded(content: bytes) -> list[Incident]:
     """Return the incidents in *content*. Raises msgspec.MsgspecError."""
-    stored: _StoredIncidents | _FormerOutbox = _DECODER.decode(content)
-    if isinstance(stored, _StoredIncidents):
+    stored: _PostedIncidents | _FormerOutbox = _DECODER.decode(content)
+    if isinstance(stored, _PostedIncidents):
         return unpacked(stored.incidents)
     migrated = incidents_of(stored.entries, own_group, _is_firing, has_posts=True)
     return [msgspec.structs.replace(incident, told={AUDIENCE_ID: told}) for incident, told in migrated]

@@ -6,7 +6,7 @@ import pytest
 
 from alert_rules.alerts import inhibitions
 from compose.serve.messages.fields import DOWN_AGAIN
-from compose.serve.notify import book
+from compose.serve.notify import memory
 from compose.serve.notify.stored import decoded
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
@@ -134,7 +134,7 @@ def test_a_full_disk_delays_no_page():
 
 
 def test_past_the_limit_only_messages_about_ended_alerts_are_dropped(monkeypatch, caplog):
-    monkeypatch.setattr(book, "UNSENT_MAX", 2)
+    monkeypatch.setattr(memory, "UNSENT_MAX", 2)
     world = World()
     world.phone.refuses = True
     world.down("db").wait(200)
