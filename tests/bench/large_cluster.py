@@ -19,8 +19,9 @@ import msgspec
 from tests.telemetry.exporting.fake_nomad import GOLDEN, FakeNomad
 
 ALLOCATIONS_EACH, JOBS_OF_A_NODE, JOBS_OF_A_CHECK = 4, 4, 10
-CHECKS, LISTS, REQUESTS, FAILS = range(4)
-"""Places in the shared numbers: reads of checks, reads of whole lists, requests to Nomad, and whether a check fails."""
+NUMBERS = 5
+CHECKS, LISTS, REQUESTS, FAILS, DOWN = range(NUMBERS)
+"""Places in the shared numbers: reads of checks, of whole lists and of anything, whether a check fails, and jobs down."""
 FIRST_INDEX = 1_000_000
 GROUP = "app"
 _CHECK = {"Name": "alive", "Type": "http", "Path": "/health", "Interval": 10**10, "OnUpdate": "require_healthy"}
@@ -55,6 +56,7 @@ class LargeNomad(FakeNomad):
         self.index = FIRST_INDEX + jobs * ALLOCATIONS_EACH
         self.checks_read = self.lists_read = self.answered = 0
         self.fails = False
+        self.down = 0
         names = list(map(_name, range(jobs)))
         self.services = [{"ServiceName": name} for name in names[::JOBS_OF_A_CHECK] if provider == "nomad"]
         node = self.lists["/v1/nodes"][0]
@@ -100,6 +102,29 @@ class LargeNomad(FakeNomad):
         failed = {"ID": _id(self.index), "JobID": f"purged-{self.index % len(self.jobs)}", "ClientStatus": "failed"}
         failed = allocation | failed | {"ModifyTime": time.time_ns()}
         self.events.append({"Index": self.index, "Events": [event, event | {"Payload": {"Allocation": failed}}]})
+
+    def crash(self, jobs):
+        """Let every task of the first *jobs* fail for good."""
+        self.index += 1
+        now = time.time_ns()
+        ended = {"Type": "Terminated", "Time": now, "ExitCode": 1, "Details": {"exit_code": "1"}}
+        dead = {"State": "dead", "Failed": True, "FinishedAt": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
+        events = []
+        for allocation in self.lists["/v1/allocations"][self.down * ALLOCATIONS_EACH : jobs * ALLOCATIONS_EACH]:
+            states = allocation["TaskStates"].items()
+            allocation |= {"ClientStatus": "failed", "ModifyIndex": self.index, "ModifyTime": now}
+            allocation["TaskStates"] = {
+                name: each | dead | {"Events": [*each["Events"], ended]} for name, each in states
+            }
+            event = {
+                "Topic": "Allocation",
+                "Type": "AllocationUpdated",
+                "Key": allocation["ID"],
+                "Namespace": "default",
+            }
+            events.append(event | {"Index": self.index, "Payload": {"Allocation": allocation}})
+        self.events += ({"Index": self.index, "Events": events[at : at + 100]} for at in range(0, len(events), 100))
+        self.down = jobs
 
     def is_released(self):
         """Pace the stream's heartbeats at one a second."""
@@ -196,6 +221,8 @@ def serve(provider, jobs, addresses, counts):
         time.sleep(1.0)
         nomad.tick()
         nomad.fails = counts[FAILS]
+        if counts[DOWN] > nomad.down:
+            nomad.crash(counts[DOWN])
         counts[:FAILS] = [nomad.checks_read + consul.checks_read, nomad.lists_read, nomad.answered]
         for server in (nomad, consul):
             server.seen.clear()

@@ -28,6 +28,7 @@ BENCHES = {
     "dashboards": "tests.bench.dashboards_bench",
     "exporter": "tests.bench.exporter_bench",
     "workload": "tests.bench.workload_bench",
+    "outage": "tests.bench.outage_bench",
     "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
     "why": "tests.bench.why_bench",

@@ -29,7 +29,7 @@ from compose.tools import TOOLS_FOLDER
 from telemetry.history.store import HistoryStore
 from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
-from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, REQUESTS, serve
+from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, NUMBERS, REQUESTS, serve
 from tests.bench.servers import real_nomad
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -126,7 +126,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
     """Return the figures of a cluster whose checks *provider* runs, with the code of *commit* or today's."""
     progress(f"reading {jobs} jobs with checks in {provider}")
     context = multiprocessing.get_context("spawn")
-    addresses, counts = context.Queue(), context.Array("q", 4)
+    addresses, counts = context.Queue(), context.Array("q", NUMBERS)
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         cluster = context.Process(target=serve, args=(provider, jobs, addresses, counts), daemon=True)
@@ -137,7 +137,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
         lines += sized([], ["jobs: [{down_after: 1s}]"])
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
-        process, port = stack.enter_context(_serving(commit, folder, "-f", file))
+        process, port = stack.enter_context(serving(commit, folder, "-f", file))
         found = measure(jobs, process, port, counts)
         history = HistoryStore(folder / "history@bench@global.sqlite")
         wait_until(lambda: history.read("default", "purged-1", time.time()).allocations, 120, "a failure is saved")
@@ -145,7 +145,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
 
 
 @contextlib.contextmanager
-def _serving(commit: str, folder: Path, *options):
+def serving(commit: str, folder: Path, *options):
     """Run the `serve` of *commit*, or today's, with its state in *folder*. Yield its process and port."""
     [port] = free_ports(1)
     command = code_of(commit, folder / "code") if commit else default_agent_command()
@@ -175,7 +175,7 @@ def at_rest(commits: list[str]) -> list[dict[tuple[str, str], float]]:
 
 def _rest(commit: str, cluster: Path) -> dict[tuple[str, str], float]:
     options = "-f", cluster / "outrider.yaml", "-token-file", cluster / "secrets" / "token"
-    with _serving(commit, Path(tempfile.mkdtemp(dir=cluster)), *options) as (process, port):
+    with serving(commit, Path(tempfile.mkdtemp(dir=cluster)), *options) as (process, port):
         wait_until(lambda: "outrider_job_running{" in scrape(port)[0], 120, "`serve` reads the jobs")
         time.sleep(3 * SCRAPE_SECONDS)  # The job's deployment takes 10 s.
         watched = psutil.Process(process.pid)
