@@ -44,8 +44,8 @@ incident of a subject the label `incident="2"`, and the third `incident="3"`. A 
 Other alerts and [the fall-back](rules.md#the-fall-back) have no such
 label. They can be taken for a repeat if they ended over 15 minutes before the silence did, or returned during it.
 
-**One outage can open two incidents,** if a job pages just before NomadManyClientsDown does. The first incident resolves when
-that job works again, even if other jobs that it named are still down. Those jobs stay in the second incident.
+**One outage can open two incidents,** if a job pages just before NomadManyClientsDown does. Each job stays in the incident
+that has named it first. With the relay, the first incident can resolve while jobs that it has named are down in the second.
 
 **Restarts of Prometheus.** An alert that `serve` sends is not affected. A relayed alert and an open page of the
 fall-back about an outage fire again at the first evaluation. If the

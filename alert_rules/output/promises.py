@@ -66,8 +66,8 @@ take five minutes.
 5. **An automatic revert counts as deliberate** if it removes the group, scales it to zero or turns its alerts off.
 6. **A scale-out can hide a loss.** Each client that joins a node pool replaces one older, lost client, which then raises
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
-7. **Two `serve` processes must reach each other,** or one outage can page twice, or be resolved early. The clocks of Nomad's agents must
-   agree within a few seconds.
+7. **Of two `serve` processes, [one decides](../operate/delivery.md#two-processes).** A handover may delay a page by 10 s. While they cannot reach
+   each other, one outage can page twice, or be resolved early. The clocks of Nomad's agents must agree within a few seconds.
 8. **Alertmanager can mistake a new page for a repeat,** and hold it until `repeat_interval`. This happens only if a silence
    hid the last "resolved". It affects a job that fails again within two minutes, and an outage of the
    cluster whose start `serve` did not see. Alertmanager sends no end of a silenced alert, and holds that of an inhibited one.
@@ -82,8 +82,9 @@ take five minutes.
     during the fault sees only timeouts, as it does when it is cut off behind a proxy or a tunnel. It keeps these alerts open, but
     cannot open them. If clients report a leader, OutriderJobsUnwatched warns, and the page comes after 15 minutes.
     If no client answers, `serve --notify` pages with NomadQuorumLost within about two minutes, even if the first page is open.
-12. **A `serve` that loses its state forgets what it has sent.** So does one that restarts while its state disk is full. It can then repeat a page,
-    and leave out an end, an update or an outage that is over. It only warns of clients that are already down, and of jobs without
+12. **A `serve` that loses its state forgets what it has sent.** If it restarts while its state disk is full, it forgets what it could not store.
+    It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
+    Without state, it only warns of clients that are already down, and of jobs without
     [proof that they have worked](serve.md#a-start-without-state). A second `serve` and a running Alertmanager preserve the open pages.
 """
 

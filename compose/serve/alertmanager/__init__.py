@@ -1,4 +1,5 @@
-"""Direct delivery: `outrider serve` sends the alerts of its outbox to every Alertmanager.
+"""Direct delivery: `outrider serve` sends the alerts of its incidents to every Alertmanager.
 
-Each Alertmanager has one `sender`. It compares the outbox with its `mirror` of that Alertmanager, and posts the difference.
+`posting` turns the news of the incidents into posts. Each Alertmanager has one `sender`, which sends the posts that its
+`holdings` lack.
 """

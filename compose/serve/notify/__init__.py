@@ -1,5 +1,5 @@
 """`outrider serve --notify`: notifications without Alertmanager.
 
-The outbox decides which alerts fire. `grouping` decides when a person is notified, `texts` writes the
-notification, and the `backlog` keeps it until each `service` has accepted it. Its `schedule` decides what a service gets next.
+`memory` has the incidents, and what each `service` was told. `due` derives a service's next message, and `texts` writes it.
+The `notifier` sends it when the `schedule` of that service allows.
 """

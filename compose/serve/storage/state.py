@@ -75,12 +75,12 @@ class RegionFiles:
 
     @property
     def outbox_file(self) -> Path:
-        """The file with the alerts that were sent to Alertmanager, or are waiting."""
+        """The file with the incidents of direct delivery, and their posts."""
         return self._file("outbox")
 
     @property
     def notifications_file(self) -> Path:
-        """The file with the alerts and the unsent messages of `--notify`."""
+        """The file with the incidents, links and silences of `--notify`."""
         return self._file("notifications")
 
     def files(self) -> list[Path]:

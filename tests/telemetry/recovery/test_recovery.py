@@ -32,7 +32,7 @@ DIRECT, NOTIFY = (pytest.param(each, id=each.value) for each in (Delivery.DIRECT
 
 
 def _deliveries(case):
-    """Only the pages run with `--notify` too, which shares the outbox."""
+    """Only the pages run with `--notify` too, which shares the code of incidents."""
     if BY_NAME[case.alert].is_standalone:
         return [NOTIFY]
     if case.is_inhibited:
