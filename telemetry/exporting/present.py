@@ -154,10 +154,15 @@ class Present:
 
     def _of_group(self, record: AlertRecord) -> Health:
         groups = self._groups(record.job)
-        health = health_of(groups.get(record.subject[-1]), self.now) if groups else Good(self.now, Ending.STOPPED)
+        health = health_of(groups.get(record.subject[-1]), self.now) if groups else self._of_absent(record)
         if record.ended_at and (health is None or isinstance(health, Good)):
             return Good(record.ended_at)  # What a person has done after the recovery does not undo it.
         return health or UNKNOWN
+
+    def _of_absent(self, record: AlertRecord) -> Good:
+        namespace, job = record.job
+        is_off = not record.ended_at and self._workload is not None and self._workload.has_alerts_off((namespace, job))
+        return Good(self.now, Ending.TURNED_OFF if is_off else Ending.STOPPED)
 
     def _has_expired(self, record: AlertRecord) -> bool:
         return self._alerts.may_expire and self.now - (record.ended_at or record.opened_at) > RETENTION_SECONDS

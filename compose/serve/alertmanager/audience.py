@@ -8,6 +8,7 @@ from alert_rules.choices.settings import NOBODY, Severity
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents.incident import Incident, Member, MemberId, Post, Told, member_id
 from compose.serve.incidents.inhibitions import Inhibitions
+from compose.serve.incidents.news import members_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord
@@ -60,9 +61,12 @@ class AlertmanagerAudience:
         post = self._firing.get((incident.key, member_id(member.record)))
         if post is not None and self._others.is_silenced(post.fingerprint):
             return True
+        is_heard = member_id(member.record) in told_of(incident).down
+        if post is not None and member.is_muted and not is_heard and not self._others.fallbacks_of(post.labels):
+            return True  # Otherwise it would notify when its inhibitor ends.
         if post is not None and post.is_owed and alert in self._table.messages.rules:
             return False
-        if self._inhibitions.hold_end(incident, member):
+        if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
         wait = self._outlasting_seconds(alert)
         if post is not None and self._others.fallbacks_of(post.labels):
@@ -81,6 +85,21 @@ class AlertmanagerAudience:
             names = receivers_of(self._settings, member.record.alert, severity.value, labels)
             self._receivers[member.is_page, team] = set(names) - {NOBODY}
         return self._receivers[member.is_page, team]
+
+    def unreached(self, incident: Incident, now: float) -> list[MemberId]:
+        """Return the named members whose own receivers have no alert that speaks for them, so that they need one.
+
+        A person who has silenced that alert has heard of them, and so is reminded only when a repeat is due.
+        """
+        told = told_of(incident)
+        posted = {post.member for post in incident.posts if post.is_firing}
+        unposted = [name for name in told.down.keys() - posted if incident.members[name].is_open]
+        if not unposted:
+            return []
+        is_repeat_due = abs(now - told.changed_at) >= self._settings.times.repeat_interval_seconds
+        speaking = (each for each in members_of(incident, posted) if not (each.is_muted and is_repeat_due))
+        reached = {receiver for member in speaking for receiver in self.receivers(incident, member)}
+        return [name for name in unposted if not reached.issuperset(self.receivers(incident, incident.members[name]))]
 
     def _outlasting_seconds(self, alert: str) -> float:
         """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""

@@ -129,7 +129,9 @@ class Holdings:
         decides = self._posting.decides(outgoing.incident)
         if not post.is_firing:
             is_sent = sent is not None and not sent.is_firing
-            return decides and not is_sent and self.url in post.holders and self._is_true(outgoing, present)
+            if not decides:
+                return post.fingerprint in self._listed and self._is_left_over(outgoing, present)
+            return not is_sent and self.url in post.holders and self._is_true(outgoing, present)
         if not decides:
             return self._is_neglected(post, sent, now)
         if post.fingerprint not in self._listed and post.holders.get(self.url) == self.started_at:
@@ -141,6 +143,11 @@ class Holdings:
         """An end that this Alertmanager gets late must not arrive during the subject's next outage."""
         is_just_decided = abs(present.now - (end.post.resolved_at or 0.0)) < NOTIFIED_SECONDS
         return is_just_decided or not end.member.has_left or present.health(end.member.record) is not BAD
+
+    def _is_left_over(self, end: Outgoing, present: Present) -> bool:
+        """Return whether the process that decides has ended an alert, and has not told this Alertmanager."""
+        has_waited = present.now - (end.post.resolved_at or 0.0) >= NOTIFIED_SECONDS
+        return has_waited and present.health(end.member.record) is not BAD
 
     def _is_neglected(self, post: Post, sent: _Sent | None, now: float) -> bool:
         """Return whether the process that decides has not renewed *post*, for example because it is cut off from here."""

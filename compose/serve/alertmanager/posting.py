@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 import msgspec
 from msgspec.structs import replace
 
+from alert_rules.alertmanager.routes import TEAM
 from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
@@ -22,11 +23,15 @@ from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post
 from compose.serve.incidents.news import News
 from compose.serve.messages.writer import cause_label
 from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
 from telemetry.exporting.present import Present, abilities_of
 
 log = logging.getLogger("outrider.serve")
 
+UNSENT_SECONDS = 10.0
+"""A peer of release 0.6.0 does not say whether it reaches Alertmanager. It gets this long to post a new incident."""
+_OWNER = ("severity", TEAM)
 HANDOVER_SECONDS = 30.0
 """A process that has started, or has stopped deciding, offers its incidents for this long."""
 
@@ -84,7 +89,12 @@ class Posting:
     def has_news(self, present: Present) -> bool:
         """Return whether `decide` would post a message."""
         audience = self.audience()
-        return any(news.next_message(each, told_of(each), audience, present) for each in self._decided())
+        return any(
+            news.next_message(each, told_of(each), audience, present)
+            or news.unheard(each, audience, present)
+            or audience.unreached(each, present.now)
+            for each in self._decided()
+        )
 
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident has grown."""
@@ -93,11 +103,14 @@ class Posting:
         for incident in self._decided():
             told = told_of(incident)
             _note_lateness(incident, present)
+            for name in audience.unreached(incident, now):
+                del told.down[name]
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
                 self._post(incident, found, now)
                 has_grown |= bool(incident.shared and found.new)
-            news.release_unheard(incident, audience, present)
+            for member in news.unheard(incident, audience, present):
+                member.has_left = True
             for post in incident.posts:
                 if post.is_firing and post.member not in told.down and incident.members[post.member].has_left:
                     post.resolved_at = now
@@ -118,6 +131,8 @@ class Posting:
             if (may_adopt or is_of_process(each.record.key)) and (theirs := self._unknown(alert, each, now)):
                 self._keep(*adopt(self._table, alert, theirs, now))
                 self.feed.region_state.alert_store.restore([theirs.record], now)
+        if follows_former_release and not self._peers.decides and self._lacks_an_incident():
+            self._peers.decides = True
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
             self._note_muted(incident, muted, now)
@@ -162,6 +177,17 @@ class Posting:
         subject = self.others.subject_of(labels)
         return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
 
+    def _lacks_an_incident(self) -> bool:
+        table, present = self._table, self.present()
+        posted = {incident.group for incident in table.incidents.values()}
+        return table.messages.settings.is_direct and any(
+            record.alert in table.messages.rules
+            and present.now - record.opened_at >= UNSENT_SECONDS
+            and not (table.incident_of(record) or (record.together and record.incident in posted))
+            and present.health(record) is BAD
+            for record in present.open_records
+        )
+
     def _decided(self) -> list[Incident]:
         return [incident for incident in self._table.incidents.values() if self.decides(incident)]
 
@@ -170,9 +196,10 @@ class Posting:
 
     def _post(self, incident: Incident, found: News, now: float) -> None:
         firing = {post.member: post for post in incident.posts if post.is_firing}
+        new = {member_id(member.record) for member in found.new}
         for member in found.down:
             post = firing.get(member_id(member.record))
-            if post is not None and _has_outdated_cause(post, member) and member in found.new:
+            if post is not None and post.member in new and self._is_outdated(incident, post, member):
                 post.resolved_at, post = now, None
             if post is None and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
@@ -185,6 +212,10 @@ class Posting:
         for post in incident.posts:
             if post.is_firing and post.member in told.over:
                 post.resolved_at = now
+
+    def _is_outdated(self, incident: Incident, post: Post, member: Member) -> bool:
+        labels = self._labels(incident, member)
+        return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in _OWNER)
 
     def _new_post(self, incident: Incident, member: Member) -> Post:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
@@ -248,10 +279,11 @@ class Posting:
                 told.down.pop(post.member, None)
             elif is_muted:
                 member.mute(now, is_muted=True)
-                told.down.pop(post.member, None)
+                if post.is_owed or self.others.is_silenced(post.fingerprint):
+                    told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
             elif is_muted is False and member.is_muted:
                 member.mute(now, is_muted=False)
-                told.down[post.member] = now
+                told.down.setdefault(post.member, now)
                 told.is_page |= member.is_page
                 told.left_out = frozenset(name for name in told.down if incident.members[name].record.ended_at) - {
                     post.member

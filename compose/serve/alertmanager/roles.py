@@ -76,7 +76,9 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
     changed_at = told.changed_at
     is_first = changed_at == told.first_at
     named, shown = _named(incident, posts, present)
-    members = [each.member for each in shown if not each.is_private]
+    members = [
+        each.member for each in shown if not each.is_private and not (each.post.is_firing and each.member.is_muted)
+    ]
     lead = lead_among(members, present) if members else None
     posted = {each.post.member for each in posts if each.post.is_firing}
     unposted = tuple(each.record.key for each in news.members_of(incident, sorted(told.down.keys() - posted)))

@@ -156,6 +156,8 @@ class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
     """By audience: the ID of a service of `--notify`, or one for all Alertmanagers."""
     posts: list[Post] = []
     acknowledgement: Acknowledgement | None = None
+    was_attempted: bool = False
+    """Whether a message was on its way, even if nobody has confirmed it."""
 
     @property
     def is_over(self) -> bool:
@@ -165,7 +167,7 @@ class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
     @property
     def is_announced(self) -> bool:
         """Whether any audience may have got a message."""
-        return any(told.first_at for told in self.told.values())
+        return self.was_attempted or any(told.first_at for told in self.told.values())
 
     def forget(self, name: MemberId) -> None:
         """Make a member news to every audience."""

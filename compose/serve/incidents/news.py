@@ -115,16 +115,21 @@ def note(incident: Incident, told: Told, news: News, now: float) -> None:
 
 def release(incident: Incident, news: News) -> None:
     """Let the members leave that *news* calls over. Call it before a message that may arrive without a confirmation."""
+    incident.was_attempted = True
     for member in (*news.over, *news.dropped, *(news.down if news.is_late else ())):
         member.has_left |= incident.members.get(member_id(member.record)) is member
 
 
-def release_unheard(incident: Incident, audience: Audience, present: Present) -> None:
-    """Let the good members leave that no message has named or is going to name."""
-    for name, member in incident.members.items():
-        is_unheard = member.is_muted or member.is_only_named
-        if is_unheard and not member.has_left and not any(name in told.down for told in incident.told.values()):
-            member.has_left = _is_over(incident, member, audience, present)
+def unheard(incident: Incident, audience: Audience, present: Present) -> list[Member]:
+    """Return the good members that no message has named or is going to name. They leave without one."""
+    return [
+        member
+        for name, member in incident.members.items()
+        if (member.is_muted or member.is_only_named)
+        and not member.has_left
+        and not any(name in told.down for told in incident.told.values())
+        and _is_over(incident, member, audience, present)
+    ]
 
 
 def standings_of(incident: Incident, told: Told, audience: Audience, present: Present) -> Standings:
@@ -270,7 +275,7 @@ def _is_early(member: Member, incident: Incident, told: Told) -> bool:
         return True
     if member.record.alert != JOB_DOWN.name:
         return told.changed_at == told.first_at
-    earlier = (incident.members[name] for name in (*told.down, *told.over))
+    earlier = members_of(incident, (*told.down, *told.over))
     return not any(each.record.alert == JOB_DOWN.name and each.joined_at > told.first_at for each in earlier)
 
 

@@ -138,9 +138,9 @@ class IncidentTable:
         if latest is not None and member.is_only_named and not incident.is_announced:
             return False  # No message has named it yet, so the alert store chooses its incident.
         if latest is not None and (was_open or latest.opened_at > before.ended_at or present.health(latest) is BAD):
-            member.record, member.is_only_named = latest, False
-            if _blames_another_server(before, latest, member):
+            if _blames_another_server(before, latest, member) or _has_other_owner(before, latest, member):
                 incident.forget(member_id(latest))
+            member.record, member.is_only_named = latest, False
             if not was_open:
                 member.is_page, member.caused_by = self._is_page(latest), cause_of(latest)
         elif member.is_only_named:
@@ -228,6 +228,11 @@ def _with_health(named: AlertRecord, present: Present) -> AlertRecord:
         return named
     brief = replace(named.brief, recovered_at=round(health.since))
     return replace(named.with_brief(brief), ended_at=present.now, ending=health.ending)
+
+
+def _has_other_owner(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:
+    """A relapse is news if it has another team or severity."""
+    return bool(before.ended_at) and not member.is_only_named and before.owner[:2] != latest.owner[:2]
 
 
 def _blames_another_server(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:

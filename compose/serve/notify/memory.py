@@ -107,7 +107,8 @@ class NotifyMemory:
             audience.mute(incident, self.silences, now)
             if is_blind:
                 audience.escalate(incident, now)
-            news.release_unheard(incident, audience, present)
+            for member in news.unheard(incident, audience, present):
+                member.has_left = True
             if not self.services and (due := deciding.due(incident, self.told(incident, _NOBODY), is_pager=False)):
                 note_sent(incident, self.told(incident, _NOBODY), due, now, is_confirmed=True)
         self._forget(now)

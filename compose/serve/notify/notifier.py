@@ -63,6 +63,7 @@ class Notifier:
         self._waiting = defaultdict[str, dict[str, Waiting]](dict)
         """For each service, the incidents that had a message at the last step."""
         self._schedules = defaultdict[str, RetrySchedule](RetrySchedule)
+        self._broken_at: dict[str, float] = {}
         self._request = request
         self._store = store
         self._saving = threading.Lock()
@@ -83,9 +84,10 @@ class Notifier:
         with feed.lock:
             before = self._unsent()
             deciding = self.memory.step()
+            self._broken_at = {key: at for key, at in self._broken_at.items() if key in self.memory.incidents}
             owing = [key for key, link in self.memory.links.items() if link.owed]
             for service in self.services:
-                found = ((key, self._waiting_of(key, service, deciding)) for key in (*owing, *self.memory.incidents))
+                found = ((key, self._guarded(key, service, deciding)) for key in (*owing, *self.memory.incidents))
                 self._waiting[service.id] = {key: waiting for key, waiting in found if waiting}
             has_news = not self._unsent() <= before
         self._written_at = feed.clock.monotonic()
@@ -113,6 +115,16 @@ class Notifier:
                 return STEP_SECONDS
         self._request(partial(self._deliver, service, attempt, sending))
         return service.pause_seconds
+
+    def _guarded(self, key: str, service: NotifyService, deciding: Deciding) -> Waiting | None:
+        """A fault in one incident must not hold back the others."""
+        try:
+            return self._waiting_of(key, service, deciding)
+        except Exception:
+            if key not in self._broken_at:
+                log.exception("cannot decide the messages of an incident key=%s", key)
+            self._broken_at.setdefault(key, self._feed.clock.monotonic())
+            return None
 
     def _waiting_of(self, key: str, service: NotifyService, deciding: Deciding) -> Waiting | None:
         memory = self.memory
@@ -225,6 +237,8 @@ class Notifier:
         now = self._feed.clock.monotonic()
         if now - self._written_at >= HUNG_SECONDS:
             yield NotifyProblem("no notifications are being written; see the log", now - self._written_at)
+        if broken_at := list(self._broken_at.values()):
+            yield NotifyProblem("the messages of an incident cannot be written; see the log", now - min(broken_at))
         if self._save_problem:
             yield NotifyProblem(self._save_problem, 0.0)
         for service in self.services:
