@@ -77,7 +77,7 @@ class Posting:
         is_direct = table.messages.settings.is_direct
         opened = table.follow(present, lambda record: decides or is_of_process(record.key), admits=is_direct)
         for incident, member in opened if is_direct else ():
-            if has_team_copy(table, incident, member) and not _reaches_all(incident, member):
+            if has_team_copy(table, incident, member) and not self._reaches_all(incident, member):
                 table.admit(member.record, present.now, is_for_team=True)
         return present
 
@@ -213,6 +213,12 @@ class Posting:
             if post.is_firing and post.member in told.over:
                 post.resolved_at = now
 
+    def _reaches_all(self, incident: Incident, member: Member) -> bool:
+        """Return whether the team gets the alert of *member* too. The next message replaces an outdated one."""
+        name = member_id(member.record)
+        firing = (post for post in incident.posts if post.member == name and post.is_firing)
+        return any(AUDIENCE not in post.labels and not self._is_outdated(incident, post, member) for post in firing)
+
     def _is_outdated(self, incident: Incident, post: Post, member: Member) -> bool:
         labels = self._labels(incident, member)
         return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in _OWNER)
@@ -331,11 +337,6 @@ def _last_change(incidents: Iterable[Incident]) -> float:
         *(told_of(each).changed_at for each in shared),
     ]
     return max(times, default=0.0)
-
-
-def _reaches_all(incident: Incident, member: Member) -> bool:
-    name = member_id(member.record)
-    return any(post.member == name and post.is_firing and AUDIENCE not in post.labels for post in incident.posts)
 
 
 def _has_outdated_cause(post: Post, member: Member) -> bool:

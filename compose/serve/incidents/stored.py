@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable
 
+from msgspec import ValidationError
 from msgspec.structs import replace
 
-from compose.serve.incidents.incident import Incident, Member
+from compose.serve.incidents.incident import Incident, Member, member_id
 from telemetry.alerting.records import AlertRecord
 
 
@@ -19,12 +20,22 @@ def packed(incidents: Iterable[Incident]) -> list[Incident]:
 
 
 def unpacked(incidents: list[Incident]) -> list[Incident]:
-    """Undo `packed`."""
+    """Undo `packed`. Raises ValidationError if an incident is damaged."""
     for incident in incidents:
+        _check(incident)
         for member in incident.members.values():
             if member.record.shared_incident is None and _has_its_labels(member.record, incident):
                 member.record = replace(member.record, shared_incident=incident.shared)
     return incidents
+
+
+def _check(incident: Incident) -> None:
+    """A damaged name is still valid JSON. It would make every step fail, also for the other incidents."""
+    names = {post.member for post in incident.posts}.union(*(told.down for told in incident.told.values()))
+    has_own_names = all(name == member_id(member.record) for name, member in incident.members.items())
+    if not (has_own_names and names <= incident.members.keys()):
+        message = f"incident {incident.key} names a member that it does not have"
+        raise ValidationError(message)
 
 
 def _packed(member: Member, incident: Incident) -> Member:

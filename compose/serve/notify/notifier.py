@@ -84,11 +84,13 @@ class Notifier:
         with feed.lock:
             before = self._unsent()
             deciding = self.memory.step()
-            self._broken_at = {key: at for key, at in self._broken_at.items() if key in self.memory.incidents}
+            broken: set[str] = set()
             owing = [key for key, link in self.memory.links.items() if link.owed]
             for service in self.services:
-                found = ((key, self._guarded(key, service, deciding)) for key in (*owing, *self.memory.incidents))
+                keys = (*owing, *self.memory.incidents)
+                found = ((key, self._guarded(key, service, deciding, broken)) for key in keys)
                 self._waiting[service.id] = {key: waiting for key, waiting in found if waiting}
+            self._broken_at = {key: self._broken_at[key] for key in broken}
             has_news = not self._unsent() <= before
         self._written_at = feed.clock.monotonic()
         if has_news or self._written_at - self._saved_at >= SAVE_SECONDS:
@@ -107,7 +109,15 @@ class Notifier:
         with self._feed.lock:
             schedule = self._schedules[service.id]
             while attempt := schedule.begin(self._waiting[service.id], self._feed.clock.monotonic()):
-                if sending := self._sending(attempt.incident, service):
+                try:
+                    sending = self._sending(attempt.incident, service)
+                except Exception:
+                    # An attempt that never ends is never repeated.
+                    failure = NotSent(_UNEXPECTED, SendOutcome.TRY_AGAIN)
+                    if schedule.failed(attempt, failure, self._feed.clock.monotonic()):
+                        log.exception("cannot write the message of an incident key=%s", attempt.incident)
+                    return STEP_SECONDS
+                if sending:
                     break
                 del self._waiting[service.id][attempt.incident]
                 schedule.cancel(attempt)
@@ -116,14 +126,15 @@ class Notifier:
         self._request(partial(self._deliver, service, attempt, sending))
         return service.pause_seconds
 
-    def _guarded(self, key: str, service: NotifyService, deciding: Deciding) -> Waiting | None:
-        """A fault in one incident must not hold back the others."""
+    def _guarded(self, key: str, service: NotifyService, deciding: Deciding, broken: set[str]) -> Waiting | None:
+        """A fault in one incident must not hold back the others. Its key is added to *broken*."""
         try:
             return self._waiting_of(key, service, deciding)
         except Exception:
             if key not in self._broken_at:
                 log.exception("cannot decide the messages of an incident key=%s", key)
             self._broken_at.setdefault(key, self._feed.clock.monotonic())
+            broken.add(key)
             return None
 
     def _waiting_of(self, key: str, service: NotifyService, deciding: Deciding) -> Waiting | None:
@@ -160,7 +171,12 @@ class Notifier:
         return _Sending(notification, partial(self._note, incident, service, due, notification.at))
 
     def _note(self, incident: Incident, service: NotifyService, due: DueMessage, at: float, is_confirmed: bool) -> None:
-        note_sent(incident, self.memory.told(incident, service.id), due, at, is_confirmed=is_confirmed)
+        memory = self.memory
+        if service.id not in memory.services:
+            return  # A removed service gets no end, so the incident must not wait for one.
+        # A muted incident can end and be forgotten during a slow request. The service still needs its end.
+        memory.incidents.setdefault(incident.key, incident)
+        note_sent(incident, memory.told(incident, service.id), due, at, is_confirmed=is_confirmed)
 
     def _deliver(self, service: NotifyService, attempt: Attempt, sending: _Sending) -> None:
         title = sending.notification.title

@@ -56,6 +56,8 @@ class MadeUpWorkload(Workload):
 
     def __init__(self, region_state):
         super().__init__()
+        self.turned_off = set()
+        """The jobs whose owners have turned their alerts off."""
         self._seen = {}
         self._visibility = region_state.visibility
         region_state.workload = self
@@ -68,3 +70,6 @@ class MadeUpWorkload(Workload):
 
     def groups_of(self, job):
         return self._seen.get(job, {})
+
+    def has_alerts_off(self, key):
+        return key in self.turned_off

@@ -7,7 +7,7 @@ from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
 from telemetry.exporting.state.peer_views import PeerViews
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, START, World
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, START, RecordedAlertmanager, World
 
 HANDOVER_SECONDS = 10
 """The longest time by which a handover may delay a page."""
@@ -137,3 +137,24 @@ def test_one_process_stops_deciding_when_a_partition_heals():
     assert 1 == len(deciders(world.wait(1), 100))
     assert ["a/", "b/"] == world.got()
     assert ["/a", "/b"] == sorted(world.up("a", "b").wait(100).got()[2:])
+
+
+def test_a_former_release_that_reaches_no_alertmanager_holds_back_no_page():
+    world = World(serves=2)
+    former = world.serve
+    former.senders = []
+    former.region_state.peers.standing = lambda: None
+
+    assert ["a/"] == world.wait(30).down("a").wait(30).got() == world.wait(100).got()
+
+
+def test_an_end_reaches_an_alertmanager_that_only_the_other_process_reaches():
+    world = World(serves=2, alertmanagers=2).wait(20).down("a").wait(60)
+    unreachable = RecordedAlertmanager(world)
+    unreachable.model.is_reachable = False
+    world.serves[0].senders[1].api = world.serves[1].senders[0].api = unreachable
+
+    world.wait(60).up("a").wait(60)
+
+    for alertmanager in world.alertmanagers:
+        assert [(["a"], []), ([], ["a"])] == [(each.firing, each.resolved) for each in alertmanager.notifications]

@@ -5,7 +5,9 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.stamps import STAMP
+from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertEvidence
 from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, World, from_prometheus
@@ -135,3 +137,14 @@ def test_a_serve_without_state_does_not_page_a_team_again():
     world.serve.start(keeps_state=False)
 
     assert ["a/", "b/", "c/"] == world.wait(100).got("shop")
+
+
+@pytest.mark.parametrize("damage", [(b'"members"', b'"membfrs"'), (b'"member":"Nomad', b'"member":"Nomaf')])
+def test_a_stored_alert_that_has_lost_its_member_stops_no_page(damage, tmp_path):
+    world = World().down("a").wait(30)
+    file = tmp_path / "outbox.json"
+    file.write_bytes(world.serve.saved().replace(*damage))
+
+    world.serve.start(file=stored.encoded(read_state(file, stored.decoded, "the sent alerts")))
+
+    assert ["a/", "b/", "/a"] == world.down("b").wait(30).up("a").wait(30).got()

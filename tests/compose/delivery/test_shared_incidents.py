@@ -2,10 +2,10 @@
 
 import pytest
 
-from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, name_of
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, World, name_of
 
 
 @pytest.mark.slow
@@ -92,3 +92,45 @@ def test_a_named_job_is_posted_only_with_the_next_message(world):
 
     assert ["a/"] == world.got()
     assert ["a/", "a b c/"] == world.down("c", cause=LOST).wait(45).got()
+
+
+def test_a_named_job_is_posted_for_the_routes_of_an_operator_who_lists_no_receivers():
+    world = World()
+    world.serve.start(text=SETTINGS.partition("receivers:")[0])
+
+    world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(25)
+
+    assert ["a", "b"] == sorted(name_of(each.labels) for each in world.alertmanager.firing())
+
+
+def test_a_team_gets_its_warning_that_the_first_message_has_named(world):
+    warnings = world.wait(20).findings[BY_NAME["NomadJobCrashLooping"]]
+    warnings["a"] = Finding(("default", "a", "g"), "It fails.", cause=LOST)
+    warnings["b"] = Finding(
+        ("default", "b", "g"), "It fails.", cause=LOST, owner=("shop", "", ""), extra_for_seconds=20
+    )
+
+    assert ["b/"] == world.wait(400).got("shop")
+
+
+def fail(world, job, *, team="", severity=""):
+    world.findings[JOB_DOWN][job] = Finding(("default", job, "g"), "It failed.", owner=(team, severity, ""), cause=LOST)
+    return world
+
+
+def test_a_warning_that_relapses_as_a_page_is_posted_as_a_page(world):
+    for job in "ab":
+        fail(world, job, severity="warning")
+    world.wait(60).up("b").wait(200)
+
+    fail(world, "b", severity="critical").wait(PAGE_SECONDS)
+
+    severities = [(name_of(each.labels), each.labels["severity"]) for each in world.alertmanager.firing()]
+    assert [("a", "warning"), ("b", "critical")] == sorted(severities)
+
+
+def test_a_job_that_relapses_with_a_team_pages_that_team(world):
+    world.down("a", "b", cause=LOST).wait(60).up("b").wait(60)
+
+    assert ["b/"] == fail(world, "b", team="shop").wait(PAGE_SECONDS).got("shop")
+    assert ["b/", "/b"] == world.wait(400).up("a", "b").wait(30).got("shop")

@@ -4,10 +4,10 @@ import pytest
 
 from compose.alertmanager.maintenance import Where, plan_agent
 from compose.settings.file import parse_settings
-from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST
 from telemetry.alerting.records import AlertEvidence
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, SETTINGS
+from tests.compose.delivery.world import LOST, RULES, SETTINGS, World
 
 THREE = SETTINGS.replace(
     '4646"}]', '4646"}, {name: s2, address: "127.0.0.2:4646"}, {name: s3, address: "127.0.0.3:4646"}]'
@@ -43,3 +43,23 @@ def test_the_silenced_risk_of_a_server_does_not_cover_another_server(world, miss
     blame(world, *missing, replaces_record=True).wait(1)
 
     assert ["NomadQuorumAtRisk/"] == blame(world, *missing).wait(60).got()
+
+
+def test_a_named_job_repeats_although_the_only_alert_of_its_incident_is_silenced():
+    world = World().wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(120)
+    world.alertmanager.silence("a")
+    assert ["a/"] == world.wait(400).got()
+
+    world.now += RULES.times.repeat_interval_seconds
+
+    assert ["a/", "b/"] == world.wait(60).got()
+
+
+@pytest.mark.parametrize("phase", range(0, 12, 3))
+def test_a_warning_that_begins_and_ends_under_a_lost_quorum_sends_nothing(phase):
+    world = World().wait(20)
+    world.findings[QUORUM_LOST][0] = Finding(age_seconds=1_000)
+    blame(world.wait(30)).wait(100 + phase).findings[AT_RISK].clear()
+    world.wait(10).findings[QUORUM_LOST].clear()
+
+    assert ["NomadQuorumLost/", "/NomadQuorumLost"] == world.wait(400).got()

@@ -309,3 +309,12 @@ def test_an_open_alert_of_a_later_release_expires_and_holds_back_no_page():
     _, expiry, page = world.phone.got
     assert expiry.title.startswith("EXPIRED")
     assert "CRITICAL: db is down" == page.title
+
+
+def test_a_named_job_whose_alerts_are_turned_off_does_not_read_as_stopped():
+    world = World().wait(20).down("a", cause=DRIVER).down("b", cause=DRIVER, extra_for_seconds=20).wait(8)
+    world.workload.turned_off.add(("default", "b"))
+
+    world.end("b", Ending.TURNED_OFF).wait(60).up("a").wait(60)
+
+    assert ["CRITICAL: a and b are down", "ALERTS OFF: b is still down"] == [each.title for each in world.phone.got]

@@ -1,16 +1,23 @@
 """One message never holds up another incident, and a message that may have arrived is repeated rarely."""
 
+from contextlib import contextmanager
 from itertools import pairwise
+from unittest.mock import patch
 
 import pytest
 import requests
 
+from compose.serve.notify.due import Deciding
 from compose.serve.notify.failures import failure_of_answer
+from compose.serve.notify.memory import NotifyMemory
 from compose.serve.notify.notifications import NotificationState
 from compose.serve.notify.schedule import RetrySchedule, Waiting
 from compose.serve.notify.service import NotSent, SendOutcome
+from compose.serve.notify.silences import SilenceKind
 from telemetry.alerting import alerts
 from telemetry.jobs.visibility import StaleReason
+from tests.compose.delivery.world import LOST
+from tests.compose.notify.test_answers import silence
 from tests.compose.notify.test_notifier import fire
 from tests.compose.notify.world import World
 
@@ -167,3 +174,89 @@ def test_a_restart_does_not_reset_the_pause_between_copies():
     world.down("web").wait(200, step=5).phone.attempts.clear()
 
     assert 1 == len(world.restart().wait(200, step=5).phone.attempts)
+
+
+@contextmanager
+def slow_requests(world):
+    """Hold back the requests that begin inside the block, until it ends."""
+    requests = []
+    with patch.object(world.notifier, "_request", requests.append):
+        yield
+    for request in requests:
+        request()
+
+
+def only_phone():
+    world = World()
+    world.services = [world.phone]
+    return world.restart().wait(20)
+
+
+def titles(service):
+    return [each.title for each in service.got]
+
+
+def test_a_named_job_that_recovers_during_the_first_request_stops_no_message():
+    world = only_phone()
+    with slow_requests(world):
+        world.down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(4).up("b").wait(2)
+
+    world.wait(10).down("c", cause=LOST).wait(60)
+
+    assert ["CRITICAL: a and b are down", "CRITICAL: a and c are down"] == titles(world.phone)
+
+
+def test_a_page_that_is_silenced_and_ends_during_its_request_is_resolved():
+    world = only_phone()
+    with slow_requests(world):
+        silence(world.down("a").wait(4), SilenceKind.JOB, "default", "a")
+        world.wait(2).up("a").wait(5)
+
+    assert ["CRITICAL", "resolved"] == world.wait(60).phone.states
+    assert not world.notifier.memory.incidents
+
+
+def test_a_service_that_is_removed_during_a_request_keeps_no_incident_open():
+    world = only_phone()
+    with slow_requests(world):
+        silence(world.down("a").wait(4), SilenceKind.JOB, "default", "a")
+        world.services = [world.chat]
+        world.notifier.follow(world.services)
+
+    assert not world.wait(10).up("a").wait(60).notifier.memory.incidents
+
+
+@contextmanager
+def broken(owner, method, job):
+    """Let a method raise for the incident of *job*."""
+    original = getattr(owner, method)
+
+    def call(self, incident, *args, **options):
+        if any(job in member.record.subject for member in incident.members.values()):
+            raise KeyError(job)
+        return original(self, incident, *args, **options)
+
+    with patch.object(owner, method, call):
+        yield
+
+
+@pytest.mark.parametrize("fault", [(Deciding, "due"), (NotifyMemory, "written")], ids=["deciding", "writing"])
+class TestAnExceptionInOneIncident:
+    def test_it_holds_back_no_other_and_is_reported(self, fault, caplog):
+        world = only_phone()
+        with broken(*fault, "web"):
+            world.down("web").wait(60).down("db").wait(4)
+
+        assert ["CRITICAL: db is down"] == titles(world.phone)
+        [problem] = world.notifier.problems()
+        assert "see the log" in problem.text
+        assert problem.seconds >= 55
+        assert 1 == len([record for record in caplog.records if record.exc_info])
+
+    def test_its_page_is_sent_and_the_problem_ends_when_the_exception_does(self, fault):
+        world = only_phone()
+        with broken(*fault, "web"):
+            world.down("web").wait(60)
+
+        assert ["CRITICAL: web is down"] == titles(world.wait(10).phone)
+        assert [] == list(world.notifier.problems())

@@ -70,3 +70,18 @@ def test_the_page_of_a_group_that_was_removed_unseen_does_not_come_back():
     stage.crash()
 
     assert not any(watcher.fires(stage.after(1)) for _ in range(20))
+
+
+def test_a_page_ends_only_after_30_s_of_passing_checks_since_a_pause():
+    """The check passes before and after the pause. Nomad keeps no history of it, so it may have failed in between."""
+    stage = Stage(has_check=True)
+    nomad, watcher = stage.nomad, stage.watcher
+    nomad.check_passes = False
+    assert watcher.fires(stage.after(60))
+    nomad.check_passes = True
+    assert watcher.fires(stage.after(10))
+
+    watcher.blind_until = nomad.now + 60
+
+    assert watcher.fires(stage.after(60 + 25))
+    assert not watcher.fires(stage.after(10))
