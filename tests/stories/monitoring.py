@@ -8,7 +8,7 @@ from random import Random
 from msgspec.structs import replace
 
 from compose.alertmanager.maintenance import Where, plan_agent, plan_job
-from compose.serve.notify.answers import NotAnswered
+from compose.serve.notify.answers import Answers, NotAnswered
 from compose.serve.notify.silences import SilenceKind
 from telemetry.exporting.polling.evaluators import ClusterEvaluation
 from telemetry.exporting.polling.peers import PeerReader
@@ -22,6 +22,7 @@ FIRST_STEP_SECONDS = 3.0
 """After a start, each reader has its first result within this time. The sender does not wait for them."""
 STALL_SECONDS = (2.0, 5.0)
 CLOCKS_APART_SECONDS = 0.037
+UNDONE = "undone acknowledgement"
 _PERSON = "the operator"
 
 
@@ -163,10 +164,19 @@ class Monitoring:
         return True
 
     def _acknowledge(self, event):
-        """That excuses nothing."""
+        """That excuses nothing. If the event has a duration, the person then undoes it."""
+        keys = sorted(self.world.person.open)
+        self.answers[event.kind] += self._answer(Answers.acknowledge, keys)
+        yield event.seconds
+        if event.seconds:
+            self.answers[UNDONE] += self._answer(Answers.undo_acknowledgement, keys)
+
+    def _answer(self, answer, keys):
+        """Give *answer* to each of these incidents. Return how often that has worked."""
         delivery = self.world.first.delivery
-        for key in sorted(self.world.person.open) if delivery else ():
+        count = 0
+        for key in keys if delivery else ():
             with suppress(NotAnswered):
-                delivery.notifier.answers.acknowledge(key, _PERSON)
-                self.answers[event.kind] += 1
-        yield 0.0
+                answer(delivery.notifier.answers, key, _PERSON)
+                count += 1
+        return count

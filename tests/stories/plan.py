@@ -194,7 +194,10 @@ class _Planner:
         if self._is_lucky(0.3):
             self._add(at + self._between((-20, 20), (20, 200)), Kind.SILENCE_JOB, job, self._between((60, 400)))
         if self._setup is Setup.NOTIFY and self._is_lucky(0.5):
-            self._add(at + self._random.uniform(30, 300), Kind.ACKNOWLEDGE)
+            acknowledged = at + self._random.uniform(30, 300)
+            # Another draw from the seed's dice would change all later events.
+            undone_after = Random(acknowledged).choice((0, 20, 120))
+            self._add(acknowledged, Kind.ACKNOWLEDGE, seconds=undone_after)
 
     def _trouble(self, moment, jobs):
         """Add a trouble that covers *moment*, or begins or ends close to it. Return its start and its end."""

@@ -1,13 +1,18 @@
 """Faults that the stories must find. Each function plants one with pytest's `monkeypatch`."""
 
+import math
+
+from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
-from compose.serve.notify import attempt, notifier, schedule
-from compose.serve.notify.backlog import Backlog
+from compose.serve.incidents import news
+from compose.serve.notify import attempt, memory, notifier, schedule
+from compose.serve.notify.schedule import RetrySchedule
 from compose.serve.notify.silences import LocalSilence
-from compose.serve.outbox import timing
-from compose.serve.outbox.feed import OutboxFeed
-from compose.serve.outbox.outbox import Outbox
+from telemetry.alerting.health import BAD, UNKNOWN, Good
 from telemetry.alerting.read_times import ReadTimes
+from telemetry.exporting import present
+from telemetry.exporting.present import Present
+from telemetry.exporting.state.peer_views import PeerViews
 from telemetry.jobs import job_table
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.losses import losses_of
@@ -15,8 +20,12 @@ from telemetry.jobs.timeline.gaps import Gaps
 
 
 def one_line_for_all_incidents(monkeypatch):
-    waiting = Backlog.waiting
-    monkeypatch.setattr(Backlog, "waiting", lambda *arguments: dict(list(waiting(*arguments).items())[:1]))
+    begin = RetrySchedule.begin
+
+    def oldest_only(retries, waiting, now):
+        return begin(retries, dict(list(waiting.items())[:1]), now)
+
+    monkeypatch.setattr(RetrySchedule, "begin", oldest_only)
 
 
 def no_short_form(monkeypatch):
@@ -33,11 +42,14 @@ def redirect_counts_as_sent(monkeypatch):
 
 
 def ended_alerts_are_dropped(monkeypatch):
-    def settle(outbox, _):
-        for entry in outbox.entries.values():
-            entry.is_owed = False
+    standings_of = news.standings_of
 
-    monkeypatch.setattr(Outbox, "settle", settle)
+    def without_missed(*arguments):
+        standings = standings_of(*arguments)
+        standings.missed.clear()
+        return standings
+
+    monkeypatch.setattr(news, "standings_of", without_missed)
 
 
 def alerts_follow_the_clock_of_the_host(monkeypatch):
@@ -65,35 +77,74 @@ def silences_never_end(monkeypatch):
     monkeypatch.setattr(LocalSilence, "is_active", lambda *_: True)
 
 
+def a_silenced_cause_never_ends(monkeypatch):
+    monkeypatch.setattr(Present, "is_cause_over", lambda *_: False)
+
+
+def a_named_job_is_no_member(monkeypatch):
+    note = news.note
+
+    def forgetting(incident, *arguments):
+        note(incident, *arguments)
+        for name in [name for name, member in incident.members.items() if member.is_only_named]:
+            del incident.members[name]
+            incident.forget(name)
+
+    monkeypatch.setattr(news, "note", forgetting)
+
+
+def no_doubt_after_an_unclean_stop(monkeypatch):
+    monkeypatch.setattr(memory, "DOUBT_SECONDS", math.inf)
+
+
 def ends_go_out_before_the_jobs_are_read(monkeypatch):
-    update = OutboxFeed.update
+    def trusting(region_state, now):
+        return not region_state.visibility.read_times.may_miss_failures(now)
 
-    def trusting(feed):
-        update(feed)
-        feed.outbox.knows_jobs = not feed.region_state.visibility.read_times.may_miss_failures(feed.clock.wall())
-
-    monkeypatch.setattr(OutboxFeed, "update", trusting)
+    monkeypatch.setattr(present, "sees_jobs", trusting)
 
 
 def updates_call_unread_jobs_over(monkeypatch):
-    is_down = Outbox.is_down
+    _guess_for_unread_jobs(monkeypatch, lambda record: Good(record.ended_at))
 
-    def trusting(outbox, entry):
-        with monkeypatch.context() as inner:
-            inner.setattr(outbox, "knows_jobs", True)
-            return is_down(outbox, entry)
 
-    monkeypatch.setattr(Outbox, "is_down", trusting)
+def updates_call_unread_jobs_down(monkeypatch):
+    _guess_for_unread_jobs(monkeypatch, lambda _: BAD)
+
+
+def _guess_for_unread_jobs(monkeypatch, guess):
+    """Replace the unknown health of a job that had recovered, and cannot be seen now."""
+    health = Present.health
+
+    def guessing(view, record):
+        found = health(view, record)
+        is_unread = found is UNKNOWN and record.ended_at and record.job and not view.is_seen(record.job)
+        return guess(record) if is_unread else found
+
+    monkeypatch.setattr(Present, "health", guessing)
 
 
 def a_start_does_not_wait_for_the_clients(monkeypatch):
     monkeypatch.setattr(ReadTimes, "may_miss_failures", lambda *_: False)
 
 
-def updates_call_unread_jobs_down(monkeypatch):
-    monkeypatch.setattr(timing, "_awaits_jobs", lambda *_: False)
-
-
 def peers_do_not_agree_on_an_incident(monkeypatch):
-    monkeypatch.setattr(timing, "AGREED_SECONDS", 0.0)
-    monkeypatch.setattr(Outbox, "_drop_renumbered", lambda *_: None)
+    monkeypatch.setattr(Posting, "_copy", lambda *_: None)
+
+
+def both_processes_always_decide(monkeypatch):
+    monkeypatch.setattr(PeerViews, "_must_stop", lambda *_: False)
+    monkeypatch.setattr(PeerViews, "_begin_if_free", lambda views, _: setattr(views, "decides", True))
+
+
+def the_follower_never_takes_over(monkeypatch):
+    begin_if_free = PeerViews._begin_if_free
+    followers = set()
+
+    def staying(views, now):
+        if any(view.decides for view in views.answering(now)):
+            followers.add(views)
+        if views not in followers:
+            begin_if_free(views, now)
+
+    monkeypatch.setattr(PeerViews, "_begin_if_free", staying)

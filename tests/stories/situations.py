@@ -5,6 +5,7 @@ from collections import Counter
 from compose.lab.judge.spans import Spans
 from compose.lab.judge.truth import JOB_DOWN
 from tests.stories.events import Kind, Setup
+from tests.stories.monitoring import UNDONE
 from tests.stories.observer import Fact
 
 _DURING_A_PAGE = {
@@ -61,6 +62,7 @@ def situations_of(told):
         ),
         "warning about a failed run": sum("has a failed run" in text for _, text in told.texts),
         "acknowledgement": told.answers[Kind.ACKNOWLEDGE],
+        UNDONE: told.answers[UNDONE],
         "silence of a server": told.answers[Kind.SILENCE_SERVER],
         **{f"{name} during a page": _overlaps(when(fact), paging) for name, fact in _DURING_A_PAGE.items()},
         **{name: kinds[kind] for name, kind in _NORMAL_WORK.items()},

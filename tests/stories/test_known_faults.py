@@ -1,4 +1,4 @@
-"""A short story for each fault that the stories have found. It is an expected failure while the fault is known."""
+"""A short story for each fault that the stories have found. It is an expected failure until the fault is fixed."""
 
 import pytest
 

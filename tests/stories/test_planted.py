@@ -7,32 +7,53 @@ from tests.stories import planted
 from tests.stories.known_faults import new_violations
 from tests.stories.plan import draw
 from tests.stories.story import tell
+from tests.stories.test_known_faults import STORIES
 
 PLANTED = [
-    (planted.silences_never_end, 48, Breach.MISSED),
-    (planted.one_line_for_all_incidents, 6, Breach.MISSED),
-    (planted.no_short_form, 54, Breach.MISSED),
-    (planted.no_backoff, 6, Breach.NO_NEWS),
-    (planted.redirect_counts_as_sent, 15, Breach.MISSED),
-    (planted.ended_alerts_are_dropped, 4, Breach.MISSED),
-    (planted.alerts_follow_the_clock_of_the_host, 85, Breach.MISSED),
-    (planted.restore_counts_as_a_purge, 6, Breach.MISSED),
-    (planted.failed_replacement_keeps_the_grace, 3, Breach.MISSED),
-    (planted.ends_go_out_before_the_jobs_are_read, 21, Breach.FALSE_OVER),
-    (planted.updates_call_unread_jobs_over, 44, Breach.FALSE_OVER),
-    (planted.a_start_does_not_wait_for_the_clients, 93, Breach.FALSE_OVER),
-    (planted.updates_call_unread_jobs_down, 14, Breach.FALSE_DOWN),
-    (planted.peers_do_not_agree_on_an_incident, 5, Breach.PAGED_TWICE),
+    (planted.silences_never_end, 48, 400, Breach.MISSED),
+    (planted.a_silenced_cause_never_ends, 111, 300, Breach.MISSED),
+    (planted.one_line_for_all_incidents, 6, None, Breach.MISSED),
+    (planted.no_short_form, 54, 600, Breach.MISSED),
+    (planted.no_backoff, 6, 100, Breach.NO_NEWS),
+    (planted.redirect_counts_as_sent, 15, 400, Breach.MISSED),
+    (planted.ended_alerts_are_dropped, 4, None, Breach.MISSED),
+    (planted.alerts_follow_the_clock_of_the_host, 85, 500, Breach.MISSED),
+    (planted.restore_counts_as_a_purge, 6, 450, Breach.MISSED),
+    (planted.failed_replacement_keeps_the_grace, 3, 850, Breach.MISSED),
+    (planted.a_named_job_is_no_member, 27, 300, Breach.MISSED),
+    (planted.ends_go_out_before_the_jobs_are_read, 21, 700, Breach.FALSE_OVER),
+    (planted.updates_call_unread_jobs_over, 21, 700, Breach.FALSE_OVER),
+    (planted.a_start_does_not_wait_for_the_clients, 93, 700, Breach.FALSE_OVER),
+    (planted.updates_call_unread_jobs_down, 14, 700, Breach.FALSE_DOWN),
+    (planted.peers_do_not_agree_on_an_incident, 35, 900, Breach.NO_NEWS),
+    (planted.both_processes_always_decide, 5, 900, Breach.PAGED_TWICE),
+    (planted.the_follower_never_takes_over, 8, 200, Breach.MISSED),
 ]
-"""Each fault, a seed that finds it, and what the judge then says. `make stories` with the fault finds more seeds."""
+"""Each fault, a seed that finds it, how many seconds to play, and what the judge then says.
+
+None plays the whole story. A story that is cut off during an outage can have a later deadline for its page.
+`make stories` with the fault finds more seeds.
+"""
+
+
+def violations_with(plant, plan, until, breach):
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        plant(monkeypatch)
+        return [violation for violation in new_violations(tell(plan, until)) if violation.breach is breach]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("plant", "seed", "breach"), PLANTED, ids=[each[0].__name__ for each in PLANTED])
-def test_a_story_finds_the_planted_fault(plant, seed, breach):
-    with pytest.MonkeyPatch.context() as monkeypatch:
-        plant(monkeypatch)
-        found = [violation for violation in new_violations(tell(draw(seed))) if violation.breach is breach]
+@pytest.mark.parametrize(("plant", "seed", "until", "breach"), PLANTED, ids=[each[0].__name__ for each in PLANTED])
+def test_a_story_finds_the_planted_fault(plant, seed, until, breach):
+    found = violations_with(plant, draw(seed), until, breach)
 
     assert found, "this seed no longer finds the fault; choose another"
-    assert [] == new_violations(tell(draw(seed), until=found[0].at + 1)), "the story fails without the fault too"
+    assert [] == new_violations(tell(draw(seed), until)), "the story fails without the fault too"
+
+
+@pytest.mark.slow
+def test_a_written_story_finds_a_start_without_doubt():
+    """No known seed finds it. A stop is unclean only on a full disk, which must also hide the end of a page."""
+    plan, until = STORIES["full_disk_hides_the_next_outage"]
+
+    assert violations_with(planted.no_doubt_after_an_unclean_stop, plan, until, Breach.MISSED)
