@@ -5,6 +5,7 @@ stale value would look fresh, and 0 would look like a lost leader. The rules the
 the exception: their last statuses stay, and another series reports that they are stale.
 """
 
+import io
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -24,9 +25,10 @@ from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.region_clock import RegionClock
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.exporting.state.status import RegionStatus
-from telemetry.jobs.jobs import text_of
+from telemetry.jobs.jobs import line_of
 from telemetry.jobs.visibility import StaleReason
 from telemetry.jobs.workload import Workload
+from telemetry.metrics import exposition
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
 from telemetry.shared.clock import Clock, SystemClock
@@ -88,17 +90,22 @@ class RegionExporter:
         A process that cannot deliver its alerts reports no evaluation, so that the fall-backs take over.
         """
         encode, content_type = choose_encoder(accept)
-        body = encode(self._registry)
-        # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
-        jobs = (self.region_state.workload or Workload()).scraped(self.clock.wall(), self.region_state.visibility)
-        records = text_of(
-            each
-            for each in self.region_state.records(self.clock.wall())
-            if can_deliver or each.metric is not ALERT_JUDGED
-        )
+        own = encode(self._registry)
         # OpenMetrics ends with "# EOF". Otherwise gauges look the same in both formats.
-        end = _END if body.endswith(_END) else b""
-        return b"".join((body.removesuffix(end), jobs.encode(), records.encode(), more, end)), content_type
+        end = _END if own.endswith(_END) else b""
+        # A large outage has 20 MB of series, so each part is freed before the next one is written.
+        body = io.BytesIO()
+        body.write(own.removesuffix(end))
+        # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
+        workload = self.region_state.workload or Workload()
+        body.write(workload.scraped(self.clock.wall(), self.region_state.visibility).encode())
+        records = self.region_state.records(self.clock.wall())
+        for metric, samples in _by_metric(records):
+            if can_deliver or metric is not ALERT_JUDGED:
+                body.write(exposition.header(metric, metric.name).encode())
+                body.writelines(line_of(*each).encode() for each in samples)
+        body.write(more + end)
+        return body.getvalue(), content_type
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""
@@ -217,6 +224,13 @@ class _Collector:
         yield Sampled(exporter.INFO, 1.0, (self._version,))
         yield from self._region_state.sample(self._clock.monotonic())
         yield from self._process.sample()
+
+
+def _by_metric(samples: Iterable[Sampled]) -> Iterator[tuple[catalogue.Metric, list[Sampled]]]:
+    by_name: dict[str, list[Sampled]] = {}
+    for sample in samples:
+        by_name.setdefault(sample.metric.name, []).append(sample)
+    return ((alike[0].metric, alike) for alike in by_name.values())
 
 
 def _family(metric: catalogue.Metric) -> _Family:

@@ -211,6 +211,10 @@ class JobState:
             yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
 
 
+_CACHED_LETTERS_MAX = 500
+"""The series of a record has kilobytes of text. With thousands of jobs down, the caches would keep 30 MB."""
+
+
 def text_of(samples: Iterable[Sampled]) -> str:
     """Return *samples* in Prometheus' text format."""
     rows: dict[str, list[str]] = {}
@@ -223,6 +227,9 @@ def text_of(samples: Iterable[Sampled]) -> str:
 
 def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
     """Return a series in Prometheus' text format, without its empty labels."""
+    if sum(map(len, labels)) > _CACHED_LETTERS_MAX:
+        pairs = (pair for pair in zip(metric.labels, labels, strict=True) if pair[1])
+        return metric.name + exposition.braces(pairs) + exposition.format_value(value)
     return _prefix(metric.name, metric.labels, labels) + exposition.format_value(value)
 
 

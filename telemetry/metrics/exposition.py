@@ -40,7 +40,12 @@ def prefix(name: str, labels: Iterable[tuple[str, str]]) -> str:
 
 @lru_cache(maxsize=4096)
 def _braces(labels: tuple[tuple[str, str], ...]) -> str:
-    """Format *labels*. Cached, because a scrape prints the labels of each new job in seven families."""
+    """Cached, because a scrape prints the labels of each new job in seven families."""
+    return braces(labels)
+
+
+def braces(labels: Iterable[tuple[str, str]]) -> str:
+    """Return what stands between a series' name and its value."""
     pairs = ",".join([f'{label}="{_escaped(value)}"' for label, value in labels])
     return f"{{{pairs}}} " if pairs else " "
 

@@ -37,18 +37,20 @@ class OtherAlerts:
         self._silenced: set[Fingerprint] = set()
         self._unreadable: set[Fingerprint] = set()
 
-    def read(self, listed: Sequence[ListedAlert], instance: str) -> list[tuple[ListedAlert, Stamped]]:
-        """Take a new list. Return the alerts that a `serve` of this installation has sent."""
+    def read(self, listed: Sequence[ListedAlert], instance: str) -> Iterator[tuple[ListedAlert, Stamped]]:
+        """Take a new list, and yield the alerts that a `serve` of this installation has sent. There can be thousands."""
         self._silenced = {fingerprint_of(alert.labels) for alert in listed if alert.status.silenced_by}
         ours = [alert for alert in listed if self._has_external_labels(alert)]
         of_prometheus = [alert for alert in ours if STAMP not in alert.annotations]
         self._fallbacks = self._by_subject(alert for alert in of_prometheus if DECIDED_BY in alert.labels)
         self._relayed = self._by_subject(alert for alert in of_prometheus if DECIDED_BY not in alert.labels)
-        stamped = list(self._stamped(ours))
-        foreign = [(alert, each) for alert, each in stamped if each.signature.instance != instance]
-        self.signatures = {fingerprint_of(alert.labels): each.signature for alert, each in foreign}
-        self._confirmed_at |= {each.record.key: each.signature.at * each.signature.confirms for _, each in foreign}
-        return stamped
+        self.signatures = {}
+        for alert, stamped in self._stamped(ours):
+            signature = stamped.signature
+            if signature.instance != instance:
+                self.signatures[fingerprint_of(alert.labels)] = signature
+                self._confirmed_at[stamped.record.key] = signature.at if signature.confirms else 0.0
+            yield alert, stamped
 
     def confirmed(self, now: float) -> set[RecordKey]:
         """Return the subjects that another process has lately posted as bad."""

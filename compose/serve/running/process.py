@@ -27,8 +27,9 @@ GC_OBJECTS = 50_000
 With Python's default of 700, each scrape or read of a large cluster's checks causes dozens of collections, and often a
 full collection.
 """
-_M_ARENA_MAX = -8
-"""A parameter of glibc's `mallopt`."""
+_M_ARENA_MAX, _M_MMAP_THRESHOLD = -8, -3
+"""Parameters of glibc's `mallopt`."""
+_MAPPED_BYTES = 256 * 1024
 _PLACES = ("NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE")
 """Ignored: outrider.yaml has the addresses, and these would send every request to one agent."""
 
@@ -52,6 +53,8 @@ def _share_heaps() -> None:
     libc = ctypes.CDLL(None)
     if hasattr(libc, "mallopt"):
         libc.mallopt(_M_ARENA_MAX, 2)
+        # By default, this limit grows with the largest block. Scrapes then land in the heap, which never shrinks.
+        libc.mallopt(_M_MMAP_THRESHOLD, _MAPPED_BYTES)
 
 
 def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Collection[str] = _PLACES) -> ApiSettings:
