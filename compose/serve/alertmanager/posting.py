@@ -31,6 +31,8 @@ log = logging.getLogger("outrider.serve")
 
 UNSENT_SECONDS = 10.0
 """A peer of release 0.6.0 does not say whether it reaches Alertmanager. It gets this long to post a new incident."""
+UNRENEWED_SECONDS = 130.0
+"""It has missed two renewals of an alert by then."""
 _OWNER = ("severity", TEAM)
 HANDOVER_SECONDS = 30.0
 """A process that has started, or has stopped deciding, offers its incidents for this long."""
@@ -131,7 +133,7 @@ class Posting:
             if (may_adopt or is_of_process(each.record.key)) and (theirs := self._unknown(alert, each, now)):
                 self._keep(*adopt(self._table, alert, theirs, now))
                 self.feed.region_state.alert_store.restore([theirs.record], now)
-        if follows_former_release and not self._peers.decides and self._lacks_an_incident():
+        if follows_former_release and not self._peers.decides and self._is_former_peer_cut_off(now):
             self._peers.decides = True
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
@@ -176,6 +178,10 @@ class Posting:
         """Return whether any alert about the same subject fires."""
         subject = self.others.subject_of(labels)
         return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
+
+    def _is_former_peer_cut_off(self, now: float) -> bool:
+        signatures = self.others.signatures.values()
+        return any(now - each.at > UNRENEWED_SECONDS for each in signatures) or self._lacks_an_incident()
 
     def _lacks_an_incident(self) -> bool:
         table, present = self._table, self.present()

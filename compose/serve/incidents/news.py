@@ -82,8 +82,8 @@ def next_message(incident: Incident, told: Told, audience: Audience, present: Pr
         return News(over=standings.over) if standings.over and not standings.unknown else None
     if not (standings.new or standings.missed or standings.over or (_has_page(standings.still) and not told.is_page)):
         return None
-    if not standings.new and any(_has_unseen_recovery(member, present) for member in standings.unknown):
-        return None  # Alertmanager would list that job as firing.
+    if told.down and _waits_to_see(told, standings, present):
+        return None
     news = _news(incident, told, standings, present)
     wait = _wait_seconds(incident, told, audience, standings, news) if news else None
     if wait is None or abs(present.now - told.changed_at) < wait:
@@ -234,9 +234,16 @@ def _wakes(incident: Incident, member: Member) -> bool:
     return bool(member.record.job) and not (details and details.has_more_jobs)
 
 
-def _has_unseen_recovery(member: Member, present: Present) -> bool:
-    record = member.record
-    return record.alert == JOB_DOWN.name and record.ending is Ending.RECOVERED and not present.is_seen(record.job)
+def _waits_to_see(told: Told, standings: Standings, present: Present) -> bool:
+    """While the jobs cannot be seen, an update might call one down that works. Only a sure new failure is worth that."""
+
+    def is_unseen(member: Member) -> bool:
+        record = member.record
+        return bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
+
+    if not all(map(is_unseen, standings.new)) or (_has_page((*standings.new, *standings.still)) and not told.is_page):
+        return False
+    return any(map(is_unseen, (*standings.new, *standings.still, *standings.unknown)))
 
 
 def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings: Standings, news: News) -> float | None:

@@ -174,7 +174,7 @@ def test_a_peer_that_was_cut_off_does_not_repeat_an_outage(world):
     world.second.start()
     job = serving(world)
     delivery = world.second.delivery
-    step, delivery.step = delivery.step, delivery._sender._feed.update
+    step, delivery.step = delivery.step, delivery._sender._posting.follow
     job.passes = never
     world.run(60)
     job.passes = always
