@@ -5,6 +5,7 @@ import pytest
 from tests.stories.cluster import SPOT_CLIENTS
 from tests.stories.events import Event, Kind, Plan, Setup
 from tests.stories.known_faults import KNOWN_FAULTS, known_fault, new_violations
+from tests.stories.plan import draw
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
 
@@ -214,6 +215,10 @@ STORIES = {
         until=900,
         seed=60,
     ),
+    "checks_count_as_passing_while_they_are_not_read": (draw(176), 700),
+    "update_from_an_outdated_file_names_working_jobs": (draw(4515), 400),
+    "doubt_after_a_start_names_working_jobs": (draw(144147), 740),
+    "follower_posts_from_an_outdated_file": (draw(31028), 700),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

@@ -54,6 +54,7 @@ class Holdings:
         self._listed = {fingerprint_of(alert.labels) for alert in listed}
         self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
+        listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
         before, self._sent = self._sent, {}
         settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
         for fingerprint, (incident, post) in posts.items():
@@ -66,7 +67,9 @@ class Holdings:
                 sent = self._sent[fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
                 if now - sent.at >= settle_seconds:
                     del post.holders[self.url]
-            elif post.holders.get(self.url) == started_at:
+            elif self._has_vanished(post) or (
+                post.is_firing and incident.key in listed_incidents and self._is_unseen(post)
+            ):
                 self._note_held(post, now)  # It was notified, or it would not have been ended.
                 self._posting.note_ended_by_other(incident, post)
                 if not post.is_firing:
@@ -104,6 +107,14 @@ class Holdings:
                 if known := self._posting.posts.get(fingerprint):
                     known[1].is_owed = False
 
+    def _has_vanished(self, post: Post) -> bool:
+        """Return whether this process of the Alertmanager has had a post that it no longer lists."""
+        return post.holders.get(self.url) == self.started_at
+
+    def _is_unseen(self, post: Post) -> bool:
+        """Return whether only a file tells of *post*. A peer may have ended it before Alertmanager restarted."""
+        return bool(self._posting.other_instances) and not post.is_owed and post.fingerprint not in self._seen
+
     def _note_held(self, post: Post, now: float) -> None:
         post.holders[self.url] = self.started_at
         if post.is_owed and post.is_firing:
@@ -114,12 +125,8 @@ class Holdings:
         firing = [post for post in incident.posts if post.is_firing]
         if not firing or any(post.fingerprint in self._listed for post in firing):
             return False
-        has_peers = bool(self._posting.other_instances)
-        for post in firing:
-            has_vanished = post.holders.get(self.url) == self.started_at
-            is_unseen = has_peers and not post.is_owed and post.fingerprint not in self._seen
-            if not (has_vanished or is_unseen):
-                return False
+        if not all(self._has_vanished(post) or self._is_unseen(post) for post in firing):
+            return False
         is_bad = any(present.health(incident.members[post.member].record) is BAD for post in firing)
         return not (is_bad and self._posting.decides(incident))
 
@@ -134,7 +141,7 @@ class Holdings:
             return not is_sent and self.url in post.holders and self._is_true(outgoing, present)
         if not decides:
             return self._is_neglected(post, sent, now)
-        if post.fingerprint not in self._listed and post.holders.get(self.url) == self.started_at:
+        if post.fingerprint not in self._listed and self._has_vanished(post):
             return present.health(outgoing.member.record) is BAD  # Another process has ended it.
         # All alerts are repeated in the same moment, which takes one request.
         return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
@@ -152,7 +159,7 @@ class Holdings:
     def _is_neglected(self, post: Post, sent: _Sent | None, now: float) -> bool:
         """Return whether the process that decides has not renewed *post*, for example because it is cut off from here."""
         if post.fingerprint not in self._listed:
-            return post.holders.get(self.url) != self.started_at and not post.is_owed
+            return post.holders.get(self.url) != self.started_at and post.fingerprint in self._seen
         signature = self._posting.others.signatures.get(post.fingerprint)
         renewed_at = max(signature.at if signature else 0.0, sent.at if sent else 0.0)
         return bool(renewed_at) and abs(now - renewed_at) > 2 * RENEWED_SECONDS

@@ -95,7 +95,10 @@ def next_message(incident: Incident, told: Told, audience: Audience, present: Pr
 
 def present_message(incident: Incident, told: Told, audience: Audience, present: Present) -> News | None:
     """Return what a message would say now, even if nothing has changed. None if nothing can be said."""
-    return _news(incident, told, standings_of(incident, told, audience, present), present)
+    standings = standings_of(incident, told, audience, present)
+    if incident.shared:
+        _leave_out_recovering(standings, present)
+    return _news(incident, told, standings, present)
 
 
 def note(incident: Incident, told: Told, news: News, now: float) -> None:

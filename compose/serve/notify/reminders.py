@@ -42,7 +42,7 @@ def acknowledgement_of(incident: Incident, present: Present) -> Acknowledgement 
 
 def urgent_reminder(incident: Incident, told: Told, audible: Sequence[Member], present: Present) -> Reminder | None:
     """Return why the *audible* members must be reported again, even just after a start."""
-    if told.is_doubted and any(each.is_page and present.health(each.record) is BAD for each in audible):
+    if told.is_doubted and any(_is_surely_down(member, present) for member in audible):
         return Reminder.MAY_BE_NEW
     latest = audible[0].record.evidence
     if not told.run:
@@ -77,6 +77,12 @@ def note_run(told: Told, latest: AlertEvidence) -> None:
         told.run = latest.run
         told.runs += 1
         told.run_causes = tuple(dict.fromkeys((*told.run_causes, latest.cause)))[:RUN_CAUSES_MAX]
+
+
+def _is_surely_down(member: Member, present: Present) -> bool:
+    """The message also names the other jobs, so it waits until they can be seen."""
+    record = member.record
+    return member.is_page and present.health(record) is BAD and (not record.job or present.is_seen(record.job))
 
 
 def _page_gap(told: Told, times: Times, *, is_pager: bool) -> float:
