@@ -15,6 +15,7 @@ from compose.serve.messages.fields import DOWN_AGAIN, Message, minute
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
+from telemetry.alerting.records import AlertRecord
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.durations import go_duration
 
@@ -73,8 +74,10 @@ class AlertWriter:
     def _annotations(self, outgoing: Outgoing) -> dict[str, str]:
         describer, incident = self.describer, outgoing.incident
         messages = describer.messages
-        record = describer.restated(outgoing.member.record)
-        printed = _printed(self._message(outgoing))
+        record = outgoing.member.record
+        if record.details and record.details.unmarked:
+            record = describer.restated(record)  # It names a cause, which may be over.
+        printed = _printed(self._message(outgoing, record))
         if record.alert not in messages.rules:
             return printed | {"summary": f"{record.alert} has been turned off."}
         annotations = messages.annotations(record, describer.place, describer.instance) | printed
@@ -96,16 +99,16 @@ class AlertWriter:
             annotations[STAMP] = stamp_of(stamped, annotations["description"], (messages.cluster, messages.region))
         return annotations
 
-    def _message(self, outgoing: Outgoing) -> Message:
+    def _message(self, outgoing: Outgoing, record: AlertRecord) -> Message:
         describer, member = self.describer, outgoing.member
         if not outgoing.speaks_for:
-            message = describer.of_record(member.record)
+            message = describer.messages.message(record, describer.place, describer.instance)
         elif outgoing.post.is_firing:
             message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
         else:
             message = describer.of_end(outgoing.incident, member, outgoing.speaks_for)
-        is_down_again = any(describer.present.health(each.record) is BAD for each in outgoing.speaks_for or [member])
-        if message.end and is_down_again and not outgoing.post.is_firing:
+        named = () if outgoing.post.is_firing else outgoing.speaks_for or [member]
+        if message.end and any(describer.present.health(each.record) is BAD for each in named):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message.as_late() if outgoing.is_late else message
 

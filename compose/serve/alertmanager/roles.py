@@ -92,12 +92,12 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
             yield each._replace(change=change) if change else each
 
 
-def _is_named(incident: Incident, member: Member, present: Present) -> bool:
+def _still_named(incident: Incident, called_down: Sequence[Member], present: Present) -> list[Member]:
     """Until Alertmanager has sent the last message, that stays as it was decided. A repeat describes the present."""
     told = told_of(incident)
     if abs(present.now - told.changed_at) < NOTIFIED_SECONDS:
-        return member_id(member.record) not in told.left_out
-    return not member.record.ended_at or news.is_down(incident, member, present)
+        return [member for member in called_down if member_id(member.record) not in told.left_out]
+    return [member for member in called_down if not member.record.ended_at or news.is_down(incident, member, present)]
 
 
 def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:
@@ -105,7 +105,7 @@ def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> t
     told = told_of(incident)
     if told.down:
         called_down = news.members_of(incident, told.down)
-        named = [each for each in called_down if _is_named(incident, each, present)]
+        named = _still_named(incident, called_down, present)
         names = {member_id(member.record) for member in named}
         if shown := [each for each in posts if each.post.is_firing and each.post.member in names]:
             return named, shown
@@ -114,6 +114,7 @@ def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> t
         last = max((each.member.record.ended_at for each in firing), default=0.0)
         shown = [each for each in firing if told.is_late or each.member.record.ended_at == last]
         return called_down if told.is_late else named or [each.member for each in shown], shown
-    ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == told.changed_at]
+    changed_at = told.changed_at
+    ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == changed_at]
     over = [each for each in ended if news.is_good(incident, each.member, present)] or ended
     return [each.member for each in over], over

@@ -261,8 +261,9 @@ def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings:
         return None
     if (seconds := audience.update_seconds(incident)) is not None:
         return 0.0 if news.is_loud else seconds
-    is_early = has_new_receivers or any(_is_early(member, incident, told) for member in joins)
-    is_overdue = any(member.record.ended_at < told.changed_at for member in standings.over)  # It was unknown then.
+    is_early = has_new_receivers or _has_early_join(joins, incident, told)
+    changed_at = told.changed_at
+    is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
     return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
 
 
@@ -279,12 +280,12 @@ def _name(member: Member) -> tuple[str, ...]:
     return ("warning" if is_warning else "page", *(record.job or record.subject[:1]))
 
 
-def _is_early(member: Member, incident: Incident, told: Told) -> bool:
+def _has_early_join(joins: Sequence[Member], incident: Incident, told: Told) -> bool:
     """A relapse, the end of a silence, and the first job that joins after the first message do not wait for long."""
-    if member.is_relapse or member.unmuted_at:
+    if any(member.is_relapse or member.unmuted_at for member in joins):
         return True
-    if member.record.alert != JOB_DOWN.name:
-        return told.changed_at == told.first_at
+    if not any(member.record.alert == JOB_DOWN.name for member in joins):
+        return bool(joins) and told.changed_at == told.first_at
     earlier = members_of(incident, (*told.down, *told.over))
     return not any(each.record.alert == JOB_DOWN.name and each.joined_at > told.first_at for each in earlier)
 
