@@ -54,6 +54,7 @@ take five minutes.
 
 1. **A page needs a running Alertmanager,** unless you use `serve --notify`. Only the dead man's switch reports a dead one.
    Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back. An outage that `serve` could not see is not sent.
+   A restart of `serve` begins the wait of a warning about a server or client again.
    Alertmanager drops an alert that ends while its own receiver is failing, and sends the other messages late.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
    the minute after a restart of Alertmanager. They are slower on [other stacks](../operate/back-ends.md).

@@ -581,5 +581,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-64939a47
+- name: outrider/demo/built-b7f8b037
   time_intervals: []

@@ -6,8 +6,10 @@ has a short story for each. When that story passes, delete the function.
 
 from compose.lab.judge.allowances import STEADY
 from compose.lab.judge.violations import Breach
-from tests.stories.events import Kind
+from tests.stories.events import Kind, Setup
 from tests.stories.observer import Fact
+from tests.stories.truth import AT_RISK
+from tests.telemetry.recovery.delivery import SETTINGS
 
 
 class Case:
@@ -15,7 +17,7 @@ class Case:
 
     def __init__(self, told, violation):
         self.told = told
-        self.breach, self.at = violation.breach, violation.at
+        self.breach, self.at, self.since = violation.breach, violation.at, violation.since
         self.message, self.subject = violation.notification, violation.subject
         self.job = self.subject.name.partition("/")[2] if self.subject else ""
 
@@ -44,9 +46,17 @@ def unseen_crash_loop_counts_as_service(case):
     return not has_served and bool(case.obstacles.blind & case.told.observer.when(Fact.WANTED, case.job))
 
 
+def alertmanager_sends_the_end_of_a_warning_in_the_next_one(case):
+    """A server dies just after the warning about another has ended. Alertmanager sends that end up to a minute late."""
+    if case.breach is not Breach.FALSE_OVER or case.subject != AT_RISK or case.told.plan.setup is Setup.NOTIFY:
+        return False
+    return case.at - case.since <= SETTINGS.rules.times.group_interval_seconds
+
+
 KNOWN_FAULTS = (
     template_restarts_count_as_an_outage,
     unseen_crash_loop_counts_as_service,
+    alertmanager_sends_the_end_of_a_warning_in_the_next_one,
 )
 """The first one that fits explains a violation."""
 

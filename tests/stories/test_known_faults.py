@@ -219,6 +219,9 @@ STORIES = {
     "update_from_an_outdated_file_names_working_jobs": (draw(4515), 400),
     "doubt_after_a_start_names_working_jobs": (draw(144147), 740),
     "follower_posts_from_an_outdated_file": (draw(31028), 700),
+    "two_processes_decide_after_a_common_start": (draw(32027), 760),
+    "end_of_a_silenced_job_repeats_the_page_of_the_others": (draw(32072), 250),
+    "alertmanager_sends_the_end_of_a_warning_in_the_next_one": (draw(32015), 220),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

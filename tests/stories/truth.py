@@ -87,10 +87,13 @@ def _of_risk(observer, limits):
     obstacles = limits.of_jobs(silenced=silences - unsilenced, muted=silences)
     # The page about the quorum inhibits this warning. Alertmanager then drops its end, as it does in a silence.
     inhibited = (observer.when(Fact.NO_QUORUM) | observer.when(Kind.CUT_FROM_NOMAD)).moved(0, STEADY + STEADY)
+    # Limit 1: a start of `serve` begins the wait of this warning again.
+    restarted = (limits.restarts & obstacles.blind).moved(-_within(AT_RISK.topic), 0)
     return SubjectTruth(
         subject=AT_RISK,
         terms=Terms(within=_within(AT_RISK.topic)),
-        certain=terms.outages(down - inhibited),
+        certain=terms.outages(down - inhibited - restarted),
+        unresolvable=terms.outages(down - inhibited),
         possible=terms.outages(down),
         obstacles=replace(obstacles, blind=obstacles.blind | inhibited, losing_ends=obstacles.losing_ends | inhibited),
     )

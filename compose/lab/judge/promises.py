@@ -116,6 +116,8 @@ class Judge:
             return duty.deadline
         early = stopped.after(duty.deadline, terms.early_update - terms.delivery)
         is_early = _gets_early_update(duty, incident) and early <= duty.outage.end - terms.steady
+        # Limit 1: a failing receiver of Alertmanager may have merged the early update into the first message.
+        is_early &= not obstacles.held.within(incident.first.at - terms.delivery, incident.first.at)
         return early if is_early else latest
 
     # Promises 2 and 4.

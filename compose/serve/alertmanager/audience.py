@@ -97,7 +97,8 @@ class AlertmanagerAudience:
         if not unposted:
             return []
         is_repeat_due = abs(now - told.changed_at) >= self._settings.times.repeat_interval_seconds
-        speaking = (each for each in members_of(incident, posted) if not (each.is_muted and is_repeat_due))
+        speaking = [each for each in members_of(incident, posted) if not each.is_muted]
+        speaking += (each for each in incident.members.values() if each.is_muted and not is_repeat_due)
         reached = {receiver for member in speaking for receiver in self.receivers(incident, member)}
         return [name for name in unposted if not reached.issuperset(self.receivers(incident, incident.members[name]))]
 

@@ -297,9 +297,6 @@ class Posting:
                 member.mute(now, is_muted=False)
                 told.down.setdefault(post.member, now)
                 told.is_page |= member.is_page
-                told.left_out = frozenset(name for name in told.down if incident.members[name].record.ended_at) - {
-                    post.member
-                }
         if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
             told.down.clear()  # No alert has carried the names of the others.
 

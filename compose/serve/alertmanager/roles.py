@@ -95,9 +95,15 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
 def _still_named(incident: Incident, called_down: Sequence[Member], present: Present) -> list[Member]:
     """Until Alertmanager has sent the last message, that stays as it was decided. A repeat describes the present."""
     told = told_of(incident)
+    over_before = present.now
     if abs(present.now - told.changed_at) < NOTIFIED_SECONDS:
-        return [member for member in called_down if member_id(member.record) not in told.left_out]
-    return [member for member in called_down if not member.record.ended_at or news.is_down(incident, member, present)]
+        called_down = [member for member in called_down if member_id(member.record) not in told.left_out]
+        over_before = told.changed_at
+    return [
+        each
+        for each in called_down
+        if not 0 < each.record.ended_at <= over_before or news.is_down(incident, each, present)
+    ]
 
 
 def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:

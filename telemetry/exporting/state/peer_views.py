@@ -34,6 +34,8 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """What a process tells its peers about its part in the delivery."""
 
     decides: bool = False
+    hands_over: bool = False
+    """Whether it has stopped deciding, and waits for another process to begin."""
     abilities: Abilities = Abilities()
     incidents: msgspec.Raw = msgspec.Raw(b"null")
     """The incidents of a process that decides, or has just stopped or started. `compose/serve/incidents/` reads them."""
@@ -67,12 +69,16 @@ class PeerViews:
         self._started_at = started_at
         self._first_read_at = math.inf
         self._outseen_at = math.inf
+        self._hands_over = False
         self._views: dict[str, PeerView] = {}
 
     def standing(self) -> Standing:
         """Return what the peers read. The incidents are at least as new as the rest."""
         return Standing(
-            decides=self.decides, abilities=self.own_abilities(), incidents=msgspec.Raw(self.own_incidents())
+            decides=self.decides,
+            hands_over=self._hands_over,
+            abilities=self.own_abilities(),
+            incidents=msgspec.Raw(self.own_incidents()),
         )
 
     def note(
@@ -85,7 +91,9 @@ class PeerViews:
         view = PeerView(now, started_at, confirmed, standing)
         has_just_stopped = before is not None and before.decides and before.started_at == started_at
         if self.decides:
-            self.decides = not self._must_stop(view, now)
+            self._hands_over = self._must_stop(view, now)
+            self.decides = not self._hands_over
+        self._hands_over &= not view.decides
         if standing is not None and not self.decides:
             self.copy(bytes(standing.incidents), view.decides or has_just_stopped)
         self._views[address] = view
@@ -128,7 +136,10 @@ class PeerViews:
             return
         if not others and not self._views and abs(now - self._first_read_at) < SILENT_SECONDS:
             return
-        self.decides = all(self._rank() > _rank(view) for view in others)
+        # Abilities change from one read to the next, so both processes could think that they see more.
+        own = self._hands_over, self._started_at
+        self.decides = all(own < (bool(view.standing and view.standing.hands_over), view.started_at) for view in others)
+        self._hands_over &= not self.decides
         self._outseen_at = math.inf
 
     def _rank(self) -> tuple[Abilities, float]:
