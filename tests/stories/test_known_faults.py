@@ -221,6 +221,10 @@ STORIES = {
     "follower_posts_from_an_outdated_file": (draw(31028), 700),
     "two_processes_decide_after_a_common_start": (draw(32027), 760),
     "end_of_a_silenced_job_repeats_the_page_of_the_others": (draw(32072), 250),
+    "silenced_job_joins_and_repeats_the_page": (draw(33026), 350),
+    "inhibited_client_holds_the_end_of_the_jobs": (draw(33053), 630),
+    "late_page_inhibits_a_present_warning": (draw(33077), 620),
+    "restarted_alertmanager_gets_an_overtaken_end": (draw(33100), 720),
     "alertmanager_sends_the_end_of_a_warning_in_the_next_one": (draw(32015), 220),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}

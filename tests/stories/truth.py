@@ -169,6 +169,9 @@ class _JobHistory:
         dead = self._when(Fact.ON_DEAD_CLIENT)
         unnoticed = Spans((start, min(end, self._blind.after(start, PROBED_SECONDS))) for start, end in dead)
         unread = Spans((start, min(end, start + CHECK_SECONDS)) for start, end in self._when(Fact.FAILS_CHECKS))
+        # Limit 4: a check that fails while Outrider cannot see counts from the next read.
+        unseen = (span for span in self._when(Fact.FAILS_CHECKS) if self._blind.has(span[0]))
+        unread |= Spans((start, min(end, self._blind.after(start, CHECK_SECONDS))) for start, end in unseen)
         doubtful = unnoticed | self._when(Fact.ON_CUT_CLIENT) | unread | self._graces()
         doubtful |= Spans((at, at + CATALOG_SECONDS) for at in self._promoted)
         outages = []

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from compose.alertmanager.api import ListedAlert
+from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
@@ -17,6 +18,8 @@ RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
 LISTED_SECONDS = 3.0
 """A list may lack an alert that was posted this recently, as when another replica answers."""
+INTERVAL_SECONDS = 18.0
+"""The longest `group_interval` of a shared incident."""
 SETTLE_SECONDS = 90.0
 """With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
 
@@ -55,6 +58,7 @@ class Holdings:
         self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
         listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
+        changes = {key: told_of(each).changed_at for key, each in self._posting.feed.table.incidents.items()}
         before, self._sent = self._sent, {}
         settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
         for fingerprint, (incident, post) in posts.items():
@@ -65,13 +69,15 @@ class Holdings:
                     self._sent[fingerprint] = sent
             elif not post.is_firing and post.holders.get(self.url) == started_at:
                 sent = self._sent[fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
-                if now - sent.at >= settle_seconds:
+                # After a later message, a repeat of this end would notify again.
+                is_overtaken = changes.get(incident.key, 0.0) >= sent.at + INTERVAL_SECONDS
+                if now - sent.at >= settle_seconds or is_overtaken:
                     del post.holders[self.url]
             elif self._has_vanished(post) or (
                 post.is_firing and incident.key in listed_incidents and self._is_unseen(post)
             ):
                 self._note_held(post, now)  # It was notified, or it would not have been ended.
-                self._posting.note_ended_by_other(incident, post)
+                self._posting.note_missing(incident, post, self.url)
                 if not post.is_firing:
                     self._sent[fingerprint] = _Sent(now, is_firing=False)
 

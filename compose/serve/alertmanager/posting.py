@@ -4,6 +4,7 @@ Alertmanager notifies whenever a group changes. So a member is posted, or ended,
 """
 
 import logging
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
@@ -33,6 +34,8 @@ UNSENT_SECONDS = 10.0
 """A peer of release 0.6.0 does not say whether it reaches Alertmanager. It gets this long to post a new incident."""
 UNRENEWED_SECONDS = 130.0
 """It has missed two renewals of an alert by then."""
+LONG_OVER_SECONDS = 120.0
+"""By then, Prometheus has ended the alerts that the outage had caused."""
 _OWNER = ("severity", TEAM)
 HANDOVER_SECONDS = 30.0
 """A process that has started, or has stopped deciding, offers its incidents for this long."""
@@ -53,6 +56,7 @@ class Posting:
         self._peers = feed.region_state.peers
         self._decided_at = feed.clock.monotonic()
         self._copied = b""
+        self._missing_at = defaultdict[Fingerprint, set[str]](set)
         self._index()
         self._peers.own_abilities = lambda: abilities_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
         self._peers.own_incidents = self._offer
@@ -99,9 +103,9 @@ class Posting:
         )
 
     def decide(self, present: Present) -> bool:
-        """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident has grown."""
+        """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
         audience, now = self.audience(), present.now
-        has_grown = False
+        has_shared_news = False
         for incident in self._decided():
             told = told_of(incident)
             _note_lateness(incident, present)
@@ -110,7 +114,7 @@ class Posting:
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
                 self._post(incident, found, now)
-                has_grown |= bool(incident.shared and found.new)
+                has_shared_news |= bool(incident.shared)
             for member in news.unheard(incident, audience, present):
                 member.has_left = True
             for post in incident.posts:
@@ -118,7 +122,7 @@ class Posting:
                     post.resolved_at = now
             self._forget(incident, now)
         self._index()
-        return has_grown
+        return has_shared_news
 
     def learn(self, listed: Sequence[ListedAlert]) -> None:
         """Take over the alerts that no incident has, and note which members Alertmanager mutes."""
@@ -139,10 +143,12 @@ class Posting:
         for incident in self._decided():
             self._note_muted(incident, muted, now)
 
-    def note_ended_by_other(self, incident: Incident, post: Post) -> None:
-        """Another process has ended *post*. If its record has ended here too, no message is left to send."""
+    def note_missing(self, incident: Incident, post: Post, url: str) -> None:
+        """If every Alertmanager that had *post* lacks it, another process has ended it, and no message is left to send."""
         member, told, now = incident.members[post.member], told_of(incident), self.feed.clock.wall()
-        if member.record.ended_at and self.decides(incident):
+        self._missing_at[post.fingerprint].add(url)
+        is_ended = self._missing_at[post.fingerprint] >= post.holders.keys() & self.alertmanagers
+        if is_ended and member.record.ended_at and self.decides(incident):
             told.over[post.member] = told.down.pop(post.member, told.first_at)
             member.has_left, post.resolved_at = True, now
 
@@ -166,11 +172,14 @@ class Posting:
 
     def firing_labels(self, alerts: Collection[str]) -> Iterator[Mapping[str, str]]:
         """Yield the labels of the members with one of these *alerts*, also of those that wait for a message."""
+        now = self.feed.clock.wall()
         for incident in self._table.incidents.values():
             posted = {post.member: post.labels for post in incident.posts if post.is_firing}
             for name, member in incident.members.items():
                 if name in posted and posted[name]["alertname"] in alerts:
-                    yield posted[name]
+                    # A page about an outage that is long over must not hide the present ones.
+                    if not (told_of(incident).is_late and now - member.record.ended_at > LONG_OVER_SECONDS):
+                        yield posted[name]
                 elif member.record.alert in alerts and member.is_open and incident.is_announced:
                     yield self._labels(incident, member)
 
@@ -199,6 +208,8 @@ class Posting:
 
     def _index(self) -> None:
         self.posts = {post.fingerprint: (each, post) for each in self._table.incidents.values() for post in each.posts}
+        for fingerprint in self._missing_at.keys() - self.posts.keys():
+            del self._missing_at[fingerprint]
 
     def _post(self, incident: Incident, found: News, now: float) -> None:
         firing = {post.member: post for post in incident.posts if post.is_firing}
@@ -207,7 +218,9 @@ class Posting:
             post = firing.get(member_id(member.record))
             if post is not None and post.member in new and self._is_outdated(incident, post, member):
                 post.resolved_at, post = now, None
-            if post is None and not member.is_only_named:
+            # A new member may be silenced, and the alerts of the others must not notify without it.
+            is_needed = found.over or found.is_first or member_id(member.record) in new or not incident.shared
+            if post is None and is_needed and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
         for member in found.over:
             if member_id(member.record) not in firing and incident.shared:

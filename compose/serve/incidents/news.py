@@ -63,7 +63,7 @@ class News:
     """The part of *down* that no message has named."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
-    """The ended warnings that an end leaves out, because their jobs have a page elsewhere or cannot be seen."""
+    """The ended warnings that an end leaves out, because they are inhibited, or their jobs are down or cannot be seen."""
     is_first: bool = False
     is_late: bool = False
     """Whether all that is *down* is over already."""
@@ -226,7 +226,7 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
 
 def _holds_the_end(member: Member) -> bool:
     record = member.record
-    return member.is_page or not record.ended_at or not record.job or record.alert == JOB_DOWN.name
+    return member.is_page or not record.ended_at or not (record.job or member.is_muted) or record.alert == JOB_DOWN.name
 
 
 def _wakes(incident: Incident, member: Member) -> bool:
