@@ -77,7 +77,8 @@ class AlertWriter:
         record = outgoing.member.record
         if record.details and record.details.unmarked:
             record = describer.restated(record)  # It names a cause, which may be over.
-        printed = _printed(self._message(outgoing, record))
+        message = self._message(outgoing, record)
+        printed = _printed(message) | ({"incident_url": message.link} if message.link else {})
         if record.alert not in messages.rules:
             return printed | {"summary": f"{record.alert} has been turned off."}
         annotations = messages.annotations(record, describer.place, describer.instance) | printed

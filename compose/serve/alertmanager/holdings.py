@@ -11,7 +11,7 @@ from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
 from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
-from telemetry.alerting.health import BAD
+from telemetry.alerting.health import BAD, Good
 from telemetry.exporting.present import Present
 
 RESEND_SECONDS = 60.0
@@ -155,12 +155,12 @@ class Holdings:
     def _is_true(self, end: Outgoing, present: Present) -> bool:
         """An end that this Alertmanager gets late must not arrive during the subject's next outage."""
         is_just_decided = abs(present.now - (end.post.resolved_at or 0.0)) < NOTIFIED_SECONDS
-        return is_just_decided or not end.member.has_left or present.health(end.member.record) is not BAD
+        return is_just_decided or not end.member.has_left or isinstance(present.health(end.member.record), Good)
 
     def _is_left_over(self, end: Outgoing, present: Present) -> bool:
         """Return whether the process that decides has ended an alert, and has not told this Alertmanager."""
         has_waited = present.now - (end.post.resolved_at or 0.0) >= NOTIFIED_SECONDS
-        return has_waited and present.health(end.member.record) is not BAD
+        return has_waited and isinstance(present.health(end.member.record), Good)
 
     def _is_neglected(self, post: Post, sent: _Sent | None, now: float) -> bool:
         """Return whether the process that decides has not renewed *post*, for example because it is cut off from here."""

@@ -1,7 +1,7 @@
 """Writes what the members of an incident mean now, in the fields that each way of sending prints."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from compose.serve.incidents.incident import Incident, Member
 from compose.serve.messages.fields import Message
@@ -40,13 +40,15 @@ class Describer:
         """Return the message that calls these members *down*."""
         if incident.shared is None:
             return self.of_record(lead.record)
-        return self.writer(incident.shared).about(lead.record, [each.record for each in down], is_first=is_first)
+        message = self.writer(incident.shared).about(lead.record, [each.record for each in down], is_first=is_first)
+        return self._with_link(message, incident, lead)
 
     def of_end(self, incident: Incident, lead: Member, over: Sequence[Member]) -> Message:
         """Return the last message of *incident*."""
         if incident.shared is None:
             return self.of_record(lead.record)
-        return self.writer(incident.shared).end(lead.record, [member.record for member in over])
+        message = self.writer(incident.shared).end(lead.record, [member.record for member in over])
+        return self._with_link(message, incident, lead)
 
     def writer(self, shared: SharedIncident) -> SharedWriter:
         """Return the writer of a shared incident."""
@@ -56,6 +58,14 @@ class Describer:
         """Return *record* with its present cause."""
         is_fresh = bool(record.cause) and abs(self.present.now - record.opened_at) < FRESH_SECONDS
         return record if is_fresh else self.present.restated(record)
+
+    def _with_link(self, message: Message, incident: Incident, lead: Member) -> Message:
+        """Link to *incident*, even if the alert store has given the record of *lead* another number."""
+        if lead.record.incident == incident.group:
+            return message
+        members = (each for each in incident.members.values() if not each.is_only_named)
+        own = next((each.record for each in members if each.record.incident == incident.group), lead.record)
+        return replace(message, link=self._message(incident.as_labelled(own)).link)
 
     def _message(self, record: AlertRecord) -> Message:
         return self.messages.message(record, self.place, self.instance)

@@ -68,6 +68,9 @@ class SharedWriter:
     def end(self, lead: AlertRecord, over: Sequence[AlertRecord]) -> Message:
         """Return the last message, which calls these records *over*."""
         message = replace(self.about(lead, over), other_causes=())
+        if len({record.ending for record in over}) > 1 and len({record.job for record in over} - {()}) > 1:
+            # The title then names only those that have not recovered.
+            message = replace(message, affected=shortened(_affected(over, (), has_job_in_title=True)))
         return replace(message, end=_end(over, lead))
 
     def _as_example(

@@ -170,3 +170,18 @@ def test_an_end_reaches_an_alertmanager_that_only_the_other_process_reaches():
 
     for alertmanager in world.alertmanagers:
         assert [(["a"], []), ([], ["a"])] == [(each.firing, each.resolved) for each in alertmanager.notifications]
+
+
+def test_a_follower_with_an_outdated_copy_does_not_end_the_next_outage():
+    world = World(serves=2).down("a").wait(40).up("a").wait(25)
+    [follower] = (serve for serve in world.serves if not serve.decides)
+    follower.region_state.peers.copy = lambda *_: None
+    world.down("a").wait(2)
+    for serve in world.serves:
+        serve.can_see = False
+    follower.senders, senders = [], follower.senders
+    world.wait(20)
+
+    follower.senders = senders
+
+    assert ["a/", "/a", "a/"] == world.wait(60).got()

@@ -1,6 +1,7 @@
 """What a person receives from `serve --notify`."""
 
 import random
+from urllib.parse import parse_qs
 
 import pytest
 
@@ -318,3 +319,19 @@ def test_a_named_job_whose_alerts_are_turned_off_does_not_read_as_stopped():
     world.end("b", Ending.TURNED_OFF).wait(60).up("a").wait(60)
 
     assert ["CRITICAL: a and b are down", "ALERTS OFF: b is still down"] == [each.title for each in world.phone.got]
+
+
+def test_the_link_keeps_its_incident_when_a_member_fails_again_by_itself():
+    world = World().down("a", "b", cause=DRIVER).wait(200).up("a").wait(5).down("a").wait(5).up("b").wait(200)
+
+    page, update = world.phone.got
+
+    assert "CRITICAL: a is down" == update.title
+    assert parse_qs(page.link)["incident"] == parse_qs(update.link).get("incident")
+
+
+def test_an_end_without_a_recovery_still_names_the_other_jobs():
+    world = World().down("a", "b", cause=DRIVER).wait(60).up("a").end("b", Ending.PURGED).wait(60)
+
+    assert "PURGED: b was purged, not fixed" == world.phone.got[-1].title
+    assert "Affected: a, b" in world.phone.got[-1].lines
