@@ -154,7 +154,8 @@ class Judge:
             return
         claimed = notification.down if notification.is_late else notification.over
         named_at = dict.fromkeys(claimed, -math.inf)
-        for mention in (each for each in incident.mentions if each.end is notification):
+        ended = (each for each in incident.mentions if each.end is notification and each.subject in self.deadlines)
+        for mention in ended:
             # Limit 8: Alertmanager leaves a silenced alert out, so the end of the others does not speak for it.
             if mention.subject in claimed or not self._may_lose_end(mention, notification.at):
                 named_at[mention.subject] = mention.last.at
