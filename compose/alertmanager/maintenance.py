@@ -16,6 +16,7 @@ from alert_rules.queries.dialect import ABOUT, CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
+from compose.alertmanager.job_patterns import is_pattern, job_regex
 from compose.settings.file import Settings
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.scrape.description import AgentRole, Region, Target
@@ -28,6 +29,8 @@ STRANDED = (
     "A job that has no other client to run on still pages with NomadJobDown. `outrider ok-to-stop` names such jobs, and"
     " `outrider silence --job` silences them."
 )
+_ANY_JOB = "\0"
+"""Stands for a pattern in a title. No name in Nomad has a null character."""
 _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
 """Alerts about the monitoring. Maintenance of a region must not hide a failing Prometheus or Alertmanager."""
 
@@ -125,7 +128,7 @@ def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
 
 
 def plan_job(settings: Settings, namespace: str, job: str, where: Where) -> Plan:
-    """Return the silences for a job, and for the outages that it causes in the jobs that depend on it."""
+    """Return the silences for a job or a pattern of jobs, and for the outages that it causes in the jobs that depend on it."""
     regions = _regions(settings, where)
     if len({region.cluster for region in regions}) > 1:
         raise MaintenanceError(f"{job!r} may be in the clusters {_clusters(regions)}; say which with --cluster")
@@ -135,16 +138,22 @@ def plan_job(settings: Settings, namespace: str, job: str, where: Where) -> Plan
     [region] = regions
     ours = (*_of_region(settings, region), _ours(settings.rules))
     name = f"{namespace}/{job}"
-    caused = Matcher(CAUSED_BY, name)
+    own, caused = Matcher("exported_job", job), Matcher(CAUSED_BY, name)
+    regex = job_regex(job) if is_pattern(job) else alternatives([job])
+    if is_pattern(job):
+        own = Matcher("exported_job", regex, is_regex=True)
+        caused = Matcher(CAUSED_BY, f"{alternatives([namespace])}/{regex}", is_regex=True)
     notes = ["The jobs that depend on it still page if its client is lost or drained."]
     if not settings.rules.is_direct:
-        titles = (Cause(kind, job, namespace=namespace).text for kind in (CauseKind.JOB, CauseKind.STOPPED))
-        caused = Matcher(ABOUT, "|".join(alternatives([f"{title}, and "]) + ".*" for title in titles), is_regex=True)
+        named = _ANY_JOB if is_pattern(job) else job
+        titles = (Cause(kind, named, namespace=namespace).text for kind in (CauseKind.JOB, CauseKind.STOPPED))
+        about = "|".join(alternatives([f"{title}, and "]) + ".*" for title in titles)
+        caused = Matcher(ABOUT, about.replace(_ANY_JOB, regex), is_regex=True)
         notes.append("With `delivery: relay`, a dependent job also pages if it is not part of a shared incident.")
     silences = (
         (
-            _in_cluster(f"job {name}", settings, region),
-            (Matcher("namespace", namespace), Matcher("exported_job", job), *ours),
+            _in_cluster(f"{'jobs' if is_pattern(job) else 'job'} {name}", settings, region),
+            (Matcher("namespace", namespace), own, *ours),
         ),
         (f"the outages that {name} causes", (caused, *ours)),
     )

@@ -13,6 +13,7 @@ import click
 from click.core import ParameterSource
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.alertmanager.job_patterns import family_note, is_pattern, matches_note
 from compose.alertmanager.maintenance import (
     MaintenanceError,
     NotListedError,
@@ -119,6 +120,7 @@ def silence_group() -> None:
     outrider silence server-2 --for 30m        one server or client
     outrider silence --region eu --for 2h      the warnings of a whole region
     outrider silence --job shop/db --for 1h    a job, and the outages that it causes
+    outrider silence --job 'ci/pr-*' --for 1h  the jobs that match a pattern
     outrider silence list
     outrider silence end ID
     """  # noqa: D301, click's marker that disables rewrapping
@@ -135,7 +137,7 @@ def silence_group() -> None:
 @click.option(
     "--job",
     metavar="[NAMESPACE/]JOB",
-    help="Silence this job, and the outages that it causes in other jobs. The namespace ends at the first slash, and is `default` without one.",
+    help="Silence this job, and the outages that it causes in other jobs. JOB can be a pattern, such as 'pr-*'. The namespace ends at the first slash, and is `default` without one.",
 )
 @click.option("--with-risk", is_flag=True, help="Also silence the NomadQuorumAtRisk that this server causes.")
 @click.option("--comment", help="The reason, shown in the list of silences.")
@@ -165,6 +167,7 @@ def add_command(
         fields: dict[str, Any] = {
             "name": name or "",
             "job": None if job is None else _job_in(job),
+            "is_pattern": job is not None and is_pattern(job),
             "with_risk": with_risk,
         }
         fields |= {"cluster": cluster or "", "region": region or "", "seconds": seconds, "comment": comment or ""}
@@ -179,7 +182,9 @@ def add_command(
         else:
             plan = plan_job(settings, *_job_in(job), where)
         alertmanagers = alertmanagers_for(alertmanager, settings)
-        matches = list(_target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, clock))
+        matches = list(
+            _target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, job, clock)
+        )
         added = add(alertmanagers, plan, seconds, comment, clock)
         for line in chain(filter(is_warning, matches), added, filterfalse(is_warning, matches)):
             say(line)
@@ -287,16 +292,32 @@ def _job_in(text: str) -> tuple[str, str]:
     namespace, job = text.split("/", 1) if "/" in text else ("default", text)
     if not namespace or not job:
         raise MaintenanceError(f"--job {text!r} is not valid; write the job's ID, such as db or shop/db")
+    if is_pattern(namespace):
+        raise MaintenanceError(f"--job {text!r} has a pattern of namespaces; name one namespace, as in 'ci/build-*'")
     return namespace, job
 
 
-def _job_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
+def _job_matches(settings: Settings, plan: Plan, job: str, clock: Clock) -> Iterator[str]:
     """Yield a line unless Prometheus knows the job, because a silence with a mistyped name has no effect."""
+    if family := family_note(*_job_in(job)):
+        yield family
+    if is_pattern(job):
+        yield _pattern_matches(settings, plan, clock)
+        return
     found = _targets(settings, plan, clock, metric="")
     if found is None:
         yield "Prometheus does not answer, so Outrider cannot check whether this job exists."
     elif not found:
         yield "WARNING: Prometheus has no series of this job. Check its namespace and ID, or you will still be notified."
+
+
+def _pattern_matches(settings: Settings, plan: Plan, clock: Clock) -> str:
+    """Name the jobs, because a pattern can match more than its author expects."""
+    [(_, matchers), *_] = plan.silences
+    found = _query(settings, f"group by (exported_job) ({selector_of(matchers, metric='')})", clock)
+    if found is None:
+        return "Prometheus does not answer, so Outrider cannot check which jobs match this pattern."
+    return matches_note([series.labels.get("exported_job", "") for series in found])
 
 
 def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:

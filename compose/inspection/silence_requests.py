@@ -35,6 +35,8 @@ class SilenceRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     region: str = ""
     name: str = ""
     job: tuple[str, str] | None = None
+    is_pattern: bool = False
+    """Whether the ID in *job* is a pattern."""
     with_risk: bool = False
     seconds: float = 0.0
     comment: str = ""

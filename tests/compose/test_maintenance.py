@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
+from compose.alertmanager.job_patterns import job_regex, matches_job
 from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_job, plan_region, plan_unlisted
 from compose.cli import outrider
 from compose.settings.file import parse_settings
@@ -380,6 +381,29 @@ def test_a_job_is_silenced_with_the_outages_that_it_causes(more):
     assert ["job shop/db.1"] == covered(plan, page("db.1", ""))
     assert ["the outages that shop/db.1 causes"] == covered(plan, page("web", "shop/db.1"))
     assert [] == covered(plan, page("web", "shop/db-1")) == covered(plan, labels_of("NomadQuorumLost", "critical"))
+
+
+@pytest.mark.parametrize("more", ["", "delivery: direct\nserve: {name: serve}"])
+def test_a_pattern_silences_its_jobs_and_its_family_in_one_namespace(more):
+    plan = plan_job(parse_settings(THREE + more), "ci", "pr.*", Where())
+
+    def page(job, culprit="", namespace="ci"):
+        about = f"Job {culprit} is down, and 2 jobs that depend on it"
+        labels = {"namespace": namespace, "exported_job": job, "caused_by": culprit, "about": about}
+        return covered(plan, labels_of("NomadJobDown", "critical", **labels))
+
+    assert ["jobs ci/pr.*"] == page("pr.4711") == page("pr.*") == page("pr.* (sysbatch)")
+    assert ["the outages that ci/pr.* causes"] == page("web", "ci/pr.1")
+    assert [] == page("proxy") == page("pr.1", namespace="prod") == page("web", "prod/pr.1")
+
+
+@pytest.mark.parametrize(
+    "pattern", ["pr-*", "p?-[0-9]*", "[!p]*", "a[*]", "a[*", "[]a]*", "[z-a]*", "[^\\-]?*", "(a|b)+*"]
+)
+def test_alertmanager_and_serve_read_a_pattern_alike(pattern):
+    jobs = [pattern, "pr-1", "pr-x", "pr-*", "a*", "a[b", "]", "a", "ab", "^x", "\\x", "-x", "(a|b)+1"]
+
+    assert [matches_job(pattern, job) for job in jobs] == [bool(re.fullmatch(job_regex(pattern), job)) for job in jobs]
 
 
 def test_the_silence_of_a_job_needs_its_region():

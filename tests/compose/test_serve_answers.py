@@ -75,6 +75,20 @@ def test_the_user_of_serve_silences_and_is_warned_of_an_unknown_job(start):
     assert 0o600 == serve.service.local_key.file.stat().st_mode & 0o777
 
 
+def test_a_pattern_is_silenced_and_the_silence_of_a_member_names_its_family(start):
+    serve = start()
+
+    member = serve.run("--job", "ci/build-3fa91c07", "--for", "1h")
+    pattern = serve.run("--job", "d*", "--for", "2h")
+    refused = serve.run("--job", "*/db", "--for", "1h")
+
+    assert "its family build-* has the alert" in member.output
+    assert "--job 'ci/build-*'" in member.output
+    assert "Silenced jobs default/d* until" in pattern.output
+    assert (1, True) == (refused.exit_code, "name one namespace" in refused.output)
+    assert [False, True] == [silence.is_pattern for silence in serve.watched.answers.silences()]
+
+
 def test_without_the_key_neither_the_loopback_nor_any_token_may_silence(start, monkeypatch):
     """A proxy on the same machine makes every visitor local, and a Nomad without ACLs accepts every token."""
     serve = start()

@@ -5,6 +5,7 @@ from enum import Enum
 import msgspec
 
 from alert_rules.model.spec import OUTAGE
+from compose.alertmanager.job_patterns import matches_job
 from compose.serve.incidents.incident import Incident, Member
 from telemetry.alerting.alerts import AT_RISK
 from telemetry.alerting.records import AlertRecord, Subject
@@ -40,10 +41,18 @@ class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """The `fault_of` each alert of the incident, so that a relapse stays quiet too."""
     covers_pages: bool = True
     """False for the silence of an incident that is only a warning."""
+    is_pattern: bool = False
+    """Whether the job's ID is a pattern. Otherwise `*` is a letter of the ID."""
 
     def is_active(self, now: float) -> bool:
         """Return whether it applies *now*. A clock that is set back must not make it longer."""
         return self.starts_at - _CLOCK_SECONDS <= now < self.ends_at
+
+    def is_about(self, subject: Subject) -> bool:
+        """Return whether it names the job or the agent, or has a pattern that matches the job."""
+        if self.is_pattern and len(subject) == len(self.subject):
+            return subject[0] == self.subject[0] and matches_job(self.subject[1], subject[1])
+        return subject == self.subject
 
     def covers(self, incident: Incident, member: Member, *, is_notified: bool) -> bool:
         """Return whether it keeps *member* quiet. Nothing hides the first page about a lost quorum or leader."""
@@ -52,7 +61,7 @@ class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
             return False
         match self.kind:
             case SilenceKind.JOB:
-                return bool(record.job) and self.subject in {record.job, member.caused_by}
+                return bool(record.job) and (self.is_about(record.job) or self.is_about(member.caused_by))
             case SilenceKind.AGENT:
                 is_its_risk = self.with_risk and record.definition is AT_RISK and self.subject == member.caused_by
                 return is_its_risk or self.subject == _agent_of(record)

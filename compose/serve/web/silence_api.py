@@ -89,7 +89,7 @@ def _done(service: WatchedRegions, asked: SilenceRequest, regions: list[Silencin
         raise unclear_region(service)
     [region] = regions
     if asked.job:
-        silence, notes = region.silence_job(asked.job, asked.seconds)
+        silence, notes = region.silence_job(asked.job, asked.seconds, is_pattern=asked.is_pattern)
     elif asked.name:
         silence, notes = region.silence_agent(asked.name, asked.seconds, with_risk=asked.with_risk)
     else:

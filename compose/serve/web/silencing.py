@@ -7,6 +7,7 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
+from compose.alertmanager.job_patterns import family_note, matches_note
 from compose.alertmanager.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
 from compose.serve.notify.answers import Answers, IncidentState
@@ -52,12 +53,12 @@ class Silencing:
 
     def of(self, subject: Subject) -> LocalSilence | None:
         """Return the longest silence of a job or an agent."""
-        return next((silence for silence in reversed(self.active) if silence.subject == subject), None)
+        return next((silence for silence in reversed(self.active) if silence.is_about(subject)), None)
 
     def listed(self, silence: LocalSilence) -> ListedSilence:
         """Return *silence* in words."""
         subjects = {
-            SilenceKind.JOB: f"job {'/'.join(silence.subject)}",
+            SilenceKind.JOB: f"{'jobs' if silence.is_pattern else 'job'} {'/'.join(silence.subject)}",
             SilenceKind.AGENT: "".join(silence.subject) + (", and the risk to the quorum" if silence.with_risk else ""),
             SilenceKind.REGION: f"the warnings of region {self.view.region}",
             SilenceKind.INCIDENT: f'the incident "{silence.comment}"',
@@ -95,12 +96,27 @@ class Silencing:
         """Return whether the visitor may acknowledge *incident* without its link."""
         return self._may_answer([(record.alert, *record.subject) for record in incident.records])
 
-    def silence_job(self, job: Subject, seconds: float) -> tuple[LocalSilence, list[str]]:
-        """Return a new silence of *job*, and notes for the person. Raises CallerRefused."""
+    def silence_job(self, job: Subject, seconds: float, *, is_pattern: bool = False) -> tuple[LocalSilence, list[str]]:
+        """Return a new silence of *job*, or of the jobs that match it, and notes for the person. Raises CallerRefused."""
         silence = self._new(SilenceKind.JOB, job, seconds, f"the jobs of namespace {job[0][:_TEXT_LETTERS_MAX]}")
-        notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
+        silence = replace(silence, is_pattern=is_pattern)
         workload = self.view.region_state.workload
-        if workload is None or job not in workload.submitted():
+        known = [
+            name
+            for namespace, name in (workload.submitted() if workload else ())
+            if silence.is_about((namespace, name))
+        ]
+        if is_pattern:
+            notes = [
+                "Jobs that fail because one of them is down are silenced too, unless its client is lost or drained."
+            ]
+            # The right to submit jobs is not the right to read their names.
+            may_read = self._is_trusted or self.view.rights.reads_jobs(job[0])
+            return silence, [matches_note(known), *notes] if may_read else notes
+        notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
+        if family := family_note(job[0], job[1]):
+            notes.insert(0, family)
+        if not known:
             notes.insert(
                 0, "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
             )

@@ -55,6 +55,19 @@ def finds(world, alert, *subject, **fields):
     return world
 
 
+@pytest.mark.parametrize(("is_pattern", "paged"), [(True, set()), (False, {"CRITICAL: pr-1 is down"})])
+def test_a_star_is_a_wildcard_only_in_a_silence_that_was_made_as_a_pattern(world, is_pattern, paged):
+    silence(world, SilenceKind.JOB, "default", "pr-*", is_pattern=is_pattern)
+    silence(world, SilenceKind.JOB, "other", "*", is_pattern=True)
+    assert is_pattern == (b"is_pattern" in world.file.partition(b'"other"')[0])
+    world.stop().restart()
+
+    for job in ("pr-*", "pr-1", "proxy"):
+        world.down(job).wait(10).up(job).wait(10 * MINUTE, step=5)
+
+    assert {"CRITICAL: proxy is down", *paged} == {title for title in titles(world) if "CRITICAL" in title}
+
+
 def test_a_silenced_job_sends_nothing_and_another_job_pages(world):
     silence_job(world, "importer")
 
