@@ -8,6 +8,7 @@ from alert_rules.model.spec import Number, decided
 from alert_rules.texts.causes import CAUSE
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
+from telemetry.jobs.owner import STREAK_MAX
 from telemetry.jobs.runs import SETTLED_SECONDS
 
 FAILED = decided(
@@ -24,6 +25,29 @@ FAILED = decided(
             least=1.0,
             why="A run that Nomad keeps retrying counts as failed after more failures. With Nomad's defaults, a run ends"
             " after eight.",
+        ),
+        Number(
+            name="frequent",
+            default=alerts.RUN_FAILED.numbers["frequent"],
+            unit=Unit.COUNT,
+            least=2.0,
+            why="A job with this many runs within an hour is judged by its recent runs. With 1000, no job is.",
+        ),
+        Number(
+            name="streak",
+            default=alerts.RUN_FAILED.numbers["streak"],
+            unit=Unit.COUNT,
+            least=1.0,
+            most=STREAK_MAX,
+            why="A frequent job is failing after this many consecutive failed runs. If one run in ten fails by chance,"
+            " five follow each other once in 100,000 runs.",
+        ),
+        Number(
+            name="stray",
+            default=alerts.RUN_FAILED.numbers["stray"],
+            unit=Unit.COUNT,
+            most=1.0,
+            why="With 1, the first stray failure of a day warns. With 0, only a streak or a jump in the failure rate does.",
         ),
     ),
     summary=job_summary("A run of {job} failed"),

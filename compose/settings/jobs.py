@@ -3,10 +3,12 @@
 jobs:
   - {namespace: shop, team: shop, down_after: 1m}
   - {namespace: shop, job: "pay-*", severity: critical, runbook: "https://wiki/pay"}
+  - {namespace: ci, rules: {NomadJobCrashLooping: {failures: 10, for: 5m}}}
 """
 
 from pathlib import Path
 
+from compose.settings.rules import job_rules
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import Section, read_sections
 from telemetry.jobs.owner import SETTINGS, Default, problem_of
@@ -26,6 +28,7 @@ def read_job_defaults(top: Section) -> tuple[Default, ...]:
                 namespace=section.optional_text("namespace") or "*",
                 job=section.optional_text("job") or "*",
                 settings=settings,
+                rules=job_rules(section, top),
             )
         )
         section.finish()

@@ -31,6 +31,8 @@ from alert_rules.queries.dialect import (
 )
 from alert_rules.queries.promql import is_selector
 from compose.settings.yaml_reader import Section
+from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.thresholds import JobRules
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration, parse_duration
 
@@ -109,6 +111,33 @@ def rule_choices(top: Section) -> dict[str, Choice]:
         choices[name] = _choice(chosen, _SPECS[name])
         chosen.finish()
     return choices
+
+
+def job_rules(entry: Section, top: Section) -> JobRules:
+    """Return the thresholds under `rules` in an *entry* of `jobs`. Raise SettingsError as `rule_choices` does."""
+    section = entry.fields("rules")
+    of_jobs = [name for name, alert in BY_NAME.items() if alert.is_of_job]
+    rules: dict[tuple[str, str], float] = {}
+    for name in section.names():
+        if name not in of_jobs:
+            near = get_close_matches(name, of_jobs, n=1, cutoff=0.0)
+            remedy = "set it under `rules` at the top level" if name in _SPECS else f"did you mean {near[0]!r}?"
+            raise section.error(name, f"is not an alert that `outrider serve` decides for each job; {remedy}")
+        chosen = section.fields(name)
+        if chosen.has("severity"):
+            raise chosen.error("severity", "cannot be set for one alert of a job; write it beside `rules`")
+        if chosen.has("for"):
+            rules[name, "for"] = chosen.duration("for")
+        if chosen.has("enabled"):
+            rules[name, "enabled"] = float(chosen.boolean("enabled", default=True))
+            if rules[name, "enabled"] and not rule_choices(top).get(name, Choice()).enabled:
+                raise chosen.error(
+                    "enabled", "cannot turn on an alert that is off under `rules`; turn it off here instead"
+                )
+        numbers = (number for number in _SPECS[name].numbers if chosen.has(number.name))
+        rules |= {(name, number.name): _number(chosen, number) for number in numbers}
+        chosen.finish()
+    return tuple(rules.items())
 
 
 def _choice(section: Section, spec: AlertSpec) -> Choice:

@@ -257,7 +257,7 @@ CRASH_LOOPING = _of_group(
     titles=Titles("{name} keep{s} failing", "{name} {has} stopped failing"),
     step="Find out why the task fails. Its events and stderr usually say why.",
     phrase="keeps failing",
-    numbers={"failures": 3.0},
+    numbers={"failures": 3.0, "restarts": 0.0},
     advice=(CAUSE, "Restarts and reschedules both count as failures.", WHY, REVERT, LOGS),
 )
 OUT_OF_MEMORY = _of_group(
@@ -348,7 +348,7 @@ RUN_FAILED = _of_runs(
     titles=Titles("{name} {has} a failed run", "{name} succeeded again"),
     step="Read the log of the failed run.",
     phrase="has a failed run",
-    numbers={"failures": 10.0},
+    numbers={"failures": 10.0, "frequent": 6.0, "streak": 5.0, "stray": 1.0},
     advice=(
         CAUSE,
         WHY,

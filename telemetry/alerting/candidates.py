@@ -4,13 +4,13 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from telemetry.alerting.alerts import JOB, JOB_DOWN
-from telemetry.alerting.incidents import WAVE_JOBS, Candidate, Grouping
+from telemetry.alerting.incidents import WAVE_JOBS, Candidate, Grouping, error_kind
 from telemetry.alerting.lifecycle import Due
 from telemetry.alerting.opening import RELAPSE_SECONDS, is_taken_over
 from telemetry.alerting.records import AlertRecord, SharedIncident, Subject
 from telemetry.alerting.results import Finding, Result
 from telemetry.alerting.table import AlertTable
-from telemetry.alerting.thresholds import Thresholds
+from telemetry.alerting.thresholds import INFO, Thresholds
 
 _JOB = slice(len(JOB))
 
@@ -20,9 +20,12 @@ def waiting_candidates(table: AlertTable, results: Sequence[Result]) -> Iterator
     waiting = table.waiting()
     for finding in results:
         if isinstance(finding, Finding) and finding.may_open and finding.subject in waiting:
+            if finding.owner[1] == INFO:
+                continue
             since = waiting[finding.subject].timer.since
             first_line = partial(_first_line, finding) if table.alert is JOB_DOWN else None
-            yield Candidate(since, finding.subject[_JOB], finding.cause, finding.is_new_version, first_line)
+            error = error_kind(table.alert, finding.brief)
+            yield Candidate(since, finding.subject[_JOB], finding.cause, finding.is_new_version, first_line, error)
 
 
 def _first_line(finding: Finding) -> str:
@@ -45,7 +48,11 @@ def shared_incidents(
     if alert is not JOB_DOWN:
         # Warnings without a `for` open one by one, so recently opened warnings also count towards an incident.
         for_seconds = thresholds.for_seconds(alert)
-        counted += (Candidate(each.opened_at - for_seconds, each.job) for each in separate if not each.ended_at)
+        counted += (
+            Candidate(each.opened_at - for_seconds, each.job, error=error_kind(alert, each.brief))
+            for each in separate
+            if not each.ended_at and each.owner[1] != INFO
+        )
     grouping = Grouping(alert, records, counted, now, thresholds.end_wait_seconds)
 
     def is_page(state: Due) -> bool:
@@ -58,7 +65,7 @@ def shared_incidents(
     # A warning can join the incident of a page, but not the reverse. So the pages open their incidents first.
     for state in sorted(due, key=lambda state: (not is_page(state), is_private(state), state.timer.since)):
         finding = state.finding
-        if finding.subject[_JOB] in excluded or is_taken_over(alert, state):
+        if finding.subject[_JOB] in excluded or is_taken_over(alert, state) or finding.owner[1] == INFO:
             continue
         incident = grouping.incident_of(
             finding, state.timer.since, is_page=is_page(state), is_private=is_private(state)

@@ -4,6 +4,7 @@ The first message of an incident goes out at once, but an update can take five m
 incident only if that incident has already paged for the same cause, or has named the job.
 """
 
+import re
 import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable
@@ -15,12 +16,12 @@ from msgspec.structs import replace
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind, counted
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.records import AlertRecord, IncidentDetails, SharedIncident, Subject
+from telemetry.alerting.records import AlertRecord, Brief, IncidentDetails, SharedIncident, Subject
 from telemetry.alerting.results import Finding
 
 WAVE_JOBS = 3
 WAVE_SECONDS = 30.0
-"""`WAVE_JOBS` jobs that fail within this time are one incident, even without a known cause."""
+"""`WAVE_JOBS` jobs that fail within this time are one incident, even without a known cause. Warnings need alike errors."""
 CAUSE_SECONDS = 60.0
 """A cause that recurs after more than this time starts a new incident."""
 JOIN_SECONDS = 600.0
@@ -30,6 +31,9 @@ JOBS_BYTES_MAX = 1_400
 FIRST_LINES_MAX = 10
 FIRST_LINE_LETTERS_MAX = 160
 """Ten such lines fit into one notification."""
+_PLACE_OR_COUNT = re.compile(
+    r" \((?:group|task|client) .*|(?<!code )(?<!signal )(?<!HTTP )\b\d+(?:\.\d+)?", re.IGNORECASE
+)
 
 
 class Candidate(NamedTuple):
@@ -41,6 +45,15 @@ class Candidate(NamedTuple):
     is_new_version: bool = False
     first_line: Callable[[], str] | None = None
     """Returns the first line of its own message. Thousands of jobs can fail at once, and only a few are asked."""
+    error: str = ""
+    """The `error_kind` of a warning."""
+
+
+def error_kind(alert: AlertDefinition, brief: Brief) -> str:
+    """Return the same text for warnings whose errors differ only in places and counts. A page has none."""
+    if alert is JOB_DOWN or not alert.is_of_job:
+        return ""
+    return _PLACE_OR_COUNT.sub("", brief.cause.partition(". ")[0].removesuffix("."))
 
 
 def shortened_line(line: str) -> str:
@@ -107,7 +120,7 @@ class Grouping:
             if each.first_line:
                 self._first_lines.setdefault(each.job, each.first_line)
             self._new_versions.update([each.job] * each.is_new_version)
-            key, since = self._place(each.cause, each.start)
+            key, since = self._place(each.cause, each.start, each.error)
             self._candidates.setdefault(key, []).append((since, each.job))
         for same_cause in self._candidates.values():
             same_cause.sort()
@@ -120,7 +133,7 @@ class Grouping:
         An alert that *is_private* lists no other jobs. Its team is paged in any case, so no message needs to name it.
         """
         cause, is_of_job = finding.cause, self._alert.is_of_job
-        key, since = self._place(cause, start)
+        key, since = self._place(cause, start, error_kind(self._alert, finding.brief))
         window = CAUSE_SECONDS if cause else WAVE_SECONDS
         for each in reversed(self._recent):
             is_named = since <= each.opened_at and each.names(finding.subject[:2])
@@ -171,8 +184,13 @@ class Grouping:
                 return replace(new, sent_as=(each.incident, each.title))
         return None
 
-    def _place(self, cause: Cause | None, start: float) -> tuple[str, float]:
-        return (cause.key, cause.since or start) if cause else (self._alert.name, start)
+    def _place(self, cause: Cause | None, start: float, error: str) -> tuple[str, float]:
+        if cause:
+            return cause.key, cause.since or start
+        return (
+            f"{self._alert.name} {zlib.crc32(error.encode(errors='replace')):08x}" if error else self._alert.name,
+            start,
+        )
 
     def _title(self, cause: Cause | None, jobs: set[Subject]) -> str:
         """Return the incident's title. It never changes, so it says "at least" if more jobs can join."""

@@ -19,11 +19,14 @@ from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.read_times import FRESH_SECONDS, READ_TIMEOUT_SECONDS, ReadTimes
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject
 from telemetry.alerting.results import Clear, Finding, Gone, Result
+from telemetry.alerting.thresholds import INFO
 
 GAP_SECONDS = 10.0
 """A longer time without an evaluation counts as a gap. The fall-back rules take over a little later."""
 RENEWAL_SECONDS = 300.0
 """How often a peer's confirmation renews a record that this process cannot confirm. Each renewal is saved."""
+TURNED_OFF_SECONDS = 30.0
+"""After a change to the severity `info`, the end of the former record gets this long before the next one opens."""
 
 
 class Timer(NamedTuple):
@@ -232,7 +235,9 @@ def _with_finding(state: SubjectState, finding: Finding, situation: AlertSituati
     has_lasted = now - timer.since >= for_seconds
     if not finding.may_open:
         return Suspected(timer, has_lasted=has_lasted or finding.age_seconds >= for_seconds)
-    if not has_lasted:
+    last = situation.ended.get(finding.subject)
+    is_just_off = last is not None and last.ending is Ending.TURNED_OFF and now - last.ended_at < TURNED_OFF_SECONDS
+    if not has_lasted or (is_just_off and finding.owner[1] == INFO):
         return Pending(timer)
 
     timer = timer._replace(due_at=min(now, timer.due_at))

@@ -1,6 +1,6 @@
 """Writes the records of due findings: their numbers, their texts, and the labels of their incidents. Pure."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -36,7 +36,7 @@ def records_of(
     table: AlertTable,
     due: Sequence[Due],
     incidents: Mapping[Subject, SharedIncident],
-    steady_seconds: float,
+    steady_seconds_of: Callable[[Subject], float],
     now: float,
 ) -> list[AlertRecord]:
     """Return a record for each of the *due* findings. *incidents* has those that share one."""
@@ -45,6 +45,7 @@ def records_of(
     records = []
     for state in due:
         subject = state.finding.subject
+        steady_seconds = steady_seconds_of(subject)
         number = _number(alert, latest.get(subject[_JOB]), now)
         is_flapping = _is_flapping(alert, state, table.ended.get(subject), steady_seconds)
         record = _record(alert, state, number, steady_seconds if is_flapping else 0.0, now)
@@ -84,7 +85,7 @@ def _is_flapping(alert: AlertDefinition, state: Due, last: AlertRecord | None, s
     cause = state.finding.cause
     keys = {each.key for each in (cause, last.shared_incident) if each}
     culprit = cause.job if cause else last.culprit
-    is_of_jobs = keys <= {alert.name} or (len(keys) == 1 and bool(culprit))
+    is_of_jobs = all(key.partition(" ")[0] == alert.name for key in keys) or (len(keys) == 1 and bool(culprit))
     return is_of_jobs and state.timer.since - last.ended_at < steady_seconds
 
 
@@ -123,6 +124,7 @@ def _details(finding: Finding, flapping_note: str, pending_since: float) -> Caus
         revert_to=finding.revert_to,
         has_logs=finding.has_logs,
         has_survivor=finding.has_survivor,
+        is_of_family=finding.is_of_family,
         unmarked=_text(finding, flapping_note) if finding.names_cause else "",
         caused_by=(cause.job or ()) if cause else (),
         brief=_brief(finding.brief, flapping_note, pending_since),
@@ -154,6 +156,7 @@ def _in_shared_incident(record: AlertRecord, incident: SharedIncident) -> AlertR
 
 def _in_own_incident(record: AlertRecord) -> AlertRecord:
     alert = record.definition
-    title = f"Job {'/'.join(record.job):.200} {alert.phrase}." if alert.phrase else ""
+    phrase = alert.phrase if record.evidence.usual_share is None else "is failing"
+    title = f"Job {'/'.join(record.job):.200} {phrase}." if phrase else ""
     is_numbered = record.number != 1 and not alert.is_own
     return replace(record, incident=str(record.number) if is_numbered else "", about=title)

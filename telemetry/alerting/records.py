@@ -90,6 +90,10 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's last failed run."""
     cause: str = ""
     """Why that run has failed. The record's own cause is that of the first failure."""
+    usual_share: float | None = None
+    """Set if a frequent job is failing: the share of its runs that had failed before."""
+    began_at: float = 0.0
+    """When the first of the runs ended that make a frequent job failing."""
     sources: tuple[str, ...] = ()
     """The sources that show a server's fault which the leader probes do not show. They must be read to end the record."""
     reported: tuple[str, ...] | None = None
@@ -136,6 +140,8 @@ class CauseDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True
     revert_to: int | None = None
     has_logs: bool = True
     has_survivor: bool = False
+    is_of_family: bool = False
+    """Whether Nomad has no job with the subject's name. Commands then name the record's `run`."""
     unmarked: str = ""
     """The cause without the mark `CAUSE_MARK`, for web pages and reports. Empty if the cause has no mark."""
     caused_by: Subject = ()
@@ -264,6 +270,16 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.subject[:2] if self.alert in BY_NAME and BY_NAME[self.alert].is_of_job else ()
 
     @property
+    def run(self) -> str:
+        """Of a family: the job that its message is about."""
+        return self.evidence.run or self.argument
+
+    @property
+    def is_of_one_off_job(self) -> bool:
+        """Whether it is about a batch job that Nomad collects by itself, or about a family of them."""
+        return self.definition.is_of_runs and self.evidence.may_vanish
+
+    @property
     def is_of_unreachable_region(self) -> bool:
         """Whether it only documents that nothing answered. `serve` sends no alert for that."""
         return self.details is not None and self.details.last_jobs is not None
@@ -307,8 +323,8 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         details = self.details or CauseDetails()
         return fields_of(
             self.definition,
-            self.subject,
-            self.argument,
+            (self.subject[0], self.run) if details.is_of_family else self.subject,
+            self.run if details.is_of_family else self.argument,
             revert_to=details.revert_to,
             has_logs=details.has_logs,
             has_survivor=details.has_survivor,

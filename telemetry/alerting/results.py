@@ -45,6 +45,8 @@ class Finding:
     """False if the task never ran."""
     has_survivor: bool = False
     """Whether a server still runs from which the quorum can be recovered."""
+    is_of_family: bool = False
+    """Whether its subject is a family of jobs. *argument* is then one of them."""
     replaces_record: bool = False
     """Whether the text of the open record is outdated. That record ends, and this finding opens the next one."""
     brief: Brief = NO_BRIEF

@@ -2,7 +2,7 @@
 
 import math
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 from telemetry.alerting.alerts import BY_NAME
@@ -17,7 +17,7 @@ from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.alerting.results import Result, Results
 from telemetry.alerting.survey import Survey
 from telemetry.alerting.table import AlertTable, StoredPending
-from telemetry.alerting.thresholds import Thresholds
+from telemetry.alerting.thresholds import JobRules, Thresholds
 from telemetry.catalogue import verdicts as series
 from telemetry.metrics.registry import Sampled
 
@@ -34,6 +34,8 @@ class AlertStore:
 
     def __init__(self, records: Iterable[AlertRecord] = (), pending: Iterable[StoredPending] = ()) -> None:
         self.thresholds = Thresholds()
+        self.rules_of: Callable[[Subject], JobRules] = lambda _: ()
+        """Returns the thresholds that a job has for itself."""
         self.awaits_peer = False
         """Whether this process has peers, and none of them has answered yet."""
         self.is_clock_doubtful = False
@@ -78,7 +80,8 @@ class AlertStore:
         self, table: AlertTable, results: Sequence[Result], early: Sequence[Candidate], now: float
     ) -> None:
         alert = table.alert
-        due = table.evaluate(results, self.thresholds, self._peer_seconds(now) if alert.can_share else 0.0, now)
+        peer_seconds = self._peer_seconds(now) if alert.can_share else 0.0
+        due = table.evaluate(results, self.thresholds, peer_seconds, now, self.rules_of)
         if not due:
             return
         incidents = {}
@@ -86,7 +89,11 @@ class AlertStore:
             candidates = [*early, *waiting_candidates(table, results)]
             records = [each for one in self._tables.values() for each in (*one.open.values(), *one.ended.values())]
             incidents = shared_incidents(table, due, candidates, records, self.thresholds, now)
-        table.open_records(records_of(table, due, incidents, self.thresholds.steady(alert), now), now)
+
+        def steady_seconds(subject: Subject) -> float:
+            return self.thresholds.with_rules(table.rules_for(subject, self.rules_of)).steady(alert)
+
+        table.open_records(records_of(table, due, incidents, steady_seconds, now), now)
 
     def _peer_seconds(self, now: float) -> float:
         """Return how long a due finding waits for a peer."""
@@ -162,6 +169,11 @@ class AlertStore:
         """Return the records of *alert* that have ended after *since*."""
         with self._lock:
             return [record for record in self._tables[alert.name].ended.values() if record.ended_at > since]
+
+    def last_ended(self, alert: AlertDefinition, subject: Subject) -> AlertRecord | None:
+        """Return the subject's last record that has ended within a day."""
+        with self._lock:
+            return self._tables[alert.name].ended.get(subject)
 
     def notified(self, *alerts: AlertDefinition) -> set[Subject]:
         """Return the subjects with an open record of any enabled alert in *alerts*."""

@@ -2,13 +2,13 @@
 
 import logging
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from telemetry.alerting import lifecycle
-from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.alerts import JOB, JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.lifecycle import (
     GAP_SECONDS,
@@ -34,7 +34,7 @@ from telemetry.alerting.lifecycle import (
 from telemetry.alerting.read_times import ReadTimes
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.alerting.results import Clear, Finding, Result
-from telemetry.alerting.thresholds import Thresholds
+from telemetry.alerting.thresholds import JobRules, Thresholds
 
 log = logging.getLogger(__name__)
 
@@ -98,16 +98,28 @@ class AlertTable:
         """Take a pending warning of the process before. The first evaluation continues its `for`, or drops it."""
         self.states.setdefault(stored.subject, Restored(stored.since, stored.seen_at))
 
-    def evaluate(self, results: Sequence[Result], thresholds: Thresholds, peer_seconds: float, now: float) -> list[Due]:
+    def evaluate(
+        self,
+        results: Sequence[Result],
+        thresholds: Thresholds,
+        peer_seconds: float,
+        now: float,
+        rules_of: Callable[[Subject], JobRules] = lambda _: (),
+    ) -> list[Due]:
         """Advance every subject by the *results* of one evaluation. Return those whose record must open now."""
-        situation = self._situation(now)._replace(
-            for_seconds=thresholds.for_seconds(self.alert),
-            steady_seconds=thresholds.steady(self.alert),
-            peer_seconds=peer_seconds,
-        )
+        situations: dict[JobRules, AlertSituation] = {}
         events: dict[Subject, SubjectEvent] = dict.fromkeys((*self.open, *self.states), Unmentioned())
         events |= _by_subject(results, now)
         for subject, event in events.items():
+            rules = self.rules_for(subject, rules_of)
+            if rules not in situations:
+                own = thresholds.with_rules(rules)
+                situations[rules] = self._situation(now)._replace(
+                    for_seconds=own.for_seconds(self.alert),
+                    steady_seconds=own.steady(self.alert),
+                    peer_seconds=peer_seconds,
+                )
+            situation = situations[rules]
             if isinstance(event, Finding) and event.replaces_record:
                 self._advance(subject, Clear(subject, Ending.REPLACED), situation)
                 if subject in self.open:
@@ -119,6 +131,10 @@ class AlertTable:
         if unconfirmed := sum(not state.is_confirmed for state in due):
             log.warning("paging without a fresh read, because Nomad did not answer in time groups=%d", unconfirmed)
         return sorted(due, key=lambda state: state.finding.subject)
+
+    def rules_for(self, subject: Subject, rules_of: Callable[[Subject], JobRules]) -> JobRules:
+        """Return the thresholds that the job of *subject* has for itself, if it is about a job."""
+        return rules_of(subject[: len(JOB)]) if self.alert.is_of_job else ()
 
     def open_records(self, records: Iterable[AlertRecord], now: float) -> None:
         """Open the *records* of the due findings."""

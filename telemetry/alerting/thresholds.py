@@ -1,9 +1,14 @@
 """The settings of the alerts that `outrider serve` decides. Pure."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from telemetry.alerting.definition import AlertDefinition
+
+INFO = "info"
+"""The severity that notifies nobody."""
+JobRules = tuple[tuple[tuple[str, str], float], ...]
+"""The thresholds that one job has for itself, by alert and setting. Later ones override earlier ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +22,10 @@ class Thresholds:
     """How long after an incident's first message its "resolved" can still be waiting in Alertmanager."""
     has_second_opinion: bool = True
     """Whether a Prometheus pages if nothing answers. It can tell an outage from a firewall in front of `serve`."""
+
+    def with_rules(self, rules: JobRules) -> "Thresholds":
+        """Return the thresholds of a job with these *rules*."""
+        return replace(self, chosen={**self.chosen, **dict(rules)}) if rules else self
 
     def for_seconds(self, alert: AlertDefinition) -> float:
         """Return the `for` of *alert*."""

@@ -166,6 +166,7 @@ class HistoryBuffer:
             self._changes.runs[key, due] = StoredRun(due, None, Outcome.MISSED, "Nomad did not launch it in time")
             job.missed_at = due
         kind = "parameterized" if runs.is_dispatched else "periodic" if runs.is_scheduled else known.kind
+        kind = "family" if runs.is_family else kind
         state = (
             AvailabilityState.FAILED
             if runs.last_failed

@@ -109,6 +109,8 @@ class Run:
     """When the job was submitted."""
     is_child: bool = False
     attempts: dict[str, RunAttempt] = field(default_factory=dict)
+    specs: Mapping[str, TaskGroup] | None = None
+    """The groups of a job in a family. Other runs have those of their parent."""
     was_placed: bool = False
     is_stopped: bool = False
     _is_dead: bool = False

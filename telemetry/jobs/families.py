@@ -1,6 +1,14 @@
-"""Finds the family of a job with a generated name. Pure."""
+"""Names the family of a one-off job, such as build-* for build-3fa91c07. Pure."""
 
 import re
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from telemetry.alerting.alerts import RUN_FAILED
+from telemetry.alerting.causes import JobKey
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.jobs.owner import NO_FAMILY, Default, owner_of
+from telemetry.shared.durations import short_duration
 
 WILDCARD = "*"
 
@@ -23,3 +31,36 @@ def pattern_of(job_id: str) -> str | None:
     pattern = _GENERATED.sub(masked, job_id)
     has_stem = any(letter.isalpha() for letter in pattern)
     return pattern if has_stem and pattern != job_id else None
+
+
+class FamilySettings(NamedTuple):
+    """The parts of outrider.yaml that decide the family of a job."""
+
+    defaults: tuple[Default, ...] = ()
+    thresholds: Thresholds = Thresholds()
+
+    def family_of(self, key: JobKey, kind: str, meta: Mapping[str, str]) -> str:
+        """Return the name of the family of a one-off job, or "" if it has none.
+
+        The jobs of a family have one type and the same settings. What differs from the usual follows the pattern.
+        """
+        namespace, job_id = key
+        owner = owner_of(namespace, job_id, meta, self.defaults)
+        if owner.family == NO_FAMILY:
+            return ""
+        if owner.family:
+            pattern: str | None = owner.family if WILDCARD in owner.family else f"{owner.family}-{WILDCARD}"
+        else:
+            # Each job that pages keeps its own page.
+            pattern = None if self.thresholds.is_page(RUN_FAILED, owner.severity) else pattern_of(job_id)
+        if pattern is None:
+            return ""
+        usual = owner_of(namespace, pattern, {}, self.defaults)
+        differences = (
+            kind if kind != "batch" else "",
+            (owner.team or "no team") if owner.team != usual.team else "",
+            (owner.severity or "usual severity") if owner.severity != usual.severity else "",
+            f"alerts {'on' if owner.alerts else 'off'}" if owner.alerts != usual.alerts else "",
+            short_duration(owner.max_runtime_seconds) if owner.max_runtime_seconds != usual.max_runtime_seconds else "",
+        )
+        return f"{pattern} ({', '.join(filter(None, differences))})" if any(differences) else pattern

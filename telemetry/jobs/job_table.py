@@ -3,53 +3,32 @@
 import math
 import threading
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
+from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
+from telemetry.jobs.events import stop_of, subjects_of
+from telemetry.jobs.families import FamilySettings
+from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import JobKey, JobState
-from telemetry.jobs.losses import HasTrace, Losses, SeenJob, losses_of
-from telemetry.jobs.offers import JobStop, offers_of
+from telemetry.jobs.jobs import SERVICE_TYPES, JobKey, JobState
+from telemetry.jobs.losses import HasTrace, Losses, losses_of, seen_jobs
+from telemetry.jobs.offers import JobStop
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
-from telemetry.jobs.skipped import GROUPS_MAX, Skip
+from telemetry.jobs.skipped import Skip
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.vanished import VanishedGroup, VanishedGroups
-from telemetry.nomad.job_bodies import (
-    NANOSECONDS,
-    Allocation,
-    Deployment,
-    Evaluation,
-    Event,
-    Job,
-    JobStub,
-)
-
-_SERVICES = frozenset({"service", "system"})
+from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
 
 
 def _version(stub: JobStub) -> tuple[str, str, int]:
     return stub.Namespace, stub.ID, stub.JobModifyIndex
-
-
-def _reason_to_skip(job: Job | JobStub, namespace_size: int) -> str:
-    if reason := skipped.past_limit(job):
-        return reason
-    return skipped.FULL if namespace_size > GROUPS_MAX else ""
-
-
-def subjects_of(events: Iterable[Event]) -> Iterator[str | JobKey]:
-    """Yield the keys of the jobs, and the IDs of the allocations and deployments, that *events* are about."""
-    for payload in (event.Payload for event in events):
-        if payload.job is not None:
-            yield payload.job.Namespace, payload.job.ID
-        elif (subject := payload.allocation or payload.deployment) is not None:
-            yield subject.ID
 
 
 class JobTable:
@@ -86,6 +65,7 @@ class JobTable:
         self._providers = {"nomad"}
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, JobState] = {}
+        self._members = FamilyMembers(self._jobs, FamilySettings(defaults))
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
         self._registering: set[JobKey] = set()
@@ -99,7 +79,12 @@ class JobTable:
         """Jobs that may be gone or have a new team, and that the history needs even if they are not restless."""
 
     def configure(
-        self, defaults: tuple[Default, ...], elastic_pools: Collection[str] = (), *, has_consul: bool
+        self,
+        defaults: tuple[Default, ...],
+        elastic_pools: Collection[str] = (),
+        *,
+        has_consul: bool,
+        thresholds: Thresholds | None = None,
     ) -> None:
         """Apply the settings, at startup and after a reload."""
         with self._lock:
@@ -107,6 +92,12 @@ class JobTable:
             self._providers = {"nomad", "consul"} if has_consul else {"nomad"}
             self._elastic_pools = elastic_pools
             self._unrecorded.update(self._jobs)
+            self._ends |= dict.fromkeys(self._vanished.turn_off(defaults), Ending.TURNED_OFF)
+            self._members.settings = FamilySettings(defaults, thresholds or Thresholds())
+            for key in list(self._members.misplaced()):
+                self._members.remove(key)
+                self._forget(key)
+                self.needs_lists = True
             for key, known in self._jobs.items():
                 known.choose(key, defaults, elastic_pools)
                 if known.kind == "system":
@@ -148,7 +139,9 @@ class JobTable:
         """Record the job list and its Raft index, before `load`. Notice the jobs that Nomad has lost."""
         listed = {(stub.Namespace, stub.ID): stub for stub in stubs}
         has_older_index = 0 < index < self.index
-        losses = losses_of(self._seen_jobs(), listed, has_trace, has_older_index=has_older_index)
+        with self._lock:
+            seen = seen_jobs(self._jobs, self._stored.values(), self._stored_runs.values())
+        losses = losses_of(seen, listed, has_trace, has_older_index=has_older_index)
         if losses.lost or losses.older or has_older_index:
             self._note_losses(losses, listed, now)
         expired_until = now - alerts.RETENTION_SECONDS
@@ -165,18 +158,6 @@ class JobTable:
                 is_outdated = not runs.vanished_at and (has_older_index or runs.key in losses.purged)
                 if is_stopped or is_outdated or 0 < runs.vanished_at <= expired_until:
                     del self._stored_runs[runs.key]
-
-    def _seen_jobs(self) -> dict[JobKey, SeenJob]:
-        """Return the jobs that only a person can remove."""
-        with self._lock:
-            seen = {key[:2]: SeenJob(group.floor or group.index, group.index) for key, group in self._stored.items()}
-            for key, runs in self._stored_runs.items():
-                if runs.owner and not runs.vanished_at:
-                    seen[key] = SeenJob(runs.index, runs.index)
-            for key, known in self._jobs.items():
-                if not known.may_vanish:
-                    seen[key] = SeenJob(known.created or known.modified, known.modified)
-            return seen
 
     def _note_losses(self, losses: Losses, listed: Mapping[JobKey, JobStub], now: float) -> None:
         """Remember the groups that had served, and the periodic jobs, that Nomad no longer runs."""
@@ -216,9 +197,10 @@ class JobTable:
 
     def _needs_read(self, stub: JobStub, now: float) -> bool:
         key = (stub.Namespace, stub.ID)
-        if key in self._jobs:
-            return self._jobs[key].modified != stub.JobModifyIndex
-        if reason := _reason_to_skip(stub, self._sizes[stub.Namespace] + 1):
+        modified = self._members.modified(key) if key not in self._jobs else self._jobs[key].modified
+        if modified is not None:
+            return modified != stub.JobModifyIndex
+        if reason := skipped.reason_for(stub, self._size_of(stub.Namespace) + 1):
             self._skip(key, Skip(reason, stub.JobModifyIndex, now))
             return False
         if (skip := self._left_out.get(key)) and skip.reason in {skipped.FULL, skipped.UNREADABLE}:
@@ -286,6 +268,7 @@ class JobTable:
         with self._lock:
             self._stopped = {_version(stub) for stub in listed if stub.Stop}
             wanted = {(stub.Namespace, stub.ID) for stub in listed if self._is_wanted(stub)}
+            wanted.update(key for key, known in self._jobs.items() if known.is_family)
             gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in wanted]
             for key in gone:
                 # Nomad sends no event when it garbage-collects a finished batch job with its children.
@@ -358,21 +341,7 @@ class JobTable:
                     case _ if event.unreadable_job is not None:
                         self._skip(event.unreadable_job, Skip(skipped.UNREADABLE, 0, now))
                     case payload if payload.job is not None:
-                        key = (payload.job.Namespace, payload.job.ID)
-                        # An operator's "JobDeregistered", or "JobBatchDeregistered" of the garbage collection.
-                        if not event.Type.endswith("Deregistered"):
-                            if not self._is_outdated(payload.job, event.Index):
-                                self._register(payload.job, now, is_followed=True)
-                        elif payload.job.ParentID and (runs := self._runs_of(*key)):
-                            runs.deregistered(payload.job.ID, event.Index)
-                        elif key not in self._jobs or self._jobs[key].modified <= event.Index:
-                            if event.Type == "JobDeregistered":
-                                self._note_stop(key, now)
-                            self._forget(key)
-                            if event.Type == "JobDeregistered":
-                                self._ends[key] = Ending.STOPPED if payload.job.Stop else Ending.PURGED
-                                self._vanished.forget(key)  # The list can be faster than the event.
-                                self._stored_runs.pop(key, None)
+                        self._apply_job_event(event, payload.job, now)
                     case payload if payload.allocation is not None:
                         self._allocated(payload.allocation, now, is_forced=True)
                     case payload if payload.deployment is not None:
@@ -381,6 +350,25 @@ class JobTable:
                         self._evaluated(payload.evaluation, now)
 
     # Mutations. The caller holds the lock.
+
+    def _apply_job_event(self, event: Event, job: Job, now: float) -> None:
+        key = (job.Namespace, job.ID)
+        is_by_person = event.Type == "JobDeregistered"  # The garbage collection sends "JobBatchDeregistered".
+        ending = Ending.STOPPED if job.Stop else Ending.PURGED
+        if not event.Type.endswith("Deregistered"):
+            if not self._is_outdated(job, event.Index):
+                self._register(job, now, is_followed=True)
+        elif runs := self._runs_of(*key) if job.ParentID else self._members.runs_of(key):
+            runs.deregistered(job.ID, event.Index)
+            if is_by_person and runs.is_family:
+                runs.withdraw(job.ID, ending)
+        elif key not in self._jobs or self._jobs[key].modified <= event.Index:
+            if is_by_person:
+                self._note_stop(key, now)
+                self._ends[key] = ending
+                self._vanished.forget(key)  # The list can be faster than the event.
+                self._stored_runs.pop(key, None)
+            self._forget(key)
 
     def _is_outdated(self, job: Job, index: int) -> bool:
         """Return whether a late event would bring back a job that the lists have since shown as stopped or purged."""
@@ -394,7 +382,7 @@ class JobTable:
             known = self._jobs.get((namespace, name))
             if known is not None and known.runs is not None and known.runs.has(job):
                 return known.runs
-        return None
+        return self._members.runs_of((namespace, job))
 
     def _register(self, job: Job, now: float, *, is_followed: bool) -> None:
         key = (job.Namespace, job.ID)
@@ -402,6 +390,8 @@ class JobTable:
         if job.ParentID:
             if runs := self._runs_of(job.Namespace, job.ParentID):
                 runs.listed(job)
+            return
+        if self._join_family(job, now):
             return
         known = self._jobs.get(key)
         # Nomad also sends an event when only the job's status changes. Data from a list is accepted even with a lower
@@ -429,30 +419,37 @@ class JobTable:
             self._watch(job, now, is_followed=is_followed)
 
     def _note_stop(self, key: JobKey, now: float, job: Job | None = None) -> None:
-        """Remember what the groups offered that the new version *job* no longer runs. None means a purge."""
-        known = self._jobs.get(key)
-        specs = (job.TaskGroups if job else None) or []
-        kept = {spec.Name for spec in specs if spec.Count and job and not job.Stop}
-        if known is not None:
-            ended = (group for name, group in known.groups.items() if group.spec.Count and name not in kept)
-            offers = {offer for group in ended for offer in offers_of(key, group.spec, group.registered)}
-        elif job and job.Stop and job.Type in _SERVICES and key not in self._stops:
-            offers = {offer for spec in specs for offer in offers_of(key, spec)}
-        else:
-            return
-        if offers:
-            # Older versions of Nomad do not date a stop.
-            submitted = job.SubmitTime if job and (known is None or job.SubmitTime > known.submitted) else 0
-            self._stops[key] = JobStop(min(now, submitted / NANOSECONDS or now), frozenset(offers))
+        if (key in self._jobs or key not in self._stops) and (stop := stop_of(key, self._jobs.get(key), job, now)):
+            self._stops[key] = stop
+
+    def _join_family(self, job: Job, now: float) -> bool:
+        """Return whether *job* counts as a run of a family."""
+        key = (job.Namespace, job.ID)
+        family_key = self._members.family_of(job)
+        is_member = self._members.runs_of(key) is not None
+        if family_key is None or (not is_member and (job.Stop or key in self._left_out or self._past_limit(job))):
+            self._members.remove(key)
+            return False
+        if key in self._jobs:
+            self._forget(key)
+        family = self._members.enrol(job, family_key)
+        family.choose(family_key, self._defaults)
+        if (saved := self._stored_runs.pop(family_key, None)) and family.runs:
+            family.runs.restore(saved, now)
+        self._touch(family_key)
+        return True
 
     def _past_limit(self, job: Job) -> str:
         known = self._jobs.get((job.Namespace, job.ID))
-        size = self._sizes[job.Namespace] - (known.size if known else 0) + skipped.size_of(job)
-        return _reason_to_skip(job, size)
+        size = self._size_of(job.Namespace) - (known.size if known else 0) + skipped.size_of(job)
+        return skipped.reason_for(job, size)
+
+    def _size_of(self, namespace: str) -> int:
+        return self._sizes[namespace] + self._members.sizes[namespace]
 
     def _watch(self, job: Job, now: float, *, is_followed: bool) -> None:
         key = (job.Namespace, job.ID)
-        runs = None if job.Type in _SERVICES else Runs()
+        runs = None if job.Type in SERVICE_TYPES else Runs()
         known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
         known.register(job, now, is_followed=is_followed)
@@ -516,6 +513,8 @@ class JobTable:
 
     def _collect(self, is_listed: Callable[[str], bool], jobs: list[JobKey], present: set[str], now: float) -> None:
         """Handle items missing from the lists. Garbage collection of allocations and deployments sends no event."""
+        for key in self._members.keep_only(set(jobs), is_listed, now):
+            self._forget(key)
         children: dict[str, set[str]] = {}
         for namespace, job in jobs:
             children.setdefault(namespace, set()).add(job)

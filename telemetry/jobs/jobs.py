@@ -25,6 +25,7 @@ from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
 
 PROBLEM_LETTERS_MAX = 500
+SERVICE_TYPES = frozenset({"service", "system"})
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
 """The metrics exported for every group."""
 
@@ -55,6 +56,16 @@ class JobState:
     pool: str = ""
     size: int = 0
     """How much the job counts against its namespace's group limit."""
+    last_member: str = ""
+    """Of a family: the job whose settings it has."""
+    severity_since: float = 0.0
+    """When this process first evaluated the job with its present severity."""
+    _severity: str | None = None
+
+    @property
+    def is_family(self) -> bool:
+        """Whether it stands for many one-off jobs. Nomad has no job with its name."""
+        return self.runs is not None and self.runs.is_family
 
     @property
     def is_deployed(self) -> bool:
@@ -99,7 +110,7 @@ class JobState:
         self.submitted = job.SubmitTime
         if job.Version == 0 and job.SubmitTime:
             self.created_at = job.SubmitTime / NANOSECONDS
-        self.meta = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
+        self.meta = settings_in(job)
         self.pool = job.NodePool or "default"
         self.size = size_of(job)
         self.name = "" if job.Name == job.ID or is_long(job.Name) else job.Name
@@ -121,7 +132,7 @@ class JobState:
 
     def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
         """Apply the alert settings from the job's `meta` on top of *defaults*."""
-        self.owner = owner_of(*key, self.meta, defaults)
+        self.owner = owner_of(key[0], self.last_member or key[1], self.meta, defaults)
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
             placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)
@@ -169,6 +180,8 @@ class JobState:
     def evaluate(self, now: float, evidence: ClusterEvidence) -> None:
         """Evaluate the job's groups at *now*."""
         self.saved = None
+        if self.owner.severity != self._severity:
+            self._severity, self.severity_since = self.owner.severity, now
         for group in self.groups.values():
             group.evaluate(now, evidence)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
@@ -209,6 +222,11 @@ class JobState:
         if (progress := self.unsettled) is not None and self.owner.alerts:
             labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
             yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
+
+
+def settings_in(job: Job) -> dict[str, str]:
+    """Return the part of a job's `meta` that is for Outrider."""
+    return {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
 
 
 _CACHED_LETTERS_MAX = 500

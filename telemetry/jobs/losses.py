@@ -6,10 +6,12 @@ list cannot decide that, because the first write after a restore makes it higher
 
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
-from telemetry.jobs.jobs import JobKey
+from telemetry.jobs.jobs import JobKey, JobState
+from telemetry.jobs.runs import StoredRuns
+from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.job_bodies import JobStub
 
 HasTrace = Callable[[JobKey, range], bool | None]
@@ -32,6 +34,20 @@ class Losses(NamedTuple):
     older: set[JobKey]
     """Back at an earlier version."""
     purged: set[JobKey]
+
+
+def seen_jobs(
+    jobs: Mapping[JobKey, JobState], groups: Iterable[StoredGroup], batches: Iterable[StoredRuns]
+) -> dict[JobKey, SeenJob]:
+    """Return the watched and the stored jobs that only a person can remove."""
+    seen = {group.key[:2]: SeenJob(group.floor or group.index, group.index) for group in groups}
+    for runs in batches:
+        if runs.owner and not runs.vanished_at:
+            seen[runs.key] = SeenJob(runs.index, runs.index)
+    for key, known in jobs.items():
+        if not known.may_vanish:
+            seen[key] = SeenJob(known.created or known.modified, known.modified)
+    return seen
 
 
 def losses_of(

@@ -2,11 +2,14 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any
 from urllib.parse import quote
 
+from telemetry.alerting.alerts import RUN_FAILED
+from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.thresholds import INFO, JobRules
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.scrape.duration import parse_duration
 
@@ -14,6 +17,8 @@ PREFIX = "outrider_"
 DOWN_AFTER_SECONDS_MAX = 86_400.0
 LETTERS_MAX = 200
 DEPENDENCIES_MAX = 50
+STREAK_MAX = 50
+NO_FAMILY = "none"
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}
 _NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
 """Characters that a URL must percent-encode. In a notification they would end the link and begin other mark-up."""
@@ -32,6 +37,20 @@ class Owner:
     """How long a batch run may take. With 0, the limit follows from the usual duration."""
     depends_on: tuple[str, ...] = ()
     """The jobs and services that it needs, apart from those that its job file names."""
+    family: str = ""
+    """The family of a one-off job, or `NO_FAMILY`. Without either, its ID decides."""
+    rules: JobRules = ()
+    is_opted_in: bool = False
+    """Whether the job's `meta` turns on the alerts that the defaults turn off."""
+
+    def has_alert(self, alert: AlertDefinition) -> bool:
+        """Return False if all its alerts are turned off, or *alert* is for this job."""
+        return self.alerts and bool(dict(self.rules).get((alert.name, "enabled"), True))
+
+    @property
+    def notifies(self) -> bool:
+        """Whether its alerts reach anybody."""
+        return self.alerts and self.severity != INFO
 
     @property
     def labels(self) -> tuple[str, str, str]:
@@ -46,6 +65,7 @@ class Default:
     namespace: str = "*"
     job: str = "*"
     settings: Mapping[str, str]
+    rules: JobRules = ()
 
     def holds_for(self, namespace: str, job: str) -> bool:
         """Return whether this default applies to the job."""
@@ -60,9 +80,10 @@ def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[
     owner = Owner()
     for default in defaults:
         if default.holds_for(namespace, job):
-            owner, _ = _with(owner, default.settings)
+            owner, _ = _with(replace(owner, rules=owner.rules + default.rules), default.settings)
     chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
-    return _with(owner, chosen)[0]
+    own, _ = _with(owner, chosen)
+    return replace(own, is_opted_in=True) if own.alerts and not owner.alerts else own
 
 
 def problems(meta: Mapping[str, str]) -> list[str]:
@@ -79,7 +100,8 @@ def _with(owner: Owner, chosen: Mapping[str, str]) -> tuple[Owner, list[str]]:
         if problem:
             wrong.append(f"{name} {problem}")
         else:
-            owner = replace(owner, **_understood(name, value.strip()))
+            changes = _understood(name, value.strip())
+            owner = replace(owner, **changes | {"rules": owner.rules + changes.get("rules", ())})
     return owner, wrong
 
 
@@ -122,6 +144,10 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             return {"runbook": _NOT_IN_URL.sub(lambda found: quote(found[0]), value)}
         case "depends_on":
             return {"depends_on": _names_in(value)}
+        case "family":
+            return {"family": _family_in(value)}
+        case "streak":
+            return {"rules": (((RUN_FAILED.name, "streak"), _streak_in(value)),)}
         case _:
             raise ValueError(f"this key is unknown, so use one of {', '.join(PREFIX + each for each in SETTINGS)}")
 
@@ -134,5 +160,17 @@ def _names_in(value: str) -> tuple[str, ...]:
     return names
 
 
-SETTINGS = tuple(field.name.removesuffix("_seconds") for field in fields(Owner))
+def _family_in(value: str) -> str:
+    if not value or len(value) > LETTERS_MAX or not value.isprintable():
+        raise ValueError(f'write a name such as "build-*", or "{NO_FAMILY}" to keep the job out of a family')
+    return NO_FAMILY if value.lower() in {NO_FAMILY, "off", "false", "no"} else value
+
+
+def _streak_in(value: str) -> float:
+    if not (re.fullmatch(r"[0-9]{1,3}", value) and 1 <= int(value) <= STREAK_MAX):
+        raise ValueError(f"write a number of runs from 1 to {STREAK_MAX}")
+    return float(value)
+
+
+SETTINGS = ("team", "severity", "runbook", "down_after", "alerts", "max_runtime", "depends_on", "family", "streak")
 """The names of the settings, without `PREFIX`."""

@@ -1,4 +1,4 @@
-"""The runs of a batch job, including the children of a periodic or parameterized job. Pure.
+"""The runs of a batch job, including the children of a periodic or parameterized job, or the jobs of a family. Pure.
 
 Results and ages come from Nomad's timestamps, so a restarted exporter gets the same results for every run that Nomad
 still has. The last results are also stored, because Nomad collects finished runs.
@@ -6,12 +6,13 @@ still has. The last results are also stored, because Nomad collects finished run
 
 import math
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import msgspec
 
+from telemetry.alerting.records import Ending
 from telemetry.catalogue import workload as series
 from telemetry.jobs.attempts import NO_RUN_ERROR, SETTLED_SECONDS, FailedRun, Result, Run, RunDelay, RunError
 from telemetry.jobs.owner import Owner
@@ -36,6 +37,8 @@ ENDED_MAX = 1_000
 """Maximum failed runs counted per job in the last hour."""
 RUNS_EACH = 20
 """How many of the last runs of a job the history keeps."""
+RECENT_RUNS = 100
+"""How many of the last runs show the usual share of failures."""
 _WAIT_SECONDS_MIN = 5.0
 """Shorter waits are not exported: every run waits briefly, and each would create a new series."""
 _LAST_INDEX = 2**64
@@ -104,6 +107,11 @@ class Runs:
     """The last results and the failures that were known at the last change, for the history."""
     specs: dict[str, TaskGroup] = field(default_factory=dict)
     """The job's groups, by name."""
+    is_family: bool = False
+    recent: tuple[Result, ...] = ()
+    """The last runs that succeeded or failed, the oldest first."""
+    withdrawn: dict[str, Ending] = field(default_factory=dict)
+    """The last jobs of a family that a person has stopped or purged."""
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -132,7 +140,7 @@ class Runs:
     @property
     def is_dispatched(self) -> bool:
         """Whether each run has its own input, so that a success does not make up for a failure."""
-        return self._is_parameterized
+        return self._is_parameterized or self.is_family
 
     @property
     def may_vanish(self) -> bool:
@@ -166,6 +174,39 @@ class Runs:
                 run = self.open[job.ID] = self._runs.setdefault(job.ID, Run(job.ID, self.registered_at))
                 run.started_at = self.registered_at
         self.listed(job)
+
+    def enrol(self, job: Job) -> None:
+        """Apply a job of this family, after any change to its specification or status."""
+        submitted_at = job.SubmitTime / NANOSECONDS
+        run = self.open[job.ID] = self._runs.setdefault(job.ID, Run(job.ID, submitted_at))
+        self._modified = max(self._modified, job.JobModifyIndex)
+        run.status(job)
+        if run.is_stopped:
+            self.withdraw(job.ID, Ending.STOPPED)
+        elif submitted_at >= run.started_at:
+            run.started_at, run.specs = submitted_at, {group.Name: group for group in job.TaskGroups or ()}
+            self.withdrawn.pop(job.ID, None)
+
+    def withdraw(self, job: str, ending: Ending) -> None:
+        """Record that a person has stopped or purged a job of this family."""
+        self.withdrawn[job] = ending
+        if len(self.withdrawn) > RECENT_RUNS:
+            del self.withdrawn[next(iter(self.withdrawn))]
+
+    def drop(self, job: str) -> None:
+        """Forget a job that now belongs to another family, or to none."""
+        self._runs.pop(job, None)
+        self.open.pop(job, None)
+
+    def specs_of(self, job: str) -> Mapping[str, TaskGroup]:
+        """Return the groups of a run, by name."""
+        run = self._runs.get(job)
+        return run.specs if run and run.specs is not None else self.specs
+
+    def _main_tasks_of(self, run: Run) -> Mapping[str, frozenset[str]]:
+        if run.specs is None:
+            return self._main_tasks
+        return {name: group.main_tasks for name, group in run.specs.items() if group.Count}
 
     def schedule(self, periodic: Schedule | None, registered_at: float, now: float) -> None:
         """Apply the job's schedule. An invalid schedule sets `problem`."""
@@ -207,7 +248,7 @@ class Runs:
     def allocation(self, allocation: Allocation, now: float) -> None:
         """Apply an allocation of this job or of a descendant."""
         run = self._runs.get(allocation.JobID)
-        if run is not None and run.allocation(allocation, now, self.specs.get(allocation.TaskGroup)):
+        if run is not None and run.allocation(allocation, now, self.specs_of(run.job).get(allocation.TaskGroup)):
             self.open[run.job] = run
 
     def evaluation(self, evaluation: Evaluation) -> None:
@@ -252,14 +293,17 @@ class Runs:
     @property
     def lacks_secrets(self) -> bool:
         """Whether a run waits for Vault, or the last run failed because of Vault within the last hour."""
-        waits = (wait for run in self.open.values() for wait in run.pending(self._main_tasks))
+        waits = (wait for run in self.open.values() for wait in run.pending(self._main_tasks_of(run)))
         has_failed = self.last_failed and bool(self.failed) and self.last_failure.reason == NO_SECRET
         return has_failed or any(is_about_vault(wait.reason) for wait in waits)
 
     @property
     def usual_seconds(self) -> float | None:
-        """The longest duration among recent successful runs, or None with fewer than `USUAL_MIN` of them."""
-        return max(self.usual) if len(self.usual) >= USUAL_MIN else None
+        """The longest duration among recent successful runs, or None with fewer than `USUAL_MIN` of them.
+
+        The jobs of a family need not do the same work, so it has no usual duration.
+        """
+        return max(self.usual) if len(self.usual) >= USUAL_MIN and not self.is_family else None
 
     def running_seconds(self, now: float) -> float:
         """Return the age of the oldest placed run that has not finished."""
@@ -270,18 +314,16 @@ class Runs:
         """Return the run that has waited longest to start. For queued runs, count from when the queue last advanced."""
         waits: list[RunDelay] = []
         for run in self.open.values():
-            waits += run.pending(self._main_tasks)
+            waits += run.pending(self._main_tasks_of(run))
             waits += (wait._replace(since=max(wait.since, self._dequeued_at)) for wait in run.unplaced())
         return min(waits, default=None)
 
     def wait_of_oldest_run(self, now: float) -> RunDelay | None:
         """Return the wait in which the run of `running_seconds` has spent most of its time, if there is one."""
-        placed = [(at, job) for job, run in self.open.items() if (at := run.placed_at()) is not None]
-        if not placed:
+        run = self.open.get(self.oldest_run)
+        if run is None or (placed_at := run.placed_at()) is None:
             return None
-        placed_at, job = min(placed)
-        run = self.open[job]
-        wait = min((*run.pending(self._main_tasks), *run.unplaced()), default=None)
+        wait = min((*run.pending(self._main_tasks_of(run)), *run.unplaced()), default=None)
         halfway = (placed_at + now) / 2
         return wait if wait is not None and wait.since <= halfway else None
 
@@ -313,6 +355,12 @@ class Runs:
         """Return the details of a failure, if its run is still known."""
         run = self._runs.get(failed.job)
         return run.error_behind(failed) if run else NO_RUN_ERROR
+
+    @property
+    def oldest_run(self) -> str:
+        """The run of `running_seconds`, or ""."""
+        placed = ((at, job) for job, run in self.open.items() if (at := run.placed_at()) is not None)
+        return min(placed, default=(0.0, ""))[1]
 
     def is_busy_since(self, moment: float) -> bool:
         """Return whether a run that was placed before *moment* has not finished."""
@@ -369,8 +417,8 @@ class Runs:
         after += [run.result(attempts) for attempts in (rounds if run.placed_at() is None else rounds[:-1])]
         if is_over and not rounds and run.is_stopped:
             self.ended_at = max(self.ended_at, now)  # Nomad does not report when the run was stopped.
-        elif is_over and not run.was_placed and self._main_tasks:
-            after = [run.never_placed(min(self._main_tasks))]
+        elif is_over and not run.was_placed and (groups := self._main_tasks_of(run)):
+            after = [run.never_placed(min(groups))]
         if after != before:
             self._results[run.job] = after
         return after != before
@@ -381,14 +429,16 @@ class Runs:
         seen = {result.started_at for job, result in by_start if job != _RESTORED}
         results = sorted((each, job) for job, each in by_start if job != _RESTORED or each.started_at not in seen)
         # A run that a person has stopped is neither a success nor a failure.
-        decided = [each for each in results if each[0].failures or not each[0].was_stopped][-2 * STEADY_RUNS - 1 :]
+        counted = [each for each in results if each[0].failures or not each[0].was_stopped][-RECENT_RUNS:]
+        decided = counted[-2 * STEADY_RUNS - 1 :]
+        self.recent = tuple(result for result, _ in counted)
         good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
         failed = [each for each in results if each[0].failures]
         recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
         self._results = {}
         self.results = tuple(result for result, _ in sorted({*results[-RUNS_EACH:], *failed[-ENDED_MAX:]}))
         self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
-        for result, job in sorted({*good, *recent, *decided, *failed[-1:], *results[-1:]}):
+        for result, job in sorted({*good, *recent, *counted, *failed[-1:], *results[-1:]}):
             self._results.setdefault(job, []).append(result)
         last = results[-1][0] if results else None
         self.ended_at = max(self.ended_at, last.ended_at if last else 0.0)

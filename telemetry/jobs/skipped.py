@@ -56,6 +56,11 @@ def past_limit(job: Job | JobStub) -> str:
     return ""
 
 
+def reason_for(job: Job | JobStub, namespace_size: int) -> str:
+    """Return why *job* is skipped in a namespace that has this size with it, or ""."""
+    return past_limit(job) or (FULL if namespace_size > GROUPS_MAX else "")
+
+
 def size_of(job: Job) -> int:
     """Return how much of `GROUPS_MAX` a job takes. Long names count as more groups, because they lengthen each scrape."""
     return sum(1 + len((job.ID + group.Name).encode()) // _GROUP_BYTES for group in job.TaskGroups or ()) or 1

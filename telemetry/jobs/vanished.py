@@ -4,14 +4,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 import msgspec
 
-from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertEvidence, Brief
 from telemetry.alerting.results import Finding
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.losses import Losses
-from telemetry.jobs.owner import Owner
+from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.runs import StoredRuns
@@ -30,6 +30,8 @@ class VanishedGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     owner: tuple[str, str, str]
     restored_index: int = 0
     """The job version that a restore has brought back, and that does not run the group. 0 if the job is gone."""
+    is_opted_in: bool = False
+    """Whether its `meta` turned its alerts on, which outrider.yaml then cannot turn off."""
 
 
 class VanishedGroups:
@@ -45,14 +47,14 @@ class VanishedGroups:
 
     def note(self, group: StoredGroup, owner: Owner, losses: Losses, stub: JobStub | None, now: float) -> None:
         """Add *group* if it has served and is among the *losses*. *stub* is its job as Nomad lists it now."""
-        if not owner.alerts or group.status.state is GroupState.STARTING:
+        if not owner.has_alert(JOB_DOWN) or group.status.state is GroupState.STARTING:
             return
         job = group.key[:2]
         if stub is not None and job in losses.older:
             groups = self._groups if stub.Stop else self._rolled_back
-            groups[group.key] = VanishedGroup(group.key, now, owner.labels, stub.JobModifyIndex)
+            groups[group.key] = VanishedGroup(group.key, now, owner.labels, stub.JobModifyIndex, owner.is_opted_in)
         elif job in losses.lost and (stub is None or group.status.state.is_overdue):
-            self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels))
+            self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels, 0, owner.is_opted_in))
 
     def hand_over(self, key: GroupKey, group: Group) -> None:
         """Note that Nomad wants *group*. The page of a vanished group stays open until it serves."""
@@ -75,6 +77,13 @@ class VanishedGroups:
                 is_changed = stub.JobModifyIndex != group.restored_index and (stub.Stop or is_read(stub))
             if is_changed or group.since <= now - RETENTION_SECONDS:
                 del self._groups[group.key]
+
+    def turn_off(self, defaults: tuple[Default, ...]) -> set[JobKey]:
+        """Drop the groups whose alerts *defaults* turn off, and return their jobs."""
+        jobs = {group.key[:2] for group in self if not group.is_opted_in}
+        off = {job for job in jobs if not owner_of(*job, {}, defaults).has_alert(JOB_DOWN)}
+        self._groups = {key: group for key, group in self._groups.items() if key[:2] not in off}
+        return off
 
     def forget(self, job: JobKey) -> None:
         """Drop the groups of a job that a person has stopped or purged."""

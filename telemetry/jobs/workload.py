@@ -18,6 +18,7 @@ from telemetry.alerting.incidents import WAVE_SECONDS
 from telemetry.alerting.records import Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
+from telemetry.alerting.thresholds import JobRules
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
@@ -48,6 +49,7 @@ from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.unwatched import JobCoverage
+from telemetry.jobs.upstream_changes import note_upstream_changes
 from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.metrics import exposition
@@ -85,6 +87,7 @@ class Workload(JobTable):
         self._consul_clients = set(consul_clients)
         self._unreachable: Mapping[str, float] = {}
         self.alert_store = alert_store or AlertStore()
+        self.alert_store.rules_of = self._rules_of
         self.recorder: Recorder | None = None
         self._warm_up_seconds = 0.0 if any(each.status.since for each in self._stored.values()) else WARM_UP_SECONDS
         self._first_evaluated_at = math.inf
@@ -348,6 +351,7 @@ class Workload(JobTable):
             seen = {
                 key: self._jobs[key] for key in self._restless if visibility is None or key[0] in visibility.watched
             }
+            note_upstream_changes(seen, self._jobs)
             has_paused = now - self.evaluated_at > PAUSE_SECONDS
             for key, known in seen.items():
                 for group in known.groups.values() if has_paused and self._last else ():
@@ -412,7 +416,14 @@ class Workload(JobTable):
         notified = self.alert_store.notified
         reports_clients = bool(notified(alerts.CLIENT_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN))
         schedules = not notified(alerts.KEYRING_BROKEN, alerts.BROKER_PAUSED)
-        return Moment(now, self.alert_store.thresholds, evidence, reports_clients, schedules)
+        return Moment(
+            now,
+            self.alert_store.thresholds,
+            evidence,
+            reports_clients,
+            schedules,
+            last_ended=self.alert_store.last_ended,
+        )
 
     def _register_of(self, visibility: Visibility | None) -> Register:
         return Register(
@@ -422,7 +433,12 @@ class Workload(JobTable):
             stopped=cache(lambda: {each[:2] for each in self._stopped}),
             listed_at=self._listed_at,
             lost_data_at=self._lost_data_at,
+            defaults=self._defaults,
         )
+
+    def _rules_of(self, job: Subject) -> JobRules:
+        known = self._jobs.get((job[0], job[1]))
+        return known.owner.rules if known else ()
 
     def _is_seen(self, visibility: Visibility | None, key: JobKey) -> bool:
         """Return whether the lists would show the job. A token for all namespaces also shows that one is deleted."""

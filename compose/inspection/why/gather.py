@@ -19,6 +19,7 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.room import room_text
 from telemetry.history.records import History, merged
+from telemetry.jobs.families import WILDCARD, pattern_of
 from telemetry.nomad.bodies import BodyError, Node, typed
 from telemetry.nomad.capacity import read_demands, read_rooms
 from telemetry.nomad.check_results import CheckResult, passes_of
@@ -109,6 +110,8 @@ class Gatherer:
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> JobEvidence:
         # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
+        if not found.Versions and WILDCARD in name and (member := self._member_of(namespace, name)):
+            return self._evidence(namespace, member, threads)
         history = threads.submit(self._kept, namespace, name)
         staleness = threads.submit(self._staleness)
         versions = tuple(found.Versions or ())
@@ -140,6 +143,15 @@ class Gatherer:
             evidence = replace(evidence, room=self._room(evidence, notes))
         evidence = replace(evidence, nodes=nodes.result(), catalog=self._catalog(evidence, notes))
         return replace(evidence, notes=tuple(dict.fromkeys((*staleness.result(), *notes, *history.result().notes))))
+
+    def _member_of(self, namespace: str, family: str) -> str:
+        """Return the job of a family that failed last, or else its newest one. "" if Nomad has none."""
+        pattern = family.partition(" (")[0]
+        params = {"namespace": namespace, "prefix": pattern.partition(WILDCARD)[0]}
+        stubs = self.nomad.find("/v1/jobs", list[JobStub], params) or ()
+        members = (stub for stub in stubs if WILDCARD not in stub.ID and pattern_of(stub.ID) == pattern)
+        chosen = max(members, key=lambda stub: (_has_failed(stub), stub.SubmitTime), default=None)
+        return chosen.ID if chosen else ""
 
     def _with_present_state(self, evidence: JobEvidence, threads: ThreadPoolExecutor) -> tuple[JobEvidence, Summaries]:
         """Add what Nomad has about the job, or about its chosen run."""

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from alert_rules.alertmanager.routes import TEAM
-from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
+from alert_rules.queries.dialect import ABOUT, AUDIENCE, CAUSED_BY, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
@@ -113,6 +113,7 @@ class Posting:
                 del told.down[name]
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
+                self.feed.sent.add(found)
                 self._post(incident, found, now)
                 has_shared_news |= bool(incident.shared)
             for member in news.unheard(incident, audience, present):
@@ -240,7 +241,8 @@ class Posting:
 
     def _is_outdated(self, incident: Incident, post: Post, member: Member) -> bool:
         labels = self._labels(incident, member)
-        return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in _OWNER)
+        names = _OWNER if member.record.evidence.usual_share is None else (*_OWNER, ABOUT)
+        return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in names)
 
     def _new_post(self, incident: Incident, member: Member) -> Post:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""

@@ -122,9 +122,7 @@ class IncidentTable:
         return record.alert in self.messages.rules and (is_new or present.health(record) is BAD)
 
     def _is_page(self, record: AlertRecord) -> bool:
-        rule = self.messages.rules.get(record.alert)
-        _, severity, _ = record.owner
-        return (severity or (rule.severity.value if rule else "")) == Severity.CRITICAL.value
+        return self.messages.severity(record) == Severity.CRITICAL.value
 
     def _update(self, incident: Incident, member: Member, present: Present) -> bool:
         """Give *member* its latest record. Return whether that is about an outage that it had no record of."""
@@ -138,10 +136,11 @@ class IncidentTable:
         if latest is not None and member.is_only_named and not incident.is_announced:
             return False  # No message has named it yet, so the alert store chooses its incident.
         if latest is not None and (was_open or latest.opened_at > before.ended_at or present.health(latest) is BAD):
-            if _blames_another_server(before, latest, member) or _has_other_owner(before, latest, member):
+            is_other = _is_another_alert(before, latest, member)
+            if is_other or _blames_another_server(before, latest, member):
                 incident.forget(member_id(latest))
             member.record, member.is_only_named = latest, False
-            if not was_open:
+            if is_other or not was_open:
                 member.is_page, member.caused_by = self._is_page(latest), cause_of(latest)
         elif member.is_only_named:
             member.record = _with_health(before, present)
@@ -230,9 +229,12 @@ def _with_health(named: AlertRecord, present: Present) -> AlertRecord:
     return replace(named.with_brief(brief), ended_at=present.now, ending=health.ending)
 
 
-def _has_other_owner(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:
-    """A relapse is news if it has another team or severity."""
-    return bool(before.ended_at) and not member.is_only_named and before.owner[:2] != latest.owner[:2]
+def _is_another_alert(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:
+    """A later record is news if it has another team or severity, or if a failed run has become an outage."""
+    if member.is_only_named or latest.opened_at <= before.opened_at:
+        return False
+    has_begun_to_fail = before.evidence.usual_share is None and latest.evidence.usual_share is not None
+    return before.owner[:2] != latest.owner[:2] or has_begun_to_fail
 
 
 def _blames_another_server(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:

@@ -77,12 +77,15 @@ class SharedWriter:
         self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord], *, has_had_cause: bool
     ) -> Message:
         """One job's error must not read as that of all jobs."""
+        other_causes = self._other_causes(message, lead, down)
         step = "They failed together, cause unknown. Look for something that they share."
         if has_had_cause:
             step = f"Each has its own error now. For {message.name}: {message.step}"
         elif lead.details and lead.details.revert_to is not None:
             step = f"They failed together. For {message.name}: {message.step}"
-        return replace(message, example=message.name, step=step, other_causes=self._other_causes(message, lead, down))
+        elif other_causes:
+            step = f"They failed at the same time, with different errors. For {message.name}: {message.step}"
+        return replace(message, example=message.name, step=step, other_causes=other_causes)
 
     def _other_causes(self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord]) -> tuple[str, ...]:
         """Return why the other jobs fail. Jobs with the same error share a line."""

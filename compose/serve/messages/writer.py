@@ -11,10 +11,10 @@ from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INS
 from alert_rules.queries.series import judges_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set
 from alert_rules.texts.causes import around_cause
-from compose.serve.messages.fields import Message, began_at, effect_of, end_of, name_of
+from compose.serve.messages.fields import Message, began_at, effect_of, end_of, job_name, name_of
 from telemetry.alerting.advice import place_word
-from telemetry.alerting.alerts import BY_NAME
-from telemetry.alerting.records import AlertRecord, Subject
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
+from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.catalogue.workload import OWNER
 from telemetry.shared.commands import Place, command, with_place
 
@@ -72,9 +72,7 @@ class Messages:
             since=began_at(record),
             link=self._links(record, instance).get("incident_url", ""),
             alert=record.alert,
-            name=f"serve {instance}"
-            if record.definition.is_own and instance and not record.subject
-            else name_of(record),
+            name=_name_in_lists(record, instance),
             end=end_of([record], name_of(record)) if record.ended_at else None,
         )
 
@@ -93,6 +91,12 @@ class Messages:
         if runbook:
             annotations["runbook_url"] = runbook
         return {name: text for name, text in annotations.items() if text}
+
+    def severity(self, record: AlertRecord) -> str:
+        """Return the severity that the job's owner has chosen, or else that of the alert."""
+        rule = self.rules.get(record.alert)
+        _, chosen, _ = record.owner
+        return chosen or (rule.severity.value if rule else "")
 
     def labels(self, record: AlertRecord, instance: str, caused_by: Subject = ()) -> dict[str, str]:
         """Return the labels of the alert. As in Prometheus, an external label never replaces another one.
@@ -151,6 +155,16 @@ class Messages:
 def cause_label(record: AlertRecord, caused_by: Subject) -> str:
     """Return the value of the label `caused_by`."""
     return ("/" if record.job else ",").join(caused_by)
+
+
+def _name_in_lists(record: AlertRecord, instance: str) -> str:
+    """A shared incident calls whole jobs down, and calls one over only when all its groups work."""
+    if record.definition.is_own and instance and not record.subject:
+        return f"serve {instance}"
+    has_recovered_together = (
+        bool(record.together) and record.definition is JOB_DOWN and record.ending is Ending.RECOVERED
+    )
+    return job_name(record.job) if has_recovered_together else name_of(record)
 
 
 def _shown_place(settings: RuleSettings, cluster: str, region: str) -> str:

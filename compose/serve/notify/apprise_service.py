@@ -14,7 +14,9 @@ from urllib.parse import parse_qsl, urlencode
 
 import apprise
 import msgspec
+from apprise.plugins.custom_form import NotifyForm
 from apprise.plugins.custom_json import NotifyJSON
+from apprise.plugins.custom_xml import NotifyXML
 from apprise.plugins.email import NotifyEmail
 from apprise.plugins.jira import NotifyJira
 from apprise.plugins.matrix import NotifyMatrix
@@ -103,6 +105,7 @@ class AppriseService:
         self._key_parameter = next((name for name in _KEY_PARAMETERS if has_actions and name in arguments), "")
         self.is_pager = bool(self._key_parameter)
         self._reads_alerts = isinstance(plugin, NotifyJSON)
+        self.needs_every_end = self.is_pager or isinstance(plugin, NotifyJSON | NotifyForm | NotifyXML)
         is_markdown = plugin.resolve_format(apprise.NotifyFormat.TEXT) == apprise.NotifyFormat.MARKDOWN
         self._markup = _MARKUPS.get(self._kind, Markup.MENTIONS if is_markdown else Markup.PLAIN)
         # The escapes that Apprise adds count towards the limit.

@@ -10,6 +10,7 @@ from compose.serve.incidents.table import IncidentTable
 from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.thresholds import INFO
 
 GATHER_SECONDS = 2.0
 """Alerts of one group that begin within this time share a message."""
@@ -53,10 +54,12 @@ class ServiceAudience:
         return ()
 
     def mute(self, incident: Incident, silences: Sequence[LocalSilence], now: float) -> None:
-        """Note which members are silenced or inhibited. One that has ended stays as it was then."""
+        """Note which members are silenced, inhibited or only `info`. One that has ended stays as it was then."""
         for name, member in incident.members.items():
             is_notified = is_told(incident, name)
-            if not member.record.ended_at:
+            if self._table.messages.severity(member.record) == INFO:
+                member.mute(now, is_muted=True)
+            elif not member.record.ended_at:
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
                 is_inhibited = not is_notified and self._inhibitions.hide(member)
                 member.mute(now, is_muted=is_silenced or is_inhibited)

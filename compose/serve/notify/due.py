@@ -11,6 +11,7 @@ from compose.serve.incidents.news import Audience, News
 from compose.serve.incidents.table import KEY_PREFIX
 from compose.serve.notify import reminders
 from compose.serve.notify.reminders import Reminder
+from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.exporting.present import Present
 
 
@@ -21,6 +22,16 @@ class DueMessage:
     news: News
     reminder: Reminder | None = None
     is_copy: bool = False
+
+    @property
+    def is_only_for_programs(self) -> bool:
+        """Whether it only ends warnings about jobs that are gone. A person has nothing to learn from that."""
+        return not self.news.down and all(not each.is_page and _is_gone(each.record) for each in self.news.over)
+
+
+def _is_gone(record: AlertRecord) -> bool:
+    is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job
+    return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -147,6 +147,11 @@ class Notifier:
         due = deciding.due(incident, told, is_pager=service.is_pager)
         if due is None:
             return None
+        if due.is_only_for_programs and not service.needs_every_end:
+            notification = memory.written(incident, told, due, deciding)
+            memory.note_attempt(incident, due, notification)  # The incident's link shows the end.
+            note_sent(incident, told, due, notification.at, is_confirmed=True)
+            return None
         copies = told.unconfirmed.copies if told.unconfirmed and due.is_copy else 0
         return Waiting(is_loud=due.news.is_loud, is_end=not due.news.down, copies=copies)
 
@@ -177,6 +182,9 @@ class Notifier:
         # A muted incident can end and be forgotten during a slow request. The service still needs its end.
         memory.incidents.setdefault(incident.key, incident)
         note_sent(incident, memory.told(incident, service.id), due, at, is_confirmed=is_confirmed)
+        # The report counts what one person gets, however many services there are.
+        if is_confirmed and service.id == min(self.services, key=lambda each: each.is_pager, default=service).id:
+            self._feed.sent.add(due.news)
 
     def _deliver(self, service: NotifyService, attempt: Attempt, sending: _Sending) -> None:
         title = sending.notification.title

@@ -50,6 +50,8 @@ class NotifyService(Protocol):
     id: str
     is_pager: bool
     """Whether it opens and closes incidents."""
+    needs_every_end: bool
+    """Whether a program reads it that keeps track of open alerts: a pager or a webhook."""
     pause_seconds: float
     """The time between two messages that its rate limit asks for."""
 

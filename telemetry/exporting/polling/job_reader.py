@@ -17,7 +17,7 @@ from telemetry.exporting.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader
 from telemetry.exporting.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.state.journal import DENIED, Trouble
 from telemetry.exporting.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.jobs.job_table import subjects_of
+from telemetry.jobs.events import subjects_of
 from telemetry.jobs.jobs import JobKey
 from telemetry.jobs.visibility import STALE_SECONDS, StaleReason
 from telemetry.jobs.workload import Workload
@@ -80,7 +80,12 @@ class JobsReader:
         )
         self._workload.alert_store.require_fresh_reads(self._visibility.read_times)
         self._workload.recorder = settings.recorder
-        self._workload.configure(settings.job_defaults, settings.elastic_pools, has_consul=settings.consul is not None)
+        self._workload.configure(
+            settings.job_defaults,
+            settings.elastic_pools,
+            has_consul=settings.consul is not None,
+            thresholds=settings.thresholds,
+        )
         self._connection: _Connection | None = None
         self._server = ""
         self._failed_at: dict[str, float] = {}

@@ -38,6 +38,7 @@ class Moment:
     """False while an alert explains why Nomad places nothing."""
     upstream: Mapping[GroupKey, Cause] = field(default_factory=dict)
     """The causes that only a look at other jobs shows: dependencies, and shared symptoms."""
+    last_ended: Callable[[AlertDefinition, Subject], AlertRecord | None] = lambda _alert, _subject: None
 
 
 class GroupCause(NamedTuple):
@@ -65,6 +66,16 @@ class JobCase:
     def index(self) -> int:
         """The Raft index that a later stop or purge must exceed."""
         return self.job.modified
+
+    @property
+    def name_in_titles(self) -> str:
+        """The job's ID, with its namespace unless that is the default one."""
+        return f"{self.key[0]}/{self.key[1]:.100}".removeprefix("default/")
+
+    @property
+    def thresholds(self) -> Thresholds:
+        """The thresholds of the alerts, with those that this job has for itself."""
+        return self.moment.thresholds.with_rules(self.job.owner.rules)
 
     @property
     def reverted(self) -> str:
@@ -97,7 +108,7 @@ class JobCase:
         return Finding(
             self.subject,
             " ".join(filter(None, (text, *map(in_full, sentences)))),
-            argument,
+            argument or self.job.last_member,
             self.job.owner.labels,
             cause,
             may_open=may_open,
@@ -105,6 +116,7 @@ class JobCase:
             is_new_version=version is not None,
             names_cause=bool(text),
             revert_to=revert_to,
+            is_of_family=self.job.is_family,
             has_logs=not shares or self.has_logs(),
             brief=replace(brief, step=step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1),
         )

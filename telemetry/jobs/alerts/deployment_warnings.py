@@ -69,7 +69,7 @@ def _stuck(case: JobCase, _: AlertRecord | None) -> Finding | None:
         return None
     threshold = "promotion" if progress.status == "promotion" else "patience"
     seconds = case.moment.now - progress.at
-    if seconds <= case.moment.thresholds.number(alerts.DEPLOYMENT_STUCK, threshold):
+    if seconds <= case.thresholds.number(alerts.DEPLOYMENT_STUCK, threshold):
         return None
     wait = max((wait_sentence(each.timeline) for each in groups_of(case)), key=in_full, default="")
     text = f"The deployment has made no progress for {over(seconds)}."

@@ -5,8 +5,13 @@ from dataclasses import dataclass
 
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.results import Clear, Gone
+from telemetry.alerting.thresholds import INFO, Thresholds
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
 from telemetry.jobs.jobs import JobKey, JobState
+from telemetry.jobs.owner import Default, owner_of
+
+COLLECTED_SECONDS = 60.0
+"""A warning about a one-off job lasts at least this long, so that it is sent even if Nomad collects the job at once."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,6 +26,7 @@ class Register:
     stopped: Callable[[], Collection[JobKey]]
     listed_at: float
     lost_data_at: float
+    defaults: tuple[Default, ...] = ()
 
     def case_or_ending(self, record: AlertRecord, moment: Moment) -> JobCase | Clear | Gone | None:
         """Return the case to evaluate if the subject of *record* is still wanted. None means that nothing is known."""
@@ -32,8 +38,8 @@ class Register:
             return None
         job = self.jobs.get(key)
         if job is None:
-            return self._of_absent_job(key, record)
-        if ending := self._ending_of_job(job, record):
+            return self._of_absent_job(key, record, moment)
+        if ending := self._ending_of_job(job, record) or _ending_by_severity(job, record, moment.thresholds):
             return Clear(subject, ending)
         if len(subject) == len(key):
             return JobCase(key, job, moment)
@@ -42,15 +48,28 @@ class Register:
             return Clear(subject, ending)
         return GroupCase(key, job, moment, name, job.groups[name])
 
-    def _of_absent_job(self, key: JobKey, record: AlertRecord) -> Clear | Gone | None:
+    def _of_absent_job(self, key: JobKey, record: AlertRecord, moment: Moment) -> Clear | Gone | None:
         if self.listed_at <= record.opened_at:
             return None
         if key in self.stopped():
             return Clear(record.subject, Ending.STOPPED)
-        return Gone(record.subject) if self._may_have_vanished(record) else Clear(record.subject, Ending.PURGED)
+        if not self._may_have_vanished(record):
+            return Clear(record.subject, Ending.PURGED)
+        if record.is_of_one_off_job and record.opened_at >= self.lost_data_at:
+            return self._of_collected_job(key, record, moment)
+        return Gone(record.subject)
+
+    def _of_collected_job(self, key: JobKey, record: AlertRecord, moment: Moment) -> Clear | Gone:
+        """Such a job never runs again. A page about it stays until it expires, because nobody may have seen it yet."""
+        if not owner_of(*key, {}, self.defaults).has_alert(record.definition):
+            return Clear(record.subject, Ending.TURNED_OFF)
+        is_page = moment.thresholds.is_page(record.definition, record.owner[1])
+        if is_page or moment.now - record.opened_at < COLLECTED_SECONDS:
+            return Gone(record.subject)
+        return Clear(record.subject, Ending.EXPIRED)
 
     def _ending_of_job(self, job: JobState, record: AlertRecord) -> Ending | None:
-        if not job.owner.alerts:
+        if not job.owner.has_alert(record.definition):
             return Ending.TURNED_OFF
         is_recreated = 0 < record.evidence.index < job.created and not self._may_have_vanished(record)
         has_other_type = record.definition.is_of_runs != (job.runs is not None)
@@ -65,6 +84,21 @@ class Register:
         if record.definition.is_of_runs and not record.evidence.index:
             return True  # Records of release 0.3.0 have no evidence.
         return record.evidence.may_vanish or record.opened_at < self.lost_data_at
+
+
+def _ending_by_severity(job: JobState, record: AlertRecord, thresholds: Thresholds) -> Ending | None:
+    """The labels of a record never change, so a job that goes to or from `info`, or begins to page, needs a new one.
+
+    A record that opened after the change stays. Otherwise two processes with different settings would take turns.
+    """
+    before, present = record.owner[1], job.owner.severity
+    if before == present or job.severity_since <= record.opened_at:
+        return None
+    if present == INFO:
+        return Ending.TURNED_OFF
+    alert = record.definition
+    begins_to_page = thresholds.is_page(alert, present) and not thresholds.is_page(alert, before)
+    return Ending.REPLACED if before == INFO or begins_to_page else None
 
 
 def _ending_of_group(job: JobState, name: str, record: AlertRecord) -> Ending | None:

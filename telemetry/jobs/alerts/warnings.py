@@ -131,7 +131,7 @@ def _new_findings(
 ) -> Iterator[Finding]:
     hidden = down if alert in _RANKED else ()
     for case in cases:
-        if case.subject in records or case.subject in hidden:
+        if case.subject in records or case.subject in hidden or not case.job.owner.has_alert(alert):
             continue
         if finding := _new(alert, case, covered):
             yield finding

@@ -102,6 +102,15 @@ def test_both_ways_of_delivery_print_the_same_text(scenario, tmp_path):
         assert direct == [[line for line in text.splitlines() if not line.startswith("Incident: ")] for text in texts]
 
 
+def test_an_update_calls_the_job_over_that_its_title_has_called_down():
+    world = with_notify.World()
+    world.down(*"abc", brief=Brief(is_only_group=False)).wait(100).up("a").wait(400)
+
+    first, update = world.phone.got
+    assert "CRITICAL: a, b and c are down" == first.title
+    assert "Over: a" in update.lines, "with the name of one group, the others would stay down for the reader"
+
+
 def title_and_lists(text):
     title, *lines = text.splitlines()
     return [title, *(line for line in lines if line.startswith(("New: ", "Over: ", "Affected: ", "Also: ", "Alert: ")))]

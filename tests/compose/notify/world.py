@@ -28,6 +28,7 @@ class Killed(BaseException):
 class Recorder:
     pause_seconds = 0.0
     is_pager = False
+    needs_every_end = True
 
     def __init__(self, name, clock):
         self.name = self.id = name

@@ -54,7 +54,7 @@ def submit(nomad, name, content, *, is_streamed):
 @pytest.mark.parametrize("seed", range(20))
 def test_an_ordinary_job_pages_in_time_beside_awkward_ones(nomad, world, reader, monkeypatch, seed):
     """Each awkward job is watched or counted as skipped. Every job begins a page of the list."""
-    monkeypatch.setattr("telemetry.jobs.job_table.GROUPS_MAX", 50)
+    monkeypatch.setattr("telemetry.jobs.skipped.GROUPS_MAX", 50)
     monkeypatch.setattr("telemetry.exporting.polling.job_lists.PAGE_ITEMS", 1)
     rng, is_streamed = random.Random(seed), bool(seed % 2)
     nomad.lists["/v1/namespaces"].append({"Name": "team"})

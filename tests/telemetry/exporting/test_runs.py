@@ -5,8 +5,9 @@ import gc
 import pytest
 
 from telemetry.catalogue import workload as series
+from telemetry.jobs.attempts import Result
 from telemetry.jobs.owner import Owner
-from telemetry.jobs.runs import Run, Runs
+from telemetry.jobs.runs import RECENT_RUNS, Run, Runs
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import Event, Parameters, Payload, Schedule, TaskEvent, TaskState
 from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, START, Batch, moment, results
@@ -316,7 +317,7 @@ def test_a_run_that_vanished_neither_waits_nor_blocks(is_placed):
 
 
 def test_collected_runs_take_no_memory():
-    """Of 300 runs, only the run that Nomad still lists is kept."""
+    """Of 300 runs, only the run that Nomad still lists is kept, and the results of the recent ones."""
     batch = Batch(ParameterizedJob=Parameters())
     names = [batch.run(20.0 * number, 20.0 * number + 1) for number in range(300)]
     batch.results(7_000.0)
@@ -331,7 +332,8 @@ def test_collected_runs_take_no_memory():
             seen[id(each)] = each
             reachable += gc.get_referents(each)
     assert [names[-1]] == [each.job for each in seen.values() if isinstance(each, Run)]
-    assert len(seen) < 300
+    assert RECENT_RUNS == sum(isinstance(each, Result) for each in seen.values())
+    assert len(seen) < 300 + 5 * RECENT_RUNS
 
 
 def test_a_job_with_alerts_off_exports_only_its_last_start_and_duration():

@@ -1,0 +1,103 @@
+"""The one-off jobs that count as runs of a family. Pure, and not thread-safe."""
+
+from collections import Counter
+from collections.abc import Callable, Container, Iterator, Mapping
+from typing import NamedTuple
+
+from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.jobs.families import FamilySettings
+from telemetry.jobs.jobs import PROBLEM_LETTERS_MAX, JobKey, JobState, settings_in
+from telemetry.jobs.owner import Owner, problems
+from telemetry.jobs.runs import Runs
+from telemetry.jobs.skipped import size_of
+from telemetry.nomad.job_bodies import Job
+
+_ONE_OFF_TYPES = frozenset({"batch", "sysbatch"})
+
+
+class _Member(NamedTuple):
+    family: JobKey
+    runs: Runs
+    modified: int
+    size: int
+    kind: str
+    meta: Mapping[str, str]
+
+
+class FamilyMembers:
+    """A family stands among the *jobs*, as the parent of a parameterized job does. Its members do not."""
+
+    def __init__(self, jobs: dict[JobKey, JobState], settings: FamilySettings) -> None:
+        self.settings = settings
+        self.sizes: Counter[str] = Counter()
+        """How much the members count against the limit of each namespace."""
+        self._jobs = jobs
+        self._members: dict[JobKey, _Member] = {}
+
+    def family_of(self, job: Job) -> JobKey | None:
+        """Return the family that *job* belongs to. A real job with the family's name keeps that name."""
+        if job.Type not in _ONE_OFF_TYPES or job.Periodic or job.ParameterizedJob:
+            return None
+        name = self.settings.family_of((job.Namespace, job.ID), job.Type, settings_in(job))
+        known = self._jobs.get((job.Namespace, name))
+        return (job.Namespace, name) if name and name != job.ID and (known is None or known.is_family) else None
+
+    def runs_of(self, key: JobKey) -> Runs | None:
+        """Return the runs of the family that a job has joined."""
+        member = self._members.get(key)
+        family = self._jobs.get(member.family) if member else None
+        return member.runs if member and family and family.runs is member.runs else None
+
+    def modified(self, key: JobKey) -> int | None:
+        """Return the Raft index of a member's version."""
+        return self._members[key].modified if self.runs_of(key) else None
+
+    def enrol(self, job: Job, family_key: JobKey) -> JobState:
+        """Apply a version of *job*, and return its family."""
+        key = job.Namespace, job.ID
+        if key in self._members and self._members[key].family != family_key:
+            self.remove(key)
+        family = self._jobs.get(family_key) or JobState(0, Owner(), job.Type)
+        runs = family.runs = family.runs or Runs(name=family_key[1], is_family=True)
+        runs.enrol(job)
+        self._release(key)
+        self._members[key] = _Member(family_key, runs, job.JobModifyIndex, size_of(job), job.Type, settings_in(job))
+        self.sizes[job.Namespace] += size_of(job)
+        if job.JobModifyIndex >= family.modified:
+            family.modified, family.last_member, family.meta = job.JobModifyIndex, job.ID, settings_in(job)
+            family.problems = "; ".join(problems(family.meta))[:PROBLEM_LETTERS_MAX]
+        self._jobs[family_key] = family
+        return family
+
+    def remove(self, key: JobKey) -> None:
+        """Take a job out of its family, if it has one."""
+        if member := self._release(key):
+            member.runs.drop(key[1])
+
+    def misplaced(self) -> Iterator[JobKey]:
+        """Yield the jobs that new settings put into another family, or into none."""
+        for key, member in self._members.items():
+            if self.settings.family_of(key, member.kind, member.meta) != member.family[1]:
+                yield key
+        for key, known in self._jobs.items():
+            is_one_off = known.runs is not None and known.may_vanish and not known.is_family
+            if is_one_off and self.settings.family_of(key, known.kind, known.meta):
+                yield key
+
+    def keep_only(self, listed: Container[JobKey], is_listed: Callable[[str], bool], now: float) -> list[JobKey]:
+        """Forget the members that Nomad no longer has. Return the families of which nothing is worth keeping."""
+        for key in [key for key in self._members if is_listed(key[0]) and key not in listed]:
+            self._release(key)
+        in_use = {member.family for member in self._members.values()}
+        idle = ((key, job.runs) for key, job in self._jobs.items() if job.is_family and key not in in_use)
+        return [key for key, runs in idle if runs and is_listed(key[0]) and _is_spent(runs, now)]
+
+    def _release(self, key: JobKey) -> _Member | None:
+        if member := self._members.pop(key, None):
+            self.sizes[key[0]] -= member.size
+        return member
+
+
+def _is_spent(runs: Runs, now: float) -> bool:
+    """A family that had a single job goes with it, as any one-off job does."""
+    return not runs.open and (len(runs.recent) <= 1 or now - runs.ended_at > RETENTION_SECONDS)
