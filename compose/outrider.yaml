@@ -12,6 +12,7 @@ clients:
   - {name: client-2, address: "client-2:4646"}
 serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4650"}
 delivery: direct
+drop_unused_metrics: true
 prometheus: "prometheus:9090"
 alertmanager: "alertmanager:9093"
 links:

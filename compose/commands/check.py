@@ -52,6 +52,7 @@ from compose.inspection.check.options import TIMEOUT_SECONDS, url_of, with_agent
 from compose.inspection.check.recipients import notified
 from compose.inspection.check.silent import Silent, silent_alerts, silent_as_json
 from compose.inspection.check.targets import unscraped_watchers
+from compose.inspection.check.unused import unused_metrics
 from compose.install.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
 from compose.install.deploy.status import ask_job, rules_of_copies
 from compose.locating.locate import credentials_at, credentials_by_cluster
@@ -183,6 +184,7 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path, settings: Setting
     yield from unscraped_watchers(facts)
     yield from open_serve(facts)
     yield from step_to_direct(facts, settings)
+    yield from unused_metrics(facts, settings)
     if facts.backend.kind is Kind.GRAFANA:
         yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
     if lacks_switch(facts) and not (facts.job and facts.job.copies == 1):

@@ -21,7 +21,7 @@ from compose.install.builder.job import FOLLOW
 from compose.install.configure.ask_nomad import ask_nomad
 from compose.install.configure.found import ConfigureError, Found, FoundDelivery
 from compose.install.configure.renewal import first
-from compose.install.configure.text import blocks
+from compose.install.configure.text import UNUSED_METRICS, blocks
 from compose.install.deploy import deployment, rollout
 from compose.install.deploy.choices import RECEIVER_OPTIONS, VOLUME, checked_secret
 from compose.install.deploy.cluster import Cluster
@@ -192,7 +192,9 @@ def _configured(api: ApiSettings) -> str:
     for server in found.cluster.servers:
         if server.problem:
             say(f"note: server {server.name}: {server.problem}")
-    texts = {block.key: str(block) for block in blocks(found) if block.key not in {"receivers", "serve"}}
+    texts = {
+        block.key: str(block) for block in (*blocks(found), UNUSED_METRICS) if block.key not in {"receivers", "serve"}
+    }
     document = Document(first(texts, Asked(api=api).command))
     # `discovery: http` takes its address from this section.
     document.put("serve", value={})

@@ -22,6 +22,10 @@ scrape_configs:
     - __name__
     regex: nomad_raft_.*_[0-9a-f]{8}_[0-9a-f]{4}_.*
     action: drop
+  - source_labels:
+    - __name__
+    regex: nomad_nomad_broker_(wait|process)_time|nomad_nomad_broker_response_time(_sum|_count)?|nomad_nomad_job_summary_(complete|unknown)|nomad_client_allocs_running|nomad_client_allocs_cpu_(system|user|throttled_time|total_ticks_count)|nomad_client_allocs_memory_(swap|cache|mapped_file|max_usage|kernel_usage|kernel_max_usage)|nomad_client_(alloc_hook_prerun|task_hook_prestart)_(elapsed(_sum|_count)?|success)
+    action: drop
   static_configs:
   - targets:
     - server-1:4646
@@ -54,6 +58,10 @@ scrape_configs:
   - source_labels:
     - __name__
     regex: nomad_raft_.*_[0-9a-f]{8}_[0-9a-f]{4}_.*
+    action: drop
+  - source_labels:
+    - __name__
+    regex: nomad_nomad_broker_(wait|process)_time|nomad_nomad_broker_response_time(_sum|_count)?|nomad_nomad_job_summary_(complete|unknown)|nomad_client_allocs_running|nomad_client_allocs_cpu_(system|user|throttled_time|total_ticks_count)|nomad_client_allocs_memory_(swap|cache|mapped_file|max_usage|kernel_usage|kernel_max_usage)|nomad_client_(alloc_hook_prerun|task_hook_prestart)_(elapsed(_sum|_count)?|success)
     action: drop
   static_configs:
   - targets:

@@ -148,6 +148,7 @@ def settings_of(top: Section, text: str) -> Settings:
         access=scrape.access,
         serve_password_file=serve.password_file if serve else "",
         sample_limits=scrape.sample_limits,
+        drops_unused_metrics=scrape.drops_unused_metrics,
     )
     description = _with_watchers(top, description)
     rules = RuleSettings(

@@ -71,6 +71,7 @@ class ScrapeSettings:
     timeout_seconds: float | None = None
     access: Access = field(default_factory=Access)
     sample_limits: Mapping[AgentRole, int] = field(default_factory=dict)
+    drops_unused_metrics: bool = False
 
 
 def read_lookups(section: Section, outer: Lookups | None, endpoints: tuple[str, ...] = ()) -> Lookups:
@@ -130,7 +131,11 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
     _refuse_header(section, access, newest)
     limits = _limits(section.section("size"))
     section.finish()
-    return ScrapeSettings(timeout_seconds=timeout, access=access, sample_limits=limits)
+    # It is not under `scrape`, which `configure` writes for each cluster.
+    drops_unused = top.boolean("drop_unused_metrics", default=False)
+    return ScrapeSettings(
+        timeout_seconds=timeout, access=access, sample_limits=limits, drops_unused_metrics=drops_unused
+    )
 
 
 def read_access(top: Section) -> Access:

@@ -18,6 +18,7 @@ from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDe
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import LABEL_LIMIT
 from telemetry.scrape.lookup import LISTED, HttpLookup, escape_regex
+from telemetry.scrape.unused import UNUSED_NAMES
 from telemetry.shared.address import watcher
 
 JOB_SERVERS = "nomad-server"
@@ -156,7 +157,10 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         if job.role in description.sample_limits:
             config["sample_limit"] = _sample_limit(job, description)
             config["label_limit"] = LABEL_LIMIT
-        config["metric_relabel_configs"] = [{"source_labels": ["__name__"], "regex": PEER_NAMES, "action": "drop"}]
+        dropped = (PEER_NAMES, UNUSED_NAMES) if description.drops_unused_metrics else (PEER_NAMES,)
+        config["metric_relabel_configs"] = [
+            {"source_labels": ["__name__"], "regex": names, "action": "drop"} for names in dropped
+        ]
     elif description.serve_password_file:
         config["basic_auth"] = {"username": USER, "password_file": description.serve_password_file}
     relabelling: list[dict[str, Any]] = []

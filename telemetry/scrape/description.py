@@ -170,6 +170,7 @@ class ClusterDescription:
     """How Prometheus reaches the agents. A cluster can have its own settings, so use `access_of`."""
     sample_limits: Mapping[AgentRole, int] = field(default_factory=dict)
     """The `sample_limit` for each role. Roles that are not listed have no limit."""
+    drops_unused_metrics: bool = False
 
     def __post_init__(self) -> None:
         if not self.cluster:

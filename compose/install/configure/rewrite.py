@@ -9,7 +9,15 @@ from compose.install.configure.found import ConfigureError, Found
 from compose.install.configure.identity import regions_by_cluster
 from compose.install.configure.remembered import cluster_part, shared_part
 from compose.install.configure.renewal import NotOurs, Renewal, command_in, first, is_generated, parts_of, renewed
-from compose.install.configure.text import ACLS_ARE_ON, OWN_ALERTS, Block, blocks, entry_blocks, shared_blocks
+from compose.install.configure.text import (
+    ACLS_ARE_ON,
+    OWN_ALERTS,
+    UNUSED_METRICS,
+    Block,
+    blocks,
+    entry_blocks,
+    shared_blocks,
+)
 from compose.settings.file import Settings
 from compose.settings.yaml_lists import as_written, node_at, text_at
 from compose.settings.yaml_loader import YamlError, load_nodes
@@ -26,6 +34,9 @@ def rewritten(old: str, before: Settings | None, found: Found, command: str, *, 
     texts = _texts(blocks(found))
     if OWN_LABEL in old or (found.alertmanager and not old.strip()):
         texts |= _texts([OWN_ALERTS])
+    has_own_scrape_jobs = bool(found.prometheus and found.prometheus.scraping)
+    if f"{UNUSED_METRICS.key}=" in old or not (old.strip() or has_own_scrape_jobs):  # Its fingerprint is in the file.
+        texts |= _texts([UNUSED_METRICS])
     if not old.strip():
         return Renewal(first(texts, command), {})
     if is_generated(old) and (top := parts_of(old)).is_unedited("delivery"):
@@ -84,7 +95,7 @@ def _with_shared(text: str, found: Found, command: str) -> Renewal:
     if not is_generated(text):
         return Renewal(text, texts)
     top = parts_of(text)
-    for key in ("scrape", "delivery", OWN_ALERTS.key):
+    for key in ("scrape", "delivery", OWN_ALERTS.key, UNUSED_METRICS.key):
         if top.is_unedited(key):
             texts[key] = top.blocks[key]
     return renewed(text, {"clusters": top.blocks["clusters"], **texts}, shared_part(command))

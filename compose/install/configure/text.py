@@ -56,6 +56,13 @@ OWN_ALERTS = Block(
     {OWN_LABEL: OWN_VALUE},
     "Outrider's routes take only alerts with this label, so your alerts with the same names keep their routes.",
 )
+UNUSED_METRICS = Block(
+    "drop_unused_metrics",
+    value=True,
+    comment="Prometheus drops the metrics that grow with every job, and that no alert or dashboard of Outrider reads. To use"
+    " them in your own queries, write false. See docs/operate/scraping.md.",
+)
+"""Only a new file gets it, because somebody may already read these metrics."""
 
 
 def blocks(found: Found) -> Iterator[Block]:

@@ -100,6 +100,7 @@ def outrider_yaml(settings: LocalSettings) -> str:
         "alertmanager": f"{LOOPBACK}:{settings.alertmanager_port}",
         "scrape_interval": format_duration(settings.scrape_interval_seconds),
         "evaluation_interval": format_duration(settings.evaluation_interval_seconds),
+        "drop_unused_metrics": True,
         "group_wait": format_duration(settings.group_wait_seconds),
         "group_interval": format_duration(settings.group_interval_seconds),
         # No Grafana runs here: the link of an alert leads to Prometheus' own page.

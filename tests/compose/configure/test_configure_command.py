@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
 from compose.install.configure.found import FoundDelivery
+from compose.install.configure.text import Block
 from compose.settings.file import load_settings
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, agent_paths, golden, serving
@@ -61,6 +62,23 @@ def configure(folder, *flags):
     return CliRunner().invoke(
         configure_command, ["-f", str(folder / "outrider.yaml"), *flags], env={"NOMAD_ADDR": None}
     )
+
+
+def test_only_a_new_file_drops_the_unused_metrics(nomad, tmp_path, monkeypatch):
+    url, file = nomad(), tmp_path / "outrider.yaml"
+
+    def drops():
+        assert 0 == configure(tmp_path, "--nomad", url).exit_code
+        return load_settings(file).description.drops_unused_metrics
+
+    assert [True, True] == [drops(), drops()]
+    file.write_text(file.read_text().replace("drop_unused_metrics: true", "drop_unused_metrics: false"))
+    assert not drops()
+    file.unlink()
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("compose.install.configure.rewrite.UNUSED_METRICS", Block("group_wait", "5s", ""))
+        drops()
+    assert not drops()
 
 
 def test_a_new_file_sends_directly_and_an_existing_one_keeps_its_delivery(nomad, tmp_path, monkeypatch):
