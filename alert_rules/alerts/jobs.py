@@ -100,6 +100,13 @@ CRASH_LOOPING = decided(
             least=1.0,
             why="By default, Nomad restarts a service's task twice, and gives up at the third failure.",
         ),
+        Number(
+            name="restarts",
+            default=alerts.CRASH_LOOPING.numbers["restarts"],
+            unit=Unit.COUNT,
+            why="With 2 or more, this many restarts at most five minutes apart warn even if they are normal work: after"
+            " exit code 0, a deployment or a changed variable.",
+        ),
     ),
     summary=group_summary("keeps failing"),
     description=CAUSE,

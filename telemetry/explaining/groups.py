@@ -16,7 +16,7 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import Reason
 from telemetry.jobs.wording import missed_deadline, not_replaced, templates_of, wait_of
-from telemetry.nomad.diagnosis import BY_TEMPLATE, Fault, Kind, diagnose, waiting
+from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
 
@@ -127,12 +127,22 @@ def _wanted(group: GroupEvidence, *, is_waiting: bool) -> int:
 def _past_faults(group: GroupEvidence, task_group: Group) -> Iterator[Fault]:
     for allocation in group.allocations:
         for fault in diagnose(allocation):
-            if _is_harmless_restart(fault, task_group):
+            if _awaits_restart_after_work(fault, allocation):
+                text = f'Task "{fault.task}" exited with code 0, and waits for the delay of its restart block.'
+                yield replace(fault, kind=Kind.WAITING, text=text)
+            elif _is_harmless_restart(fault, task_group):
                 continue
-            if fault.reason == BY_TEMPLATE and (names := templates_of(group.timeline.spec, fault.task)):
+            elif fault.reason == BY_TEMPLATE and (names := templates_of(group.timeline.spec, fault.task)):
                 yield replace(fault, text=f'Task "{fault.task}" was {BY_TEMPLATE}: {names}.')
             else:
                 yield fault
+
+
+def _awaits_restart_after_work(fault: Fault, allocation: Allocation) -> bool:
+    if fault.reason != AFTER_WORK or not allocation.is_wanted:
+        return False
+    state = (allocation.TaskStates or {})[fault.task]
+    return state.State == "pending" and seconds_of(state.StartedAt) <= fault.at
 
 
 def _is_harmless_restart(fault: Fault, task_group: Group) -> bool:

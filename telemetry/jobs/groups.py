@@ -13,12 +13,13 @@ from telemetry.jobs.policies import page
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, SERVED_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
+from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Timeline
-from telemetry.nomad.job_bodies import Job, TaskGroup
+from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, Job, TaskGroup
 
 REMEMBERED_MAX = 200
 """Maximum garbage-collected allocations that an unhealthy group remembers."""
@@ -53,6 +54,10 @@ class Group:
     """Whether it has an outage although its run is steady, because the recovery is not proven yet."""
     steady_until: float = 0.0
     """During an outage: when its last steady run ended, if Nomad still shows one."""
+    upstream_changed_at: float = 0.0
+    """When a service that its templates read was last deployed, scaled or moved."""
+    upstream_read_for: float = 0.0
+    """The time of the restart for which *upstream_changed_at* was looked up."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
@@ -91,6 +96,18 @@ class Group:
         if state is not GroupState.SERVING and not is_idle:
             return False
         return self.failures == NO_FAILURES and lacks_nothing(self.timeline)
+
+    @property
+    def is_restarting(self) -> bool:
+        """Whether it is only interrupted by planned restarts, which have not lasted long enough for a page."""
+        return self.status.state is GroupState.INTERRUPTED and is_only_restarting(self.timeline, self.status.since)
+
+    @property
+    def is_preempted_by_design(self) -> bool:
+        """Whether its present outage began with a preemption, which the job accepts by its low priority."""
+        has_recovered_unseen = self.steady_until > self.status.since
+        is_low = self.observed.versions.current.priority < DEFAULT_PRIORITY
+        return is_low and self.status.is_preempted and not has_recovered_unseen
 
     def evaluate(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE) -> None:
         """Apply the policies to the timeline at *now*."""
@@ -190,7 +207,13 @@ class Group:
 
     def _count_failures(self, now: float) -> None:
         reported_until = max(self.status.recovered_at, self.fixed_at)
-        self.failures = failures_of(self.timeline, self.failures, reported_until=reported_until, now=now)
+        self.failures = failures_of(
+            self.timeline,
+            self.failures,
+            reported_until=reported_until,
+            now=now,
+            upstream_changed_at=self.upstream_changed_at,
+        )
 
     def _serving_from(self) -> float:
         return self.status.served_from if self.status.state is GroupState.SERVING else 0.0

@@ -21,13 +21,14 @@ from telemetry.jobs.statements import (
     unless_only,
 )
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
-from telemetry.nomad.diagnosis import CLIENT_LOST, Failure
+from telemetry.nomad.diagnosis import CLIENT_LOST, PREEMPTED, Failure
 from telemetry.nomad.job_bodies import TaskGroup
 from telemetry.shared.durations import duration_in_words
 
 LETTERS_MAX = 300
 NAMES_MAX = 3
 """Maximum sidecars, and maximum services, that are named for one group."""
+_SHORTER_DELAY = "Check the delay, the attempts and the interval of the restart block."
 _STOPPED_FOR_UPDATE = f"{Reason.UPDATE.text}."
 
 
@@ -54,6 +55,8 @@ def outage_sentences(
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
         sentences += sorted({barrier.value for barrier in barriers if barrier})
+    if status.is_preempted and status.state.is_outage and as_label(last_ending) != PREEMPTED:
+        return list(filter(None, (stated(PREEMPTED), last_ending, *sentences)))
     names_lost_client = cause is not None and cause.kind is CauseKind.CLIENTS and not cause.through
     if names_lost_client and as_label(last_ending) == CLIENT_LOST:
         return list(filter(None, sentences))
@@ -239,7 +242,11 @@ def _endings(allocation: ObservedAllocation, spec: TaskGroup, down_since: float)
             at = max(at, allocation.ran[-1].end)
         yield _Ending(at, task_failure(f"Task {failure.task} failed", failure, allocation, spec))
     for restart in faults.restarts:
-        if restart.is_of_main_task:
+        if restart.is_of_main_task and restart.is_after_work:
+            text = "exited with code 0, and its restart is delayed"
+            short = first_line(text, task=unless_only(restart.task, spec))
+            yield _Ending(restart.at, Statement(f"Task {restart.task} {text}.", short, _SHORTER_DELAY))
+        elif restart.is_of_main_task:
             short = first_line(restart.reason, task=unless_only(restart.task, spec))
             yield _Ending(restart.at, Statement(f"Task {restart.task} was {restart.reason}.", short))
     if faults.ended_by:

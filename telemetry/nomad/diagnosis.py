@@ -25,6 +25,8 @@ from telemetry.nomad.masking import masked
 _ROUTINE = frozenset({"Received", "Task Setup", "Driver", "Downloading Artifacts", "Started"})
 """The events of a start without trouble. Most tasks have no others."""
 _RESTARTS = frozenset({"Restarting", "Not Restarting"})
+_SHUTTING_DOWN = frozenset({"Killing", "Waiting for shutdown delay"})
+"""These events can come between the request for a restart and the task's exit."""
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
 """The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
 _PULL = re.compile(
@@ -60,6 +62,10 @@ CLIENT_LOST = "Its client was lost."
 BY_TEMPLATE = "restarted by a template"
 BY_VAULT = "restarted for a new Vault token"
 BY_PERSON = "restarted on request"
+AFTER_WORK = "restarted after it exited with code 0"
+WORKED_SECONDS = 30.0
+"""A task that exits with 0 after this long has done its work. One that puts itself into the background exits sooner."""
+PREEMPTED = "It was preempted by a job with a higher priority."
 _RESTARTED_BY = {
     "Template": BY_TEMPLATE,
     "Vault": BY_VAULT,
@@ -182,7 +188,7 @@ def diagnose(allocation: Allocation) -> list[Fault]:
         kind, reason = Kind.LOST_CLIENT, CLIENT_LOST if allocation.was_lost else ""
         text = f'Client "{client}" stopped sending heartbeats.'
     elif allocation.DesiredStatus == "evict":
-        kind, reason = Kind.PREEMPTED, "A job with a higher priority took its place."
+        kind, reason = Kind.PREEMPTED, PREEMPTED
         text = f'A job with a higher priority took the place of the allocation on client "{client}".'
     elif allocation.ClientStatus == "failed" and all(each.kind is Kind.RESTART for each in found):
         kind, reason, at = Kind.UNKNOWN, "Its allocation failed.", allocation.ended_at
@@ -197,7 +203,7 @@ def diagnose(allocation: Allocation) -> list[Fault]:
 
 
 def faults_of(allocation: Allocation) -> list[Fault]:
-    """Return the faults from `diagnose`, except restarts that an operator or a template requested."""
+    """Return the faults from `diagnose`, except restarts that were requested, or that follow finished work."""
     return [fault for fault in diagnose(allocation) if fault.kind is not Kind.RESTART]
 
 
@@ -287,7 +293,8 @@ def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]
     found: list[Fault] = []
     started = earlier = 0  # *earlier* counts the faults before the present attempt.
     for place, event in enumerate(events):
-        is_counted = _is_counted(event) and not any(each.counted_at for each in found[earlier:])
+        is_explained = any(each.counted_at or each.reason == AFTER_WORK for each in found[earlier:])
+        is_counted = _is_counted(event) and not is_explained
         cause = _read(event, events[:place], events[place + 1 :])
         if cause is None and is_counted and not found[earlier:]:
             cause = Kind.UNKNOWN, "Nomad gives no reason", "failed, but no task event says why."
@@ -356,7 +363,8 @@ def _about_image(message: str) -> str:
 def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEvent]) -> _Cause | None:
     if (event.Details or {}).get("oom_killed") == "true":
         return Kind.OUT_OF_MEMORY, _OUT_OF_MEMORY, "was killed because it ran out of memory."
-    request = before[-1].DisplayMessage if before and before[-1].Type == "Restart Signaled" else None
+    last = next((each for each in reversed(before) if each.FailsTask or each.Type not in _SHUTTING_DOWN), None)
+    request = last.DisplayMessage if last is not None and last.Type == "Restart Signaled" else None
     if request is not None and request.startswith("healthcheck:"):
         named = _CHECK_NAME.match(request)
         check = f"check {named[1]}" if named else "a check"
@@ -364,12 +372,22 @@ def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
         return Kind.CHECK, f"killed by check_restart, because {check} failed", text
     restart = next((each for each in after if each.Type in _RESTARTS or each.Type == "Started"), None)
     if restart is not None and _is_counted(restart) and not (before and before[-1].Type == "Killing"):
+        if restart.Type == "Restarting" and _has_finished_its_work(event, before):
+            return Kind.RESTART, AFTER_WORK, f"was {AFTER_WORK}."
         return _crash(event)
     if request is None:
         return None
     reasons = (reason for start, reason in _RESTARTED_BY.items() if request.startswith(start))
     reason = next(reasons, "restarted by Nomad" if request else BY_PERSON)
     return Kind.RESTART, reason, f"was {reason}: {request}"
+
+
+def _has_finished_its_work(end: TaskEvent, before: Sequence[TaskEvent]) -> bool:
+    """If Nomad has dropped the event of the start, the task has run at least since the oldest event that is left."""
+    if end.ExitCode or end.Signal or not before:
+        return False
+    start = next((each for each in reversed(before) if each.Type == "Started"), before[0])
+    return (end.Time - start.Time) / NANOSECONDS >= WORKED_SECONDS
 
 
 def _crash(event: TaskEvent) -> _Cause:

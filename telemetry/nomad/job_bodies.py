@@ -41,6 +41,7 @@ __all__ = [
 
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
+DEFAULT_PRIORITY = 50
 T = TypeVar("T")
 
 
@@ -198,6 +199,7 @@ class Job(msgspec.Struct, frozen=True, gc=False):
     """Not from Nomad: see `deployments.as_intended`."""
     Datacenters: list[str] | None = None
     NodePool: str = ""
+    Priority: int = DEFAULT_PRIORITY
 
 
 class JobVersions(msgspec.Struct, frozen=True, gc=False):

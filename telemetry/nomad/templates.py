@@ -15,6 +15,7 @@ _STRING = re.compile(r'"[^"]*"|`[^`]*`')
 _OF_CONSUL = re.compile(
     r"(?<![\w.$])(?:key|keyExists|keyOrDefault|ls|safeLs|tree|safeTree|services?|connect|nodes?|datacenters|caLeaf|caRoots)\b"
 )
+_OF_OTHER_SOURCES = re.compile(r"(?<![\w.$])(?:secrets?|pkiCert|nomadServices?|file|plugin)\b")
 _VARIABLE = re.compile(r"""(?<![\w.$])nomadVar\s+["`]([\w~/-]{1,128})["`]""")
 _PATH = re.compile(r"""(?<![\w.$])(?:nomadVar|secrets?|key)\s+["`]([\w~./-]{1,128})["`@?]""")
 _SHORT_CIRCUIT = re.compile(r"(?<![\w.$])(?:and|or)\s")
@@ -38,6 +39,8 @@ class Template(msgspec.Struct, frozen=True, gc=False):
     watches_consul: bool = False
     paths: tuple[str, ...] = ()
     """The literal paths of the variables, secrets and keys that it reads."""
+    reads_only_variables: bool = False
+    """Whether it is known to change only when somebody writes a Nomad variable."""
 
     def __post_init__(self) -> None:
         if text := self.EmbeddedTmpl:
@@ -45,6 +48,8 @@ class Template(msgspec.Struct, frozen=True, gc=False):
             actions = list(actions_of(text, *delimiters))
             services = (*services_read(text, *delimiters), *services_named(text))
             reads_consul = any(_OF_CONSUL.search(_STRING.sub("", action)) for action in actions)
+            reads_others = any(_OF_OTHER_SOURCES.search(_STRING.sub("", action)) for action in actions)
+            force_setattr(self, "reads_only_variables", not reads_consul and not reads_others)
             force_setattr(self, "services", tuple(dict.fromkeys(services)))
             force_setattr(self, "variables", tuple(dict.fromkeys(_required_variables(actions))))
             force_setattr(self, "paths", tuple(sorted({path for action in actions for path in _PATH.findall(action)})))

@@ -11,7 +11,7 @@ from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import GroupCase, Moment, WarningEvaluator
 from telemetry.jobs.policies import shortfall
 from telemetry.jobs.policies.durations import OOM_SECONDS, WELL_SECONDS
-from telemetry.jobs.policies.failures import Loop
+from telemetry.jobs.policies.failures import Loop, unbroken_runs
 from telemetry.jobs.statements import MORE_MEMORY, Sentence, Statement, check_statement, first_line, stated, unless_only
 from telemetry.jobs.timeline.model import CATALOG, ObservedAllocation
 from telemetry.jobs.wording import not_replaced, templates_of, wait_sentence
@@ -53,7 +53,7 @@ def _sidecar_down(case: GroupCase, record: AlertRecord | None) -> Finding | None
     dead = shortfall.dead_sidecars(case.timeline)
     if not dead:
         return None
-    thresholds = case.moment.thresholds
+    thresholds = case.thresholds
     streak = case.failures.worst_streak
     is_looping = streak is not None and streak.failed >= thresholds.number(alerts.SIDECAR_DOWN, "failures")
     is_reported = is_looping and thresholds.is_enabled(alerts.CRASH_LOOPING)
@@ -105,7 +105,7 @@ def _is_reconnected(case: GroupCase, record: AlertRecord) -> bool:
 
 
 def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | None:
-    least = case.moment.thresholds.number(alerts.CRASH_LOOPING, "failures")
+    least = case.thresholds.number(alerts.CRASH_LOOPING, "failures")
     looping = {slot: streak for slot, streak in case.failures.streaks.items() if streak.failed >= least}
     if looping:
         most = max(streak.failed for streak in looping.values())
@@ -115,7 +115,7 @@ def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | Non
         return case.found(
             text, case.failure(), case.reverted, since=case.failing_since, argument=case.failed_task, evidence=evidence
         )
-    loop = case.failures.lasting_loop
+    loop = case.failures.lasting_loop or _many_restarts(case)
     if loop is not None and loop.last_at < case.group.status.recovered_at:
         loop = None  # The page has reported it.
     if record is not None and loop is None:
@@ -124,6 +124,12 @@ def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | Non
     if loop is None:
         return None
     return case.found(_restart_loop(case, loop), since=loop.first_at, argument=loop.task)
+
+
+def _many_restarts(case: GroupCase) -> Loop | None:
+    """Return a loop of any cause, if the operator has set a number of restarts that warns."""
+    least = case.thresholds.number(alerts.CRASH_LOOPING, "restarts")
+    return min((loop for loop in case.failures.repeated.values() if 0 < least <= loop.restarts), default=None)
 
 
 def _restart_loop(case: GroupCase, loop: Loop) -> Statement:
@@ -154,9 +160,14 @@ def _runs_steadily(case: GroupCase, record: AlertRecord) -> bool:
     if max(case.group.status.recovered_at, case.group.fixed_at) > record.evidence.at and _is_whole(case):
         return True  # A revert has fixed these failures, or the page that reported them has ended.
     wanted = [allocation for allocation in case.timeline.wanted if allocation.slot in slots]
-    are_well = all(each.serves and case.moment.now - each.started_at >= WELL_SECONDS for each in wanted)
+    are_well = all(each.serves and _unbroken_seconds(each, case.moment.now) >= WELL_SECONDS for each in wanted)
     are_filled = {allocation.slot for allocation in wanted} == slots
     return are_well and (are_filled or _is_whole(case))
+
+
+def _unbroken_seconds(allocation: ObservedAllocation, now: float) -> float:
+    runs = unbroken_runs(allocation)
+    return now - runs[-1].start if runs else 0.0
 
 
 def _is_memory_fixed(case: GroupCase, killed_at: float) -> bool:
@@ -202,7 +213,7 @@ def _has_enough_memory(case: GroupCase, record: AlertRecord) -> bool:
 
 def _not_starting(case: GroupCase, record: AlertRecord | None) -> Finding | None:
     seconds = case.pending_seconds
-    if seconds <= case.moment.thresholds.number(alerts.NOT_STARTING, "patience"):
+    if seconds <= case.thresholds.number(alerts.NOT_STARTING, "patience"):
         return None
     sentences: list[Sentence] = [
         f"An allocation was placed {over(seconds)} ago, but one of its main tasks has not started.",
@@ -273,7 +284,7 @@ def _is_complete(case: GroupCase, record: AlertRecord) -> bool:
 
 def _at_maximum(case: GroupCase, _: AlertRecord | None) -> Finding | None:
     since = case.timeline.at_maximum_since
-    if since is None or case.moment.now - since <= case.moment.thresholds.number(alerts.AT_MAXIMUM, "patience"):
+    if since is None or case.moment.now - since <= case.thresholds.number(alerts.AT_MAXIMUM, "patience"):
         return None
     return case.found(
         f"The group has been at its maximum count for {over(case.moment.now - since)}.", since=since, shares=False

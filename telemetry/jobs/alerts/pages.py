@@ -23,6 +23,8 @@ from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import missed_deadline, outage_sentences
 from telemetry.metrics.registry import Sampled
 
+_WARNING = "warning"
+
 
 def follow_pages(register: Register, moment: Moment, alert_store: AlertStore) -> Iterator[JobKey]:
     """Make each group with an open page aware of that page, and yield the jobs that must be evaluated for it.
@@ -57,12 +59,13 @@ def evaluate_pages(
     open_pages = alert_store.open(JOB_DOWN)
     results = [result for record in open_pages.values() if (result := _follow(record, register, moment))]
     outages = [case for job in unhealthy for case in groups_of(job) if case.group.status.state.is_outage]
+    outages = [case for case in outages if case.job.owner.has_alert(JOB_DOWN)]
     early = []
     for case in outages:
         if case.subject in open_pages:
             continue
         cause = case.cause()
-        if cause.cause or _may_go_on(case):
+        if case.job.owner.notifies and (cause.cause or _may_go_on(case)):
             first_line = partial(_first_line, case, cause.cause)
             early.append(Candidate(_start(case.group), case.key, cause.cause, cause.version is not None, first_line))
         if case.group.status.state.is_overdue:
@@ -70,7 +73,8 @@ def evaluate_pages(
     alert_store.evaluate({JOB_DOWN: [*results, *lost]}, moment.now, is_complete=is_complete, early=early)
     if not alert_store.thresholds.is_enabled(JOB_DOWN):
         return set()
-    return {subject for case in outages for subject in (case.key, case.subject)}
+    # A group can restart as planned for ever, so that must not hide its warnings.
+    return {subject for case in outages if not case.group.is_restarting for subject in (case.key, case.subject)}
 
 
 def _may_go_on(case: GroupCase) -> bool:
@@ -99,7 +103,24 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
     )
     # The store sees a booting group as pending. Otherwise its wait would look like a recovery to the relay.
     for_seconds = math.inf if group.status.state is GroupState.BOOTING else group.down_after_seconds
-    return replace(finding, age_seconds=now - _start(group), extra_for_seconds=for_seconds)
+    return replace(finding, owner=_owner(case), age_seconds=now - _start(group), extra_for_seconds=for_seconds)
+
+
+def _owner(case: GroupCase) -> tuple[str, str, str]:
+    """Return the labels of the job's owner. Unless they have a severity, an accepted preemption is a warning."""
+    owner = case.job.owner
+    if case.group.is_preempted_by_design and not owner.severity:
+        owner = replace(owner, severity=_WARNING)
+    return owner.labels
+
+
+def _outlasts_its_preemption(record: AlertRecord, case: GroupCase) -> bool:
+    """Return whether the warning about a preemption is still open, and another outage has begun that must page."""
+    group = case.group
+    is_later_outage = max(group.status.since, group.steady_until) > record.opened_at
+    _, told_severity, _ = record.owner
+    _, severity, _ = _owner(case)
+    return is_later_outage and told_severity == _WARNING and not severity
 
 
 def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:
@@ -112,7 +133,10 @@ def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result |
     timeline = case.timeline
     state = case.group.status.state
     if state is GroupState.DOWN and moment.now <= timeline.services.known_until:
-        return case.found(evidence=_evidence({*record.evidence.names, *timeline.broken_services}), shares=False)
+        if _outlasts_its_preemption(record, case) and (page := new_page(case, case.cause().cause)).may_open:
+            return replace(page, replaces_record=True)
+        evidence = _evidence({*record.evidence.names, *timeline.broken_services})
+        return replace(case.found(evidence=evidence, shares=False), owner=_owner(case))
     knows_the_page = case.group.followed_at == record.opened_at
     has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
     if has_recovered and timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline):

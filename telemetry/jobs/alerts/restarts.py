@@ -45,6 +45,7 @@ def docker_stopped_at(containers: Sequence[Container]) -> float | None:
 def _stops(allocation: ObservedAllocation) -> Iterable[float]:
     """Yield when a steady run was ended from outside. The exits of a crash loop do not count."""
     times = [failure.seconds for failure in allocation.faults.failures if failure.is_like_a_stop]
+    times += [restart.at for restart in allocation.faults.restarts if restart.is_after_work]
     for run in allocation.ran:
         if is_steady(run.seconds) and any(abs(at - run.end) <= SKEW_SECONDS for at in times):
             yield run.end

@@ -56,6 +56,8 @@ class Tasks(NamedTuple):
     dead_sidecars: tuple[str, ...] = ()
     forgotten_until: float = 0.0
     """Nomad dropped a main task's events before this time, and they were never read. 0 if none are missing."""
+    unseen: tuple[Interval, ...] = ()
+    """The parts of *runs* that are only presumed, because Nomad dropped their events before they were read."""
 
 
 class End(NamedTuple):
@@ -207,6 +209,10 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         if self.client_status in {"failed", "lost", "unknown"} or self.end.lost_at != OPEN:
             return False
         return bool(self.ran) and self.ran[-1].end == moment and self.last_failure_at < moment
+
+    def was_restarted_at(self, moment: float) -> bool:
+        """Return whether a run ended at *moment* because of a `Restart`."""
+        return any(restart.at == moment and restart.is_of_main_task for restart in self.faults.restarts)
 
     def _barred_at(self, barrier: Barrier) -> float:
         return self.reach.barred[-1].start if self.reach.barrier is barrier else OPEN

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, cause_in, symptom_in
 from telemetry.jobs.intervals import OPEN, Interval, union
-from telemetry.nomad.diagnosis import BY_PERSON, BY_TEMPLATE, Failure, Kind, diagnose
+from telemetry.nomad.diagnosis import AFTER_WORK, BY_PERSON, BY_TEMPLATE, Failure, Fault, Kind, diagnose
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Role, TaskGroup, TaskState, seconds_of
 from telemetry.nomad.task_errors import NO_ERROR, TaskError, error_of
 
@@ -21,7 +21,7 @@ _ENDING_EVENTS = frozenset({"Terminated", "Killed", "Restarting", "Not Restartin
 
 
 class Restart(NamedTuple):
-    """A restart that a person, a template or a new token requested."""
+    """A restart that a person, a template or a new token requested, or that follows finished work. It is no failure."""
 
     at: float
     task: str
@@ -37,6 +37,11 @@ class Restart(NamedTuple):
     def is_by_person(self) -> bool:
         """Whether it was requested through Nomad's API."""
         return self.reason == BY_PERSON
+
+    @property
+    def is_after_work(self) -> bool:
+        """Whether the task had worked steadily, and had exited with code 0."""
+        return self.reason == AFTER_WORK
 
 
 class Faults(NamedTuple):
@@ -82,7 +87,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
     for fault in diagnosed:
         key = fault.counted_at, fault.task
         # Keep the first diagnosis, because Nomad drops the causing event before the restart event.
-        if fault.counted_at and key not in failures:
+        if fault.counted_at and key not in failures and not _was_read(fault, known.restarts):
             failures[key] = Failure(fault.counted_at, fault.task, fault.reason)
             if key == max(failures):
                 error = error_of(fault, spec)
@@ -99,6 +104,11 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         symptom=symptom_in(last) if last else known.symptom,
         error=error,
     )
+
+
+def _was_read(fault: Fault, restarts: Sequence[Restart]) -> bool:
+    """Return whether *fault* precedes a known restart. Finished work looks like a failure once its start is dropped."""
+    return any(restart.task == fault.task and fault.at <= restart.at for restart in restarts)
 
 
 def dead_sidecars(allocation: Allocation, roles: Mapping[str, Role], faults: Faults) -> tuple[str, ...]:
@@ -119,6 +129,15 @@ def dropped_until(state: TaskState) -> float:
     if state.Restarts and state.Events and len(state.Events) >= EVENTS_KEPT:
         return state.Events[0].Time / NANOSECONDS
     return 0.0
+
+
+def unseen_part(known: Sequence[Interval], state: TaskState) -> Interval | None:
+    """Return the part of the last *known* run in which the task may have been restarted, if Nomad has dropped restarts."""
+    listed = sum(event.Type == "Restarting" for event in state.Events or ())
+    if not known or known[-1].end != OPEN or state.Restarts <= listed:
+        return None
+    part = Interval(known[-1].start, dropped_until(state))
+    return part if part.seconds > 0 else None
 
 
 def runs_after(

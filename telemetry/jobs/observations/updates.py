@@ -18,6 +18,7 @@ from telemetry.jobs.observations.tasks import (
     dropped_until,
     faults_after,
     runs_after,
+    unseen_part,
     with_pauses,
 )
 from telemetry.nomad.diagnosis import waiting
@@ -178,9 +179,12 @@ def _tasks(
 ) -> Tasks:
     runs = dict(known.tasks.runs)
     forgotten_until = known.tasks.forgotten_until
+    unseen = known.tasks.unseen
     for task, state in main_tasks.items():
         if task not in runs:
             forgotten_until = max(forgotten_until, dropped_until(state))
+        elif part := unseen_part(runs[task], state):
+            unseen = tuple(union([*unseen, part])[-HISTORY_MAX:])
         runs[task] = runs_after(
             runs.get(task, ()), state, created_at=body.CreateTime / NANOSECONDS, changed_at=known.changed_at
         )
@@ -197,6 +201,7 @@ def _tasks(
         blocked_at=min(known.tasks.blocked_at, wait.at) if wait and wait.is_blocked else OPEN,
         dead_sidecars=dead_sidecars(body, roles, known.faults),
         forgotten_until=forgotten_until,
+        unseen=unseen,
     )
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from telemetry.nomad.job_bodies import NANOSECONDS, Job, Role, Service, Strategy, TaskGroup
+from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, NANOSECONDS, Job, Role, Service, Strategy, TaskGroup
 
 HEALTHY_DEADLINE_SECONDS = 300.0
 """Nomad's default."""
@@ -18,6 +18,7 @@ class Version:
     number: int = 0
     index: int = 0
     is_stable: bool = False
+    priority: int = DEFAULT_PRIORITY
 
     @property
     def health_services(self) -> set[str]:
@@ -53,7 +54,7 @@ class Lifetime(NamedTuple):
 
 def version_in(job: Job, spec: TaskGroup) -> Version:
     """Return the version of the group *spec* of *job*."""
-    return Version(spec, job.Version, job.JobModifyIndex, job.Stable)
+    return Version(spec, job.Version, job.JobModifyIndex, job.Stable, job.Priority)
 
 
 def checked_in_any(specs: Iterable[TaskGroup]) -> tuple[Service, ...]:

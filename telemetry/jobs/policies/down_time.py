@@ -1,10 +1,11 @@
 """How the gaps in a group's service count for its availability. Pure.
 
 A gap begins when the service stopped, and ends with the start of the next steady run. It is down time, unless Nomad
-replaced the group on purpose and the replacement succeeded within its grace period.
+replaced the group on purpose and the replacement succeeded within its grace period. A run continues across planned
+restarts, so only their own gaps count.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import NamedTuple
 
@@ -83,6 +84,7 @@ def _known_gaps(last: Gap | None, status: GroupStatus, situation: Situation, *, 
         start = max(settled_at, min(start, status.stopped_at))
     settled = []
     end = OPEN
+    joined = situation.across_restarts().timeline.runs
     for run in _runs_after(last, timeline):
         if run.start <= start:
             start = max(start, run.end)  # A client has reported that the run went on.
@@ -92,7 +94,7 @@ def _known_gaps(last: Gap | None, status: GroupStatus, situation: Situation, *, 
             break
         rating = _rating(Interval(start, run.start), last, status, situation)
         is_successful_replacement = rating is not Rating.DOWN and has_served(timeline, run, situation.now)
-        if is_successful_replacement or _is_recovery(run, status, timeline):
+        if is_successful_replacement or _is_recovery(run, status, timeline) or _is_in_service(run, joined, status):
             settled.append(Gap(rating, start, run.start))
             settled_at = run.start
             start = run.end
@@ -151,6 +153,14 @@ def _is_recovery(run: Interval, status: GroupStatus, timeline: Timeline) -> bool
     if not is_steady(run.seconds):
         return False
     return any(is_steady(part.seconds) for part in overlap([run], _confirmed_runs(timeline)))
+
+
+def _is_in_service(run: Interval, joined: Sequence[Interval], status: GroupStatus) -> bool:
+    """Return whether *run* is one of several that only planned restarts separate, and they count as service."""
+    whole = next((each for each in joined if each.start <= run.start and run.end <= each.end), run)
+    if whole.end == OPEN:
+        return status.state is GroupState.SERVING
+    return whole != run and not status.state.is_paged and (whole.end == status.stopped_at or is_steady(whole.seconds))
 
 
 def _confirmed_runs(timeline: Timeline) -> list[Interval]:

@@ -42,7 +42,9 @@ LOOP_GAP_SECONDS = 90.0
 TEMPLATE_LOOP_SECONDS = 300.0
 """Such a loop warns after this long. A few restarts are normal while a service that the template reads is deployed."""
 SLOW_TEMPLATE_LOOP_SECONDS = 1_200.0
-"""Restarts by a template that are up to `WELL_SECONDS` apart warn after this long. That outlasts a slow deployment."""
+"""Restarts by a template that are up to `WELL_SECONDS` apart warn after this long. A secret with a short lease does that."""
+FOLLOW_SECONDS = 60.0
+"""A restart by a template this soon after a change of a service follows that change. It allows for checks and `splay`."""
 LOOP_RESTARTS = 4
 """Other restarts that are up to `WELL_SECONDS` apart warn at this count. No deployment explains a new token."""
 REVERTED_SECONDS = 80.0

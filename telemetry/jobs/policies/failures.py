@@ -3,10 +3,12 @@
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import NamedTuple
 
-from telemetry.jobs.intervals import Interval, without
+from telemetry.jobs.intervals import OPEN, Interval, union, without
 from telemetry.jobs.policies.durations import (
+    FOLLOW_SECONDS,
     LOOP_GAP_SECONDS,
     LOOP_RESTARTS,
     OOM_SECONDS,
@@ -16,6 +18,7 @@ from telemetry.jobs.policies.durations import (
 )
 from telemetry.jobs.timeline.model import ObservedAllocation, Restart, Timeline
 from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure
+from telemetry.nomad.job_bodies import TaskGroup
 
 
 @dataclass(slots=True)
@@ -64,7 +67,9 @@ class Failures(NamedTuple):
     """The restarts by templates that are up to `LOOP_GAP_SECONDS` apart, by allocation."""
     oom_kills: Sequence[float] = ()
     slow_loops: Mapping[LoopKey, Loop] = {}
-    """The restarts that are up to `WELL_SECONDS` apart."""
+    """The restarts that are up to `WELL_SECONDS` apart. Neither kind of loop has restarts that are normal work."""
+    repeated: Mapping[LoopKey, Loop] = {}
+    """The same as *slow_loops*, with the restarts that are normal work."""
 
     @property
     def worst_streak(self) -> Streak | None:
@@ -91,18 +96,28 @@ def _is_lasting(slow: Loop) -> bool:
 NO_FAILURES = Failures()
 
 
-def failures_of(timeline: Timeline, last: Failures, *, reported_until: float, now: float) -> Failures:
-    """Return the failures that count *now*. An alert that has ended has reported those before *reported_until*."""
+def failures_of(
+    timeline: Timeline, last: Failures, *, reported_until: float, now: float, upstream_changed_at: float = 0.0
+) -> Failures:
+    """Return the failures that count *now*. An alert that has ended has reported those before *reported_until*.
+
+    *upstream_changed_at* is when a service that the templates read was last deployed, scaled or moved.
+    """
     if not any(each.faults.failures or each.faults.restarts for each in timeline.allocations):
         return NO_FAILURES
     loops = {}
     slow_loops = {}
+    repeated = {}
+    followed_until = upstream_changed_at + FOLLOW_SECONDS
     for allocation in timeline.wanted:
         by_template = [restart for restart in allocation.faults.restarts if restart.is_by_template]
-        if loop := _loop(by_template, last.loops.get(allocation.id), LOOP_GAP_SECONDS, now):
+        if loop := _loop(by_template, last.loops.get(allocation.id), LOOP_GAP_SECONDS, now, after=followed_until):
             loops[allocation.id] = loop
         for key, restarts in _automatic_restarts(allocation).items():
-            if loop := _loop(restarts, last.slow_loops.get(key), WELL_SECONDS, now):
+            if loop := _loop(restarts, last.repeated.get(key), WELL_SECONDS, now):
+                repeated[key] = loop
+            normal_until = _normal_until(restarts[-1], timeline.spec, followed_until)
+            if loop := _loop(restarts, last.slow_loops.get(key), WELL_SECONDS, now, after=normal_until):
                 slow_loops[key] = loop
     all_failures = (failure for allocation in timeline.allocations for failure in allocation.faults.failures)
     kills = (failure.seconds for failure in all_failures if failure.is_out_of_memory)
@@ -110,8 +125,26 @@ def failures_of(timeline: Timeline, last: Failures, *, reported_until: float, no
         streaks=_streaks(timeline, reported_until, now) if timeline.spec.Count else {},
         loops=loops,
         slow_loops=slow_loops,
+        repeated=repeated,
         oom_kills=tuple(at for at in kills if now - at < OOM_SECONDS),
     )
+
+
+def _normal_until(restart: Restart, spec: TaskGroup, followed_until: float) -> float:
+    """Return until when occasional restarts like this one are normal work."""
+    if restart.is_after_work:
+        return OPEN
+    if not restart.is_by_template:
+        return 0.0
+    task = spec.task(restart.task)
+    templates = [each for each in (task.Templates if task else None) or () if each.ChangeMode == "restart"]
+    return OPEN if templates and all(each.reads_only_variables for each in templates) else followed_until
+
+
+def unbroken_runs(allocation: ObservedAllocation) -> list[Interval]:
+    """Return the runs of an allocation. A planned restart does not interrupt one."""
+    gaps = (Interval(run.end, later.start) for run, later in pairwise(allocation.ran))
+    return union([*allocation.ran, *(gap for gap in gaps if allocation.was_restarted_at(gap.start))])
 
 
 def _streaks(timeline: Timeline, reported_until: float, now: float) -> dict[str, Streak]:
@@ -135,7 +168,7 @@ def _is_filled(slot: Sequence[ObservedAllocation]) -> bool:
 
 def _last_well_at(slot: Sequence[ObservedAllocation], now: float) -> float:
     """Return when the slot had last run long enough to reset its count, or 0."""
-    runs = [Interval(run.start, min(run.end, now)) for allocation in slot for run in allocation.ran]
+    runs = [Interval(run.start, min(run.end, now)) for allocation in slot for run in unbroken_runs(allocation)]
     # A sidecar may fail while the main tasks keep running, so every failure interrupts a run.
     failure_times = sorted(failure.seconds for allocation in slot for failure in allocation.faults.failures)
     unbroken = without(runs, [Interval(at, at) for at in failure_times])
@@ -164,9 +197,15 @@ def _automatic_restarts(allocation: ObservedAllocation) -> dict[LoopKey, list[Re
     return found
 
 
-def _loop(restarts: Sequence[Restart], loop: Loop | None, gap_seconds: float, now: float) -> Loop | None:
-    """Continue the known *loop*, which may have begun before the oldest restart on the timeline."""
+def _loop(
+    restarts: Sequence[Restart], loop: Loop | None, gap_seconds: float, now: float, *, after: float = 0.0
+) -> Loop | None:
+    """Continue the known *loop*, which may have begun before the oldest restart on the timeline. It begins *after* a time."""
+    if loop is not None and loop.first_at <= after:
+        loop = None
     for restart in restarts:
+        if restart.at <= after:
+            continue
         if loop is None or restart.at - loop.last_at > gap_seconds:
             loop = Loop(restart.at, restart.at, restart.task, restart.reason)
         elif restart.at > loop.last_at:

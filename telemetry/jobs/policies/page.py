@@ -17,7 +17,8 @@ from telemetry.jobs.policies.durations import REBOOT_SECONDS
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.reboots import reboot_behind, start_of_outage
 from telemetry.jobs.policies.recovery import recovered_from
-from telemetry.jobs.policies.steadiness import has_served, is_steady, latest_steady_start
+from telemetry.jobs.policies.restarts import across_restarts
+from telemetry.jobs.policies.steadiness import has_served, is_steady, latest_steady_start, seen_runs
 from telemetry.jobs.timeline.model import Reason, Timeline
 
 
@@ -70,6 +71,8 @@ class GroupStatus:
     """The start of the run that resolved the last page. Earlier failures are not reported again."""
     replaced_at: float = 0.0
     """When the service stopped, if a replacement failed at its start between then and `since`; otherwise 0."""
+    is_preempted: bool = False
+    """Whether the service stopped because Nomad preempted it."""
 
     @property
     def stopped_at(self) -> float:
@@ -89,6 +92,10 @@ class Situation(NamedTuple):
     """When the last page that the group knows of opened."""
     boot_times: Mapping[str, float] | None = {}
     """When the machine of each client last booted. None while a new process reads that for the first time."""
+
+    def across_restarts(self) -> "Situation":
+        """Return the situation as the page sees it: a planned restart does not interrupt a run."""
+        return self._replace(timeline=across_restarts(self.timeline, self.now, self.down_after_seconds))
 
 
 def advance(status: GroupStatus, situation: Situation) -> GroupStatus:
@@ -110,7 +117,7 @@ def _follow_timeline(status: GroupStatus, situation: Situation) -> GroupStatus:
     can_begin_to_page = status.state is not GroupState.STARTING and not status.state.is_paged
     if can_begin_to_page and _awaits_first_results(timeline):
         return status  # Unread checks count as passing, which would end the grace period of a slow start.
-    situation = _as_far_as_known(status, situation)
+    situation = _as_far_as_known(status, situation).across_restarts()
     if not status.since:
         status = replace(status, since=min(situation.now, timeline.began_at))
     for _ in GroupState:
@@ -132,6 +139,7 @@ def may_open_page(status: GroupStatus, situation: Situation) -> bool:
     A group stays DOWN if it recovered and failed again during a gap in the data, so that an open page does not resolve.
     In that case a new page opens only once the second outage alone has lasted long enough.
     """
+    situation = situation.across_restarts()
     is_running = situation.timeline.running_since(situation.now) != OPEN
     if status.state is GroupState.BOOTING and not is_running:
         status = without_boot_wait(status)
@@ -157,7 +165,7 @@ def with_recovery(status: GroupStatus, opened_at: float, ended_at: float) -> Gro
 
 def without_page(status: GroupStatus, situation: Situation, ended_at: float) -> GroupStatus:
     """Return *status* after a peer has resolved its page, because the peer had watched the present run for longer."""
-    running_since = situation.timeline.running_since(situation.now)
+    running_since = situation.across_restarts().timeline.running_since(situation.now)
     if status.state is not GroupState.RECOVERING or running_since > ended_at:
         return status
     return replace(status, state=GroupState.SERVING, served_from=running_since, recovered_at=running_since)
@@ -175,7 +183,7 @@ def is_emptied_on_purpose(status: GroupStatus, timeline: Timeline) -> bool:
 
 def _while_starting(status: GroupStatus, situation: Situation) -> GroupStatus:
     timeline = situation.timeline
-    for run in timeline.runs:
+    for run in seen_runs(timeline):
         if has_served(timeline, run, situation.now):
             return replace(status, state=GroupState.SERVING, served_from=run.start)
     if timeline.has_served_unrecorded:
@@ -255,6 +263,7 @@ def _with_outage_times(status: GroupStatus, situation: Situation) -> GroupStatus
         since=grace.since,
         replaced_at=grace.stopped_at if grace.stopped_at < grace.since else 0.0,
         due_at=counted_from + situation.down_after_seconds,
+        is_preempted=timeline.reason_at(grace.stopped_at) is Reason.PREEMPTED,
     )
 
 

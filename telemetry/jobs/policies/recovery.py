@@ -1,9 +1,9 @@
 """The evidence that ends a group's page. It is stricter than a steady run, because a false "resolved" does harm. Pure."""
 
-from telemetry.jobs.intervals import OPEN, union
+from telemetry.jobs.intervals import OPEN, Interval, overlap, union
 from telemetry.jobs.policies.durations import SIDECAR_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
-from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
+from telemetry.jobs.timeline.model import ObservedAllocation, ServingStatus, Timeline
 
 
 def recovered_from(timeline: Timeline, *, down_since: float, watched_from: float, now: float) -> float | None:
@@ -33,7 +33,7 @@ def _needs_a_silent_client(timeline: Timeline) -> bool:
 def _trusted_since(timeline: Timeline, now: float) -> float:
     """Return since when allocations with reliable times have served without a failing sidecar, or `OPEN`."""
     trusted = list(filter(_has_reliable_times, timeline.allocations))
-    runs = union(run for allocation in trusted for run in allocation.served)
+    runs = union([*_closed_gaps(timeline), *(run for allocation in trusted for run in allocation.served)])
     if not runs or runs[-1].end <= now:
         return OPEN
     start = runs[-1].start
@@ -42,6 +42,12 @@ def _trusted_since(timeline: Timeline, now: float) -> float:
     reconnected_at = min((allocation.reach.reconnected_at for allocation in serving), default=0.0)
     sidecars_failed_at = min(map(_last_sidecar_failure, serving), default=OPEN)
     return max(start, promoted_at, reconnected_at, min(sidecars_failed_at, start + SIDECAR_SECONDS))
+
+
+def _closed_gaps(timeline: Timeline) -> list[Interval]:
+    """Return the gaps of planned restarts, which `across_restarts` has made part of a run."""
+    gaps = [Interval(each.start, each.end) for each in timeline.intervals if each.status is ServingStatus.DOWN]
+    return overlap(gaps, timeline.runs)
 
 
 def _has_reliable_times(allocation: ObservedAllocation) -> bool:

@@ -1,6 +1,6 @@
 """When a run is long enough to count. Pure."""
 
-from telemetry.jobs.intervals import Interval
+from telemetry.jobs.intervals import Interval, union, without
 from telemetry.jobs.policies.durations import RECOVERED_SECONDS, SERVED_SECONDS
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 
@@ -41,3 +41,15 @@ def has_served(timeline: Timeline, run: Interval, now: float) -> bool:
     if end - run.start >= SERVED_SECONDS:
         return True
     return any(run.start <= allocation.healthy_at <= end for allocation in timeline.allocations)
+
+
+def seen_runs(timeline: Timeline) -> list[Interval]:
+    """Return the runs without the time in which they are only presumed. A crash loop can hide in that time."""
+    presumed = union(part for allocation in timeline.allocations for part in allocation.tasks.unseen)
+    if not presumed:
+        return list(timeline.runs)
+    seen = union(part for each in timeline.allocations for part in without(each.served, each.tasks.unseen))
+    healthy = [
+        run for run in timeline.runs if any(run.start <= each.healthy_at < run.end for each in timeline.allocations)
+    ]
+    return union([*healthy, *without(timeline.runs, without(presumed, seen))])

@@ -168,4 +168,8 @@ def _failure_reason(ended: Sequence[ObservedAllocation], gap: Interval) -> Reaso
         return Reason.REVERTED
     if any(barred.start == gap.start for barred in allocation.reach.barred):
         return Reason.UNREACHABLE
+    if all(each.was_restarted_at(gap.start) for each in ended):
+        return Reason.RESTARTED
+    if all(each.desired == "evict" and each.ran[-1].end == gap.start for each in ended):
+        return Reason.PREEMPTED
     return Reason.TASK_ENDED

@@ -46,7 +46,9 @@ class Reason(Enum):
     RUNS = ServingStatus.SERVING, "an allocation serves"
 
     TASK_FAILED = ServingStatus.DOWN, "a task failed"
-    TASK_ENDED = ServingStatus.DOWN, "a task was ended or restarted"
+    TASK_ENDED = ServingStatus.DOWN, "a task was ended"
+    RESTARTED = ServingStatus.DOWN, "a task was restarted on request, or after it had finished its work"
+    PREEMPTED = ServingStatus.DOWN, "a job with a higher priority took its place"
     CHECKS_FAIL = ServingStatus.DOWN, "a service passes its checks on no allocation"
     UNREACHABLE = ServingStatus.DOWN, "users cannot reach its allocations"
     CLIENT_LOST = ServingStatus.DOWN, "its client was lost"
@@ -257,6 +259,10 @@ class Timeline(NamedTuple):
     def intervals_from(self, moment: float) -> tuple[StatusInterval, ...]:
         """Return the interval that contains *moment*, and all later ones."""
         return self.intervals[bisect_right(self.intervals, moment, key=lambda interval: interval.end) :]
+
+    def reason_at(self, moment: float) -> Reason:
+        """Return the reason of the interval that contains *moment*."""
+        return self.intervals[bisect_right(self.intervals, moment, key=lambda interval: interval.end)].reason
 
     def running_since(self, moment: float) -> float:
         """Return the start of the run that contains *moment*, or `OPEN` if the group did not serve then."""

@@ -48,7 +48,8 @@ def why(versions, *allocations, diffs=None, **more):
     [
         (crash(900, 20, Details={"oom_killed": "true"}), "out of memory", '"app"'),
         (crash(900, 20, Signal=11), "task failure", "signal 11"),
-        (crash(900, 20, ExitCode=0), "task failure", "code 0"),
+        (crash(25, 20, ExitCode=0), "task failure", "code 0"),
+        (crash(900, 20, ExitCode=0), "waiting", "exited with code 0, and waits for the delay of its restart block"),
         ([event("Driver Failure", 20, "Failed to pull `web:9`: manifest unknown")], "failed pull", "web:9"),
         ([event("Template", 20, "Missing: vault.read(secret/db)")], "missing variable or secret", 'Vault secret "secret/db"'),
         ([event("Template", 20, "Missing: kv.block(a), kv.block(b)")], "missing variable or secret", "kv.block(b)"),
@@ -288,7 +289,7 @@ def restarted(ago, message):
 
 COUNTED = event("Restarting", 60, RestartReason="Restart within policy")
 LOOP = [
-    each for ago in (45, 35, 25, 15, 5) for each in (*restarted(ago, "Template hunter2"), event("Started", ago - 1))
+    each for ago in (49, 39, 29, 19, 9) for each in (*restarted(ago, "Template hunter2"), event("Started", ago - 7))
 ]
 
 
