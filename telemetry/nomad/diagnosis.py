@@ -65,7 +65,7 @@ BY_PERSON = "restarted on request"
 AFTER_WORK = "restarted after it exited with code 0"
 WORKED_SECONDS = 30.0
 """A task that exits with 0 after this long has done its work. One that puts itself into the background exits sooner."""
-PREEMPTED = "It was preempted by a job with a higher priority."
+PREEMPTED = "Nomad preempted it for a job with a higher priority."
 _RESTARTED_BY = {
     "Template": BY_TEMPLATE,
     "Vault": BY_VAULT,
