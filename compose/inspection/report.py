@@ -53,6 +53,39 @@ class AlertCount(msgspec.Struct, frozen=True):
     firing_seconds: float
 
 
+class EndingCount(msgspec.Struct, frozen=True, omit_defaults=True):
+    """How many alerts ended in one way, such as "recovered" or "purged". Those that have not ended are "open"."""
+
+    ending: str
+    count: int
+    longest_seconds: float
+
+
+class NoiseSource(msgspec.Struct, frozen=True, kw_only=True):
+    """Something that caused many alerts. *kind* is "job", "family", "node pool" or "alert"."""
+
+    kind: str
+    namespace: str = ""
+    name: str
+    messages: int | None
+    """None if this process has counted no message about it."""
+    alerts: int
+    pages: int
+    """The critical ones of *alerts*."""
+    endings: list[EndingCount]
+    advice: str
+    """The settings that would quiet it, or why there are none."""
+    hides: str = ""
+    """What these settings would hide. Empty if there are none."""
+
+
+class Noise(msgspec.Struct, frozen=True, kw_only=True):
+    """The largest sources of alerts. *settings* is YAML for outrider.yaml, or empty."""
+
+    sources: list[NoiseSource]
+    settings: str = ""
+
+
 class Report(msgspec.Struct, frozen=True, kw_only=True):
     """Each list has the worst entry first, but *incidents* and *leader_changes* have the newest first.
 
@@ -72,6 +105,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     failed_runs: list[FailedRuns]
     alerts: list[AlertCount]
     leader_changes: list[LeaderChange] | None = None
+    noise: Noise | None = None
+    """None in the answer of an older `outrider serve`."""
 
 
 class UnreadRegion(msgspec.Struct, frozen=True):

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.inspection.report import Report, ReportedIncident, Reports
+from compose.inspection.report import EndingCount, NoiseSource, Report, ReportedIncident, Reports
 from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
 from telemetry.cluster.leadership import LeaderChange
@@ -28,6 +28,10 @@ _PLAIN_NAME = re.compile(
 _CSV_COLUMNS = (
     "namespace,job,team,availability,down_seconds,unknown_seconds,up_seconds,off_seconds,outages,failed_runs,type,state"
     ",cluster,region"
+)
+PASTE = (
+    "To quiet these sources, add the lines below to outrider.yaml. If the file has one of these sections, add the entries"
+    " at the end of that section. They apply to every cluster and region in the file."
 )
 
 
@@ -126,6 +130,30 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
     )
     if report.leader_changes is not None:
         yield _leader_table(report.leader_changes)
+    if report.noise is not None:
+        header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
+        yield ReportTable("Noise", header, [_noise_row(source) for source in report.noise.sources])
+
+
+def _noise_row(source: NoiseSource) -> tuple[str, ...]:
+    name = f"{source.namespace}/{source.name}" if source.namespace else source.name
+    return (
+        f"node pool {name}" if source.kind == "node pool" else name,
+        "-" if source.messages is None else str(source.messages),
+        f"{source.alerts} ({source.pages} critical)" if source.pages else str(source.alerts),
+        ", ".join(map(_ending, source.endings)),
+        source.advice,
+    )
+
+
+def _ending(ending: EndingCount) -> str:
+    within = f" within {short_duration(ending.longest_seconds)}" if ending.ending == "recovered" else ""
+    return f"{ending.count} {ending.ending}{within}"
+
+
+def quieting_lines(report: Report) -> list[str]:
+    """Return the lines of YAML that follow the tables. They are never wrapped or indented, so that they can be pasted."""
+    return [printable(line) for line in report.noise.settings.splitlines()] if report.noise else []
 
 
 def _leader_table(changes: list[LeaderChange]) -> ReportTable:
@@ -148,6 +176,8 @@ def _region_as_text(report: Report, width: int | None) -> str:
     for title, header, rows in tables_of(report):
         cells = [tuple(map(printable, row)) for row in rows]
         lines += ["", title, *(table_lines(header, cells, width) if rows else ["  None."])]
+    if settings := quieting_lines(report):
+        lines += ["", *wrapped(PASTE, width), "", *settings]
     return "\n".join(lines) + "\n"
 
 
@@ -164,6 +194,8 @@ def _region_as_markdown(report: Report) -> str:
     for title, header, rows in tables_of(report):
         table = (f"| {' | '.join(map(_escaped, row))} |" for row in (header, ("---",) * len(header), *rows))
         lines += ["", f"## {title}", "", *(table if rows else ["None."])]
+    if settings := quieting_lines(report):
+        lines += ["", PASTE, "", "```yaml", *settings, "```"]
     return "\n".join(lines) + "\n"
 
 

@@ -180,6 +180,11 @@ class JobHistory:
         with self._reading() as database:
             return queries.failed_runs(database, since, until)
 
+    def failed_launches(self, since: float) -> dict[tuple[str, str], list[float]]:
+        """Return when each failed run was launched, by namespace and job. Raises StoreError."""
+        with self._reading() as database:
+            return queries.failed_launches(database, since)
+
     @contextmanager
     def _reading(self) -> Iterator[sqlite3.Connection]:
         try:

@@ -166,5 +166,15 @@ def failed_runs(database: sqlite3.Connection, since: float, until: float) -> lis
     return [FailedRuns(namespace, job, team, count, _run(*last)) for namespace, job, team, count, *last in rows]
 
 
+def failed_launches(database: sqlite3.Connection, since: float) -> dict[tuple[str, str], list[float]]:
+    """Return when each run was launched that has failed or was killed, by namespace and job."""
+    rows = database.execute(
+        "SELECT namespace, jobs.job, launched_at FROM runs JOIN jobs ON id = runs.job"  # noqa: S608
+        f" WHERE {IS_FAILURE} AND ended_at >= ? ORDER BY id",
+        (since,),
+    ).fetchall()
+    return {job: [row[2] for row in own] for job, own in groupby(rows, itemgetter(0, 1))}
+
+
 def _run(launched_at: float, ended_at: float | None, result: str, reason: str) -> StoredRun:
     return StoredRun(launched_at, ended_at, Outcome(result), reason)

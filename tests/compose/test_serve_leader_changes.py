@@ -48,7 +48,7 @@ def ended(job, **fields):
 
 def test_the_report_and_the_week_have_the_changes_of_their_period(pages):
     assert [FAILOVER] == json.loads(report(pages, since="1h"))["leader_changes"]
-    assert ["s2 s1 5s", "s1 s3 -"] == [line.split(" ", 2)[2] for line in lines_of(report(pages))[-2:]]
+    assert ["s2 s1 5s", "s1 s3 -"] == [line.split(" ", 2)[2] for line in lines_of(report(pages))[-5:-3]]
     assert ["s2", "s1"] == re.findall(r'data-name="Leader">(\w+)', pages.get("week"))
 
 

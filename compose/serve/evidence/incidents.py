@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from compose.serve.evidence.server_logs import ServerLogs, log_opening_of
 from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
+from compose.serve.evidence.tallies import AlertTally, RecordId, updated_tallies
 from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.causes import JobKey
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.alerting.stored import former_details, packed, unpacked
 from telemetry.cluster.leadership import Sighting, with_sighting
 from telemetry.shared.compiled import compiled
@@ -36,6 +37,7 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     unreachable: AlertRecord | None = None
     server_logs: list[ServerLogs] = []
     leaders: list[Sighting] = []
+    tallies: list[AlertTally] = []
 
 
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
@@ -86,10 +88,13 @@ class IncidentHistory:
         keeps_logs: bool = False,
         server_logs: Iterable[ServerLogs] = (),
         leader: str | None = None,
+        sent: Iterable[AlertRecord] = (),
+        pools: Mapping[Subject, str] | None = None,
     ) -> None:
         """Store the *records* that have resolved, new *snapshots* and *server_logs*, and a change of the *leader*.
 
-        *leader* is "" if the region has none, and None if that is unknown. Raises NotWritten.
+        *leader* is "" if the region has none, and None if that is unknown. *sent* has a record for each new message,
+        and *pools* has the node pool of each client. Raises NotWritten.
         """
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
@@ -99,13 +104,16 @@ class IncidentHistory:
 
         submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
         openings = set(map(log_opening_of, known))
+        ended = [each for each in known if each.ended_at][-KEPT_MAX:]
+        still_open = [each for each in known if not each.ended_at]
         self._stored = _StoredIncidents(
-            [each for each in known if each.ended_at][-KEPT_MAX:],
+            ended,
             sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
             kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
             next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
             [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings][-SERVER_LOGS_MAX:],
             with_sighting(self._stored.leaders, leader, now),
+            updated_tallies(self._stored.tallies, (*ended, *still_open), sent, pools or {}),
         )
         if self._stored != self._written or is_missing(self._file):
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -142,6 +150,11 @@ class IncidentHistory:
     def leaders(self) -> list[Sighting]:
         """The leaders that the region has had, the oldest first."""
         return self._stored.leaders
+
+    @property
+    def tallies(self) -> dict[RecordId, AlertTally]:
+        """The tallies of the open and the stored records."""
+        return {tally.record: tally for tally in self._stored.tallies}
 
     @property
     def unreachable(self) -> AlertRecord | None:

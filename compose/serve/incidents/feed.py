@@ -4,6 +4,7 @@ import threading
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
+from compose.serve.incidents.sent import SentMessages
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.records import RecordKey
 from telemetry.exporting.present import Present
@@ -25,6 +26,7 @@ class IncidentFeed:
     clock: Clock
     """The clock of the records."""
     lock: threading.RLock = field(default_factory=threading.RLock)
+    sent: SentMessages = field(default_factory=SentMessages)
     _is_removed: bool = False
 
     def __post_init__(self) -> None:

@@ -183,7 +183,7 @@ class Notifier:
         memory.incidents.setdefault(incident.key, incident)
         note_sent(incident, memory.told(incident, service.id), due, at, is_confirmed=is_confirmed)
         # The report counts what one person gets, however many services there are.
-        if is_confirmed and service.id == min(self.services, key=lambda each: each.is_pager, default=service).id:
+        if is_confirmed and service.id == min(self.services, key=_is_for_programs, default=service).id:
             self._feed.sent.add(due.news)
 
     def _deliver(self, service: NotifyService, attempt: Attempt, sending: _Sending) -> None:
@@ -276,3 +276,8 @@ class Notifier:
                 f"{service.name} has been failing for {duration_in_words(seconds)}: {delay.reason}. Unsent: {unsent}",
                 seconds,
             )
+
+
+def _is_for_programs(service: NotifyService) -> tuple[bool, bool]:
+    """Sort chats and phones before webhooks, and those before pagers."""
+    return service.is_pager, service.needs_every_end

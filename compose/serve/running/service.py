@@ -25,7 +25,7 @@ from compose.serve.storage.state import RegionFiles
 from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.alerting.alerts import JOB, NO_LEADER, QUORUM_LOST
+from telemetry.alerting.alerts import CLIENT_DOWN, JOB, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.records import Subject
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.job_history import JobHistory
@@ -191,6 +191,7 @@ class WatchedRegion:
             or not region_state.alert_store.thresholds.has_second_opinion
         )
         status = self.exporter.status()
+        sent = self.delivery.feed.sent.hand_over()
         records = region_state.alert_store.records() + self._reachability.follow(
             status.quorum, now, has_paged=has_paged
         )
@@ -203,12 +204,21 @@ class WatchedRegion:
                 keeps_logs=self._snapshot_collector.keeps_logs,
                 server_logs=self._log_collector.hand_over(),
                 leader=status.sole_leader,
+                sent=sent,
+                pools=self._pools(),
             )
         except NotWritten as error:
             if not was_unsaved:
                 log.warning("the past incidents cannot be saved error=%r", str(error))
             self._is_unsaved = True
             self.exporter.count_unsaved_state()
+
+    def _pools(self) -> dict[Subject, str]:
+        region_state = self.exporter.region_state
+        if not region_state.alert_store.open(CLIENT_DOWN):
+            return {}
+        clients = region_state.clients(self.exporter.clock.monotonic()) or {}
+        return {subject: client.pool for subject, client in clients.items()}
 
     def _last_jobs(self) -> list[Subject]:
         return [group.key[: len(JOB)] for group in self.exporter.region_state.saved_state().groups]

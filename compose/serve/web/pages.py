@@ -10,7 +10,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from alert_rules.alerts import BY_NAME
 from compose.inspection.report import Report
-from compose.inspection.report_formats import tables_of
+from compose.inspection.report_formats import PASTE, tables_of
 from compose.serve.notify.answers import IncidentState
 from compose.serve.notify.links import SIGNATURE, TEST_QUERY
 from compose.serve.queries.callers import CallerRefused, in_parallel
@@ -53,6 +53,7 @@ _TEMPLATES.globals.update(
     home=home,
     steadying_title=steadying_title,
     tables_of=tables_of,
+    paste=PASTE,
     hours=forms.HOURS,
     duration=short_duration,
     rows=ROWS_MAX,
@@ -186,7 +187,7 @@ class PageWriter:
         if not view.plan.history.enabled:
             return view, None, DISABLED
         try:
-            return view, self.reports.week((view.cluster, view.region), view.watched, view.rights), ""
+            return view, self.reports.week(view.plan, (view.cluster, view.region), view.watched, view.rights), ""
         except CallerRefused as error:
             return view, None, str(error)
 

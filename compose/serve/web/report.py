@@ -10,8 +10,10 @@ from http import HTTPStatus
 
 import msgspec
 
+from compose.inspection.noise import NoiseEvidence, PastAlert, noise_of
 from compose.inspection.report import (
     AlertCount,
+    Noise,
     Report,
     ReportedIncident,
     Reports,
@@ -23,8 +25,9 @@ from compose.inspection.report import (
 )
 from compose.inspection.report_formats import date_of
 from compose.serve.evidence.incidents import KEPT_MAX, RecordedIncident
+from compose.serve.evidence.tallies import record_id
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
-from compose.serve.running.plan import Key
+from compose.serve.running.plan import Key, ServePlan
 from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.alerting.alerts import BY_NAME
@@ -32,6 +35,7 @@ from telemetry.alerting.causes import counted
 from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
 from telemetry.cluster.leadership import leader_changes
+from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
@@ -95,13 +99,13 @@ class ReportEndpoint:
         finally:
             self._slots.release()
 
-    def week(self, key: Key, watched: WatchedRegion, rights: Rights) -> Report:
+    def week(self, plan: ServePlan, key: Key, watched: WatchedRegion, rights: Rights) -> Report:
         """Return the last seven days of one region, for the web page. Raises CallerRefused."""
         if not self._slots.acquire(timeout=_WAIT_SECONDS):
             raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
         try:
             choice = _Choice(rights=rights, team="", namespace="", seconds=_WEEK_SECONDS, slices=0, slices_in_all_max=0)
-            return _assembled(key, watched, choice)
+            return _assembled(key, watched, plan.regions[key].exporter, choice)
         except StoreError:
             raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE) from None
         finally:
@@ -139,7 +143,7 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
                 slices=int(float(slices)),
                 slices_in_all_max=SLICES_IN_ALL_MAX // len(keys),
             )
-            report = _assembled(key, service.regions[key], choice)
+            report = _assembled(key, service.regions[key], plan.regions[key].exporter, choice)
         except StoreError:
             return CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
         except CallerRefused as error:
@@ -171,7 +175,7 @@ def _expect_token(rights: Rights) -> None:
         raise CallerRefused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
 
 
-def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
+def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, choice: _Choice) -> Report:
     slices = choice.slices
     job_history, alert_store = watched.history, watched.exporter.region_state.alert_store
     kept = job_history.kept()
@@ -199,6 +203,8 @@ def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
     ended = [one.opened_at for each in incidents for one in each.records if one.ended_at]
     if len(ended) >= KEPT_MAX and since < min(ended):
         notes.append(f"Outrider keeps {KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")
+    records = [one for _, own in chosen for one in own if not one.is_of_unreachable_region]
+    readable = [each for each in everything if choice.rights.reads_jobs(each.namespace)]
     return Report(
         cluster=place[0],
         region=place[1],
@@ -211,9 +217,37 @@ def _assembled(place: Key, watched: WatchedRegion, choice: _Choice) -> Report:
         teams=teams_of(each for each in jobs if each.type in SERVING_TYPES),
         jobs=jobs,
         failed_runs=failed,
-        alerts=_alerts((one for _, own in chosen for one in own if not one.is_of_unreachable_region), since, now),
+        alerts=_alerts(records, since, now),
         leader_changes=leader_changes(watched.incident_history.leaders, since) if choice.has_servers else None,
+        noise=_noise(watched, settings, records, readable, max(since, kept.start)),
     )
+
+
+def _noise(
+    watched: WatchedRegion,
+    settings: ExporterSettings,
+    records: list[AlertRecord],
+    jobs: list[JobAvailability],
+    since: float,
+) -> Noise:
+    """The result names only *records* and *jobs*, which the caller may read."""
+    job_history, tallies = watched.history, watched.incident_history.tallies
+    past_alerts = []
+    for record in sorted(records, key=record_id):
+        tally = tallies.get(record_id(record))
+        past_alerts.append(PastAlert(record, tally.messages, tally.pool) if tally else PastAlert(record))
+    evidence = NoiseEvidence(
+        since=since,
+        now=job_history.now(),
+        past_alerts=past_alerts,
+        jobs=jobs,
+        failures=job_history.failed_launches(since),
+        launches=lambda namespace, job: [run.launched_at for run in job_history.runs(namespace, job).runs],
+        thresholds=settings.thresholds,
+        defaults=settings.job_defaults,
+        elastic_pools=settings.elastic_pools,
+    )
+    return noise_of(evidence)
 
 
 def _expect_rights(choice: _Choice, everything: list[JobAvailability], *, has_anything: bool) -> None:

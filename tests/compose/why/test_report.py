@@ -11,7 +11,7 @@ from markdown_it import MarkdownIt
 from compose.commands.report import report_command
 from compose.serve.evidence.incidents import IncidentHistory
 from compose.serve.storage.state import RegionFiles
-from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
 from telemetry.alerting.stored import unpacked
 from telemetry.apis.job_login import FILE_VARIABLE
 from telemetry.history.availability import AvailabilityState, IntervalKind, Outcome, StoredRun
@@ -191,3 +191,25 @@ def test_bad_input_gets_one_error(words, text, tmp_path, monkeypatch):
 @pytest.mark.parametrize("query", ["since=x", "slices=-1", "slices=5001", "slices=%C2%B2", "region=mars"])
 def test_the_path_refuses_a_bad_query(serving, query):
     assert 400 == serving.get(f"/report?{query}").status_code
+
+
+def test_the_noise_has_only_what_the_token_may_read(serving):
+    [watched] = serving.server.service.regions.values()
+    fields = {"ending": Ending.RECOVERED}
+    records = [
+        AlertRecord("NomadJobDown", (*key, "g"), at, 1, ended_at=at + 40, **fields)
+        for key in (WEB, SECRET)
+        for at in range(int(NOW) - 9_000, int(NOW) - 1_000, 1_000)
+    ]
+    watched.incident_history.take(records, {}, NOW, sent=records * 2)
+    serving.readable = {"prod"}
+
+    text = report(serving)
+    [source] = json.loads(report(serving, "--format", "json"))["noise"]["sources"]
+
+    assert text.endswith('  - {namespace: "prod", job: "web", down_after: 1m}\n')
+    assert "payroll" not in text
+    assert ("web", 16, 9) == (source["name"], source["messages"], source["alerts"])
+    week = serving.get("/week").text
+    assert "<h2>Noise</h2>" in week
+    assert "payroll" not in week
