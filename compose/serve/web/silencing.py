@@ -17,6 +17,7 @@ from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import Subject
+from telemetry.jobs.families import pattern_of
 from telemetry.shared.agent_names import AgentNames, matching
 from telemetry.shared.commands import shell_word
 
@@ -101,25 +102,20 @@ class Silencing:
         silence = self._new(SilenceKind.JOB, job, seconds, f"the jobs of namespace {job[0][:_TEXT_LETTERS_MAX]}")
         silence = replace(silence, is_pattern=is_pattern)
         workload = self.view.region_state.workload
-        known = [
-            name
-            for namespace, name in (workload.submitted() if workload else ())
-            if silence.is_about((namespace, name))
-        ]
+        jobs = workload.submitted() if workload else {}
         if is_pattern:
             notes = [
                 "Jobs that fail because one of them is down are silenced too, unless its client is lost or drained."
             ]
             # The right to submit jobs is not the right to read their names.
-            may_read = self._is_trusted or self.view.rights.reads_jobs(job[0])
-            return silence, [matches_note(known), *notes] if may_read else notes
+            if self._is_trusted or self.view.rights.reads_jobs(job[0]):
+                notes.insert(0, matches_note([name for namespace, name in jobs if silence.is_about((namespace, name))]))
+            return silence, notes
         notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
-        if family := family_note(job[0], job[1]):
-            notes.insert(0, family)
-        if not known:
-            notes.insert(
-                0, "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
-            )
+        if job not in jobs:  # The family stands for its members.
+            unknown = "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
+            has_family = (job[0], pattern_of(job[1])) in jobs
+            notes[:0] = filter(None, ("" if has_family else unknown, family_note(job[0], job[1])))
         return silence, notes
 
     def silence_agent(self, word: str, seconds: float, *, with_risk: bool | None) -> tuple[LocalSilence, list[str]]:
