@@ -30,11 +30,13 @@ nav:
       - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md
       - Report on the past: on-call/report.md
+      - Too many messages: on-call/noise.md
       - Dashboards: on-call/dashboards.md
       - My alert did not arrive: on-call/no-alert.md
   - Owner of a job:
       - Alerts about your job: jobs/index.md
       - How jobs are judged: jobs/judging.md
+      - Batch jobs: jobs/batch.md
   - Operator:
       - Change: operate/change.md
       - Upgrade or remove: operate/upgrade.md

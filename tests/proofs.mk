@@ -48,8 +48,9 @@ stories: $(TESTS) ## Seeded stories of a busy cluster, judged by what a person r
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES)
 
 month: DAYS := 30
-month: $(TESTS) ## A simulated region lives for a month: no record is stuck, and state and memory level off. SEED=7 DAYS=10
+month: $(TESTS) ## A simulated region lives for a month, and one runs 100,000 jobs: no record is stuck, and state and memory level off. SEED=7 DAYS=10
 	@$(BIN)/python -m tests.telemetry.recovery.month --seed $(SEED) --days $(DAYS)
+	@$(BIN)/python -m tests.telemetry.recovery.busy_month --seed $(SEED) --days $(DAYS)
 
 rules-test: $(TESTS) tools ## Every case on every promtool, and whether the cases notice wrong forms of each rule. ONLY=RULE
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)

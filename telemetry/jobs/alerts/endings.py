@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.results import Clear, Gone
 from telemetry.alerting.thresholds import INFO, Thresholds
@@ -97,6 +98,9 @@ def _ending_by_severity(job: JobState, record: AlertRecord, thresholds: Threshol
     if present == INFO:
         return Ending.TURNED_OFF
     alert = record.definition
+    group = job.groups.get(record.subject[-1]) if alert is JOB_DOWN else None
+    if not present and before != INFO and group is not None and group.status.is_preempted:
+        return None  # The preemption may have chosen its severity.
     begins_to_page = thresholds.is_page(alert, present) and not thresholds.is_page(alert, before)
     return Ending.REPLACED if before == INFO or begins_to_page else None
 

@@ -83,6 +83,7 @@ class Batches:
     def list(self):
         fields = ("Namespace", "ParentID", "JobModifyIndex", "ModifyIndex", "SubmitTime", "Status", "Type")
         stubs = [bodies.JobStub(job.ID, **{name: getattr(job, name) for name in fields}) for job in self.jobs.values()]
+        self.workload.indexed(self.index, stubs, START + self.now, lambda *_: True)
         read = [self.jobs[stub.ID] for stub in self.workload.changed(stubs, START + self.now)]
         self.reads += len(read)
         self.workload.load(read, stubs, self.allocations.values(), [], START + self.now)

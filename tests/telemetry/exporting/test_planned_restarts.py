@@ -369,6 +369,13 @@ def test_the_preemption_outlasts_a_restart_of_serve_and_the_collection_of_the_al
     assert ["warning"] == web.wait(60).open_severities()
 
 
+def test_a_restart_of_serve_does_not_replace_the_open_warning_about_a_preemption():
+    web = Web(Priority=10).preempt().wait(40)
+    [before] = web.records()
+
+    assert [before.opened_at] == [each.opened_at for each in web.restart_serve().wait(60).records()]
+
+
 def test_an_outage_after_an_unseen_recovery_replaces_the_warning_with_a_page():
     web = Web(Priority=10).preempt().wait(40)
     web.is_watched = False
