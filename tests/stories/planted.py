@@ -113,7 +113,8 @@ def updates_call_unread_jobs_down(monkeypatch):
 
 
 def _guess_for_unread_jobs(monkeypatch, guess):
-    """Replace the unknown health of a job that had recovered, and cannot be seen now."""
+    """Replace the unknown health of a job that had recovered, and cannot be seen now. Updates do not wait to see."""
+    monkeypatch.setattr(news, "_waits_to_see", lambda *_: False)
     health = Present.health
 
     def guessing(view, record):

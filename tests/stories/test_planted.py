@@ -24,7 +24,6 @@ PLANTED = [
     (planted.ends_go_out_before_the_jobs_are_read, 21, 700, Breach.FALSE_OVER),
     (planted.updates_call_unread_jobs_over, 21, 700, Breach.FALSE_OVER),
     (planted.a_start_does_not_wait_for_the_clients, 93, 700, Breach.FALSE_OVER),
-    (planted.updates_call_unread_jobs_down, 14, 700, Breach.FALSE_DOWN),
     (planted.peers_do_not_agree_on_an_incident, 35, 900, Breach.NO_NEWS),
     (planted.both_processes_always_decide, 5, 900, Breach.PAGED_TWICE),
     (planted.the_follower_never_takes_over, 8, 200, Breach.MISSED),
@@ -57,3 +56,12 @@ def test_a_written_story_finds_a_start_without_doubt():
     plan, until = STORIES["full_disk_hides_the_next_outage"]
 
     assert violations_with(planted.no_doubt_after_an_unclean_stop, plan, until, Breach.MISSED)
+
+
+@pytest.mark.slow
+def test_a_written_story_finds_an_update_that_calls_unread_jobs_down():
+    """An update must be due just after a start, and before the jobs are read. Few seeds meet that moment."""
+    plan, until = STORIES["update_after_a_start_calls_recovered_jobs_down"]
+
+    assert violations_with(planted.updates_call_unread_jobs_down, plan, until, Breach.FALSE_DOWN)
+    assert [] == new_violations(tell(plan, until)), "the story fails without the fault too"
