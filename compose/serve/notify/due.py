@@ -25,11 +25,13 @@ class DueMessage:
 
     @property
     def is_only_for_programs(self) -> bool:
-        """Whether it only ends warnings about jobs that are gone. A person has nothing to learn from that."""
-        return not self.news.down and all(not each.is_page and _is_gone(each.record) for each in self.news.over)
+        """Whether it only ends warnings about stray failures, or about jobs that are gone. That is no news to a person."""
+        return not self.news.down and all(not each.is_page and _ends_quietly(each.record) for each in self.news.over)
 
 
-def _is_gone(record: AlertRecord) -> bool:
+def _ends_quietly(record: AlertRecord) -> bool:
+    if record.evidence.is_stray:
+        return True
     is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job
     return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)
 

@@ -5,7 +5,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.alerts import ALLOCATIONS_MISSING, JOB_DOWN
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.incidents import Candidate
 from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord, Ending, Subject
@@ -103,6 +103,9 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
     )
     # The store sees a booting group as pending. Otherwise its wait would look like a recovery to the relay.
     for_seconds = math.inf if group.status.state is GroupState.BOOTING else group.down_after_seconds
+    if _owner(case) != case.job.owner.labels:
+        # An accepted preemption waits as long as the warning about any other missing allocation.
+        for_seconds = max(for_seconds, case.thresholds.for_seconds(ALLOCATIONS_MISSING))
     return replace(finding, owner=_owner(case), age_seconds=now - _start(group), extra_for_seconds=for_seconds)
 
 

@@ -84,6 +84,15 @@ def test_a_streak_is_news_while_the_warning_about_a_failed_run_is_open(world):
     assert {"ends"} == set(got(world)[before:])
 
 
+def test_only_programs_get_the_end_of_a_stray_failure():
+    world = with_notify.World()
+    world.phone.needs_every_end = False
+    world.findings[RUN_FAILED][""] = Finding(BUILDS, "It failed.", evidence=AlertEvidence(is_stray=True))
+    end(world.wait(100), RUN_FAILED, BUILDS, Ending.RECOVERED).wait(100)
+
+    assert (1, 2) == (len(world.phone.got), len(world.chat.got))
+
+
 @pytest.mark.parametrize(
     ("alert", "ending", "is_for_a_person"),
     [

@@ -342,14 +342,16 @@ def test_a_run_whose_end_nomad_has_dropped_does_not_show_that_a_job_has_worked()
     ],
 )
 def test_the_preemption_of_a_job_with_a_low_priority_is_a_warning(job, severity):
-    [record] = Web(**job).preempt().wait(31).records()
+    web = Web(**job).preempt().wait(31)
+    assert (severity != "warning") == bool(web.records()), "a warning waits for two minutes"
+    [record] = web.wait(90).records()
 
     assert (JOB_DOWN.name, severity) == (record.alert, record.owner[1])
     assert "preempted" in record.brief.cause
 
 
 def test_the_warning_lasts_for_the_whole_outage_and_the_next_outage_pages():
-    web = Web(Priority=10).preempt().wait(5).place("b").wait(2).exit(1, 60, 2).exit(1, 20, 0)
+    web = Web(Priority=10).preempt().wait(5).place("b").wait(2).exit(1, 120, 2).exit(1, 20, 0)
     assert ["warning"] == web.open_severities()
     assert "preempted" in web.records()[0].brief.cause
 
@@ -366,18 +368,18 @@ def test_a_preemption_does_not_lower_an_outage_that_a_crash_began():
 def test_the_preemption_outlasts_a_restart_of_serve_and_the_collection_of_the_allocation():
     web = Web(Priority=10).preempt().wait(10).restart_serve(has_allocation=False)
 
-    assert ["warning"] == web.wait(60).open_severities()
+    assert ["warning"] == web.wait(130).open_severities()
 
 
 def test_a_restart_of_serve_does_not_replace_the_open_warning_about_a_preemption():
-    web = Web(Priority=10).preempt().wait(40)
+    web = Web(Priority=10).preempt().wait(130)
     [before] = web.records()
 
     assert [before.opened_at] == [each.opened_at for each in web.restart_serve().wait(60).records()]
 
 
 def test_an_outage_after_an_unseen_recovery_replaces_the_warning_with_a_page():
-    web = Web(Priority=10).preempt().wait(40)
+    web = Web(Priority=10).preempt().wait(130)
     web.is_watched = False
     web.place("b").wait(100).event("Terminated", ExitCode=1).event("Restarting", RestartReason="Restart within policy")
     web.is_watched = True
