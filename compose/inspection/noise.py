@@ -13,7 +13,15 @@ from fnmatch import fnmatchcase
 from itertools import pairwise
 from typing import NamedTuple
 
-from compose.inspection.noise_lines import ElasticPool, JobEntry, Quieting, RuleEntry, as_yaml, literal_pattern
+from compose.inspection.noise_lines import (
+    ElasticPool,
+    JobEntry,
+    Quieting,
+    RuleEntry,
+    as_yaml,
+    literal_pattern,
+    stderr_comment,
+)
 from compose.inspection.report import EndingCount, Noise, NoiseSource
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import JobKey, counted
@@ -146,7 +154,15 @@ def noise_of(evidence: NoiseEvidence) -> Noise:
         elif _occasions(records) < 2 or len(sources) - len(quietings) == SOURCES_MAX:
             continue
         sources.append(_described(source, past, verdict, evidence))
-    return Noise(sources=sources, settings=as_yaml(quietings, evidence.elastic_pools))
+    return Noise(sources=sources, settings=as_yaml(quietings, evidence.elastic_pools) + _about_stderr(evidence))
+
+
+def _about_stderr(evidence: NoiseEvidence) -> str:
+    """Suggest `quote_stderr` if many messages had no cause. It is a comment, because a person must decide on it."""
+    records = [past.record for past in evidence.past_alerts if past.record.job and past.record.owner[1] != INFO]
+    bare = [record for record in records if record.brief.has_only_exit_code]
+    unquoted = sum(not owner_of(record.job[0], record.job[1], {}, evidence.defaults).quotes_stderr for record in bare)
+    return stderr_comment(unquoted, len(records)) if unquoted >= max(OCCASIONS_MIN, len(records) / 4) else ""
 
 
 # Sources.

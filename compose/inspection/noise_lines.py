@@ -78,6 +78,16 @@ def as_yaml(quietings: Sequence[Quieting], elastic_pools: Collection[str]) -> st
     return "".join(f"{name}:\n" + "".join(f"  {line}\n" for line in lines) for name, lines in sections.items() if lines)
 
 
+def stderr_comment(bare: int, alerts: int) -> str:
+    """Return the comment that suggests `quote_stderr`."""
+    text = (
+        f"{bare} of {alerts} alerts about jobs had only an exit code. With the entry below under jobs, and read-logs in"
+        " Outrider's token, messages quote the error from the task's stderr. A filter removes values, but logs hold"
+        " secrets, and messages leave the cluster."
+    )
+    return "".join(f"{line}\n" for line in (*_comment(text), '#   - {job: "*", quote_stderr: on}'))
+
+
 def _comment(text: str) -> Iterator[str]:
     return (f"# {line}" for line in textwrap.wrap(text, _COMMENT_LETTERS_MAX, break_on_hyphens=False))
 

@@ -176,7 +176,9 @@ def settings_of(top: Section, text: str) -> Settings:
     alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
-    read_job_defaults(top)  # Only validate the job defaults here. The exporter loads them separately.
+    job_defaults = read_job_defaults(top)  # The exporter loads them separately.
+    if serve is not None and any(default.quotes_stderr for default in job_defaults):
+        serve = replace(serve, quotes_stderr=True)
     top.finish()
     _check_rules(top, rules)
     return Settings(

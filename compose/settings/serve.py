@@ -44,6 +44,8 @@ class ServeSettings:
     test_job: SyntheticJob | None = None
     elastic_node_pools: tuple[str, ...] = ()
     """Node pools whose clients may disappear without causing a warning."""
+    quotes_stderr: bool = False
+    """Whether `jobs` lets the messages about any job quote its stderr."""
     tls: tuple[str, str] | None = None
     """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
     signed_links: bool = True

@@ -213,7 +213,7 @@ _of_group = partial(_of_job, subject=GROUP)
 JOB_DOWN = _of_group(
     "NomadJobDown",
     titles=Titles("{name} {is} {still}down", "{name} work{s} again"),
-    step="Find out why the task fails. Its events and stderr usually say why.",
+    step="Read the task's events and its stderr.",
     phrase="is down",
     numbers=STEADY,
     is_critical=True,
@@ -255,7 +255,7 @@ ALLOCATIONS_UNKNOWN = _of_group(
 CRASH_LOOPING = _of_group(
     "NomadJobCrashLooping",
     titles=Titles("{name} keep{s} failing", "{name} {has} stopped failing"),
-    step="Find out why the task fails. Its events and stderr usually say why.",
+    step="Read the task's events and its stderr.",
     phrase="keeps failing",
     numbers={"failures": 3.0, "restarts": 0.0},
     advice=(CAUSE, "Restarts and reschedules both count as failures.", WHY, REVERT, LOGS),

@@ -39,6 +39,20 @@ class LossReport(NamedTuple):
     failure: ProbeFailure | None = None
 
 
+class TaskLog(NamedTuple):
+    """The log of one task, by the ID of its allocation."""
+
+    allocation: str
+    task: str
+
+
+class Stderr(NamedTuple):
+    """The filtered *line* of a log that explains a failure, or else the *problem* with reading it. Both may be empty."""
+
+    line: str = ""
+    problem: str = ""
+
+
 class Variable(NamedTuple):
     """A Nomad variable."""
 
@@ -85,6 +99,8 @@ class ClusterEvidence:
     """What each group of a job without room needs, and what is free, in sentences."""
     check_errors: Mapping[tuple[str, str, str], Mapping[str, str]] = field(default_factory=dict)
     """The last error of Nomad's own checks, filtered. By namespace, job and group, and then by service."""
+    stderr: Mapping[TaskLog, Stderr] = field(default_factory=dict)
+    """Only of the jobs whose messages may quote it."""
     bad_versions: Mapping[JobKey, Mapping[str, BadVersion]] = field(default_factory=dict)
     """By job and group."""
     expected: Collection[str] | None = None

@@ -90,6 +90,8 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's last failed run."""
     cause: str = ""
     """Why that run has failed. The record's own cause is that of the first failure."""
+    is_stray: bool = False
+    """Whether its message has said that another follows only if the job keeps failing."""
     usual_share: float | None = None
     """Set if a frequent job is failing: the share of its runs that had failed before."""
     began_at: float = 0.0
@@ -125,6 +127,8 @@ class Brief(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """When the subject began to work again, if that was before the record ended."""
     is_only_group: bool = False
     """Whether the job has no other group, so that the group's name would tell the reader nothing."""
+    has_only_exit_code: bool = False
+    """Whether *cause* says no more than that, although the task's stderr might."""
 
 
 NO_BRIEF = Brief()

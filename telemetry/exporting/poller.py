@@ -34,6 +34,7 @@ from telemetry.exporting.polling.prometheus_reader import PrometheusReader
 from telemetry.exporting.polling.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.polling.room_reader import RoomReader
 from telemetry.exporting.polling.state_file import StateWriter
+from telemetry.exporting.polling.stderr_reader import StderrReader
 from telemetry.exporting.polling.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.exporting.polling.variables import VariablesReader
 from telemetry.exporting.polling.version_reader import VersionReader
@@ -118,6 +119,7 @@ class Poller:
             ("causes of failures", FailureReader(settings, reading)),
             ("variables", VariablesReader(settings, reading)),
             ("room", RoomReader(settings, reading)),
+            ("stderr", StderrReader(settings, reading)),
             ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterEvaluation(reading)),
             ("judge of the jobs", JobsEvaluation(reading)),

@@ -68,6 +68,9 @@ class RunError(NamedTuple):
     details: TaskError = NO_ERROR
     first_at: float = 0.0
     """When the allocation first failed, as far as its events go back."""
+    last_at: float = 0.0
+    allocation: str = ""
+    node: str = ""
 
 
 NO_RUN_ERROR = RunError()
@@ -314,7 +317,16 @@ def _error(failed: list[Fault], allocation: Allocation, spec: TaskGroup | None) 
     if not failed:
         return NO_RUN_ERROR
     last = max(failed, key=lambda fault: (fault.counted_at, fault.task))
-    return RunError(last.reason, last.task, allocation.NodeName, error_of(last, spec), first_at=failed[0].at)
+    return RunError(
+        reason=last.reason,
+        task=last.task,
+        client=allocation.NodeName,
+        details=error_of(last, spec),
+        first_at=failed[0].at,
+        last_at=last.at,
+        allocation=allocation.ID,
+        node=allocation.NodeID,
+    )
 
 
 def _has_not_started(state: TaskState) -> bool:

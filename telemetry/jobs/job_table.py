@@ -13,6 +13,7 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs import skipped
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.events import stop_of, subjects_of
+from telemetry.jobs.failed_tasks import FailedTask, failed_tasks
 from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
@@ -111,6 +112,11 @@ class JobTable:
         """Return the groups that Nomad has lost."""
         with self._lock:
             return list(self._vanished)
+
+    def failed_tasks(self) -> list[FailedTask]:
+        """Return the tasks whose stderr a message may soon quote."""
+        with self._lock:
+            return [task for key in self._restless for task in failed_tasks(key, self._jobs[key])]
 
     def stored(self) -> list[StoredGroup]:
         """Return the state to keep across a restart."""

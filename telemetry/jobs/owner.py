@@ -39,6 +39,7 @@ class Owner:
     """The jobs and services that it needs, apart from those that its job file names."""
     family: str = ""
     """The family of a one-off job, or `NO_FAMILY`. Without either, its ID decides."""
+    quotes_stderr: bool = False
     rules: JobRules = ()
     is_opted_in: bool = False
     """Whether the job's `meta` turns on the alerts that the defaults turn off."""
@@ -67,6 +68,11 @@ class Default:
     settings: Mapping[str, str]
     rules: JobRules = ()
 
+    @property
+    def quotes_stderr(self) -> bool:
+        """Whether it lets messages quote the stderr of its jobs."""
+        return _with(Owner(), self.settings)[0].quotes_stderr
+
     def holds_for(self, namespace: str, job: str) -> bool:
         """Return whether this default applies to the job."""
         return fnmatchcase(namespace, self.namespace) and fnmatchcase(job, self.job)
@@ -83,13 +89,17 @@ def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[
             owner, _ = _with(replace(owner, rules=owner.rules + default.rules), default.settings)
     chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
     own, _ = _with(owner, chosen)
+    own = replace(own, quotes_stderr=own.quotes_stderr and owner.quotes_stderr)
     return replace(own, is_opted_in=True) if own.alerts and not owner.alerts else own
 
 
 def problems(meta: Mapping[str, str]) -> list[str]:
     """Return a message with a fix for each invalid setting in a job's *meta*."""
     chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
-    return [f"{PREFIX}{problem}" for problem in _with(Owner(), chosen)[1]]
+    owner, wrong = _with(Owner(), chosen)
+    if owner.quotes_stderr:
+        wrong.append("quote_stderr is ignored: only outrider.yaml can turn it on, because logs hold secrets")
+    return [f"{PREFIX}{problem}" for problem in wrong]
 
 
 def _with(owner: Owner, chosen: Mapping[str, str]) -> tuple[Owner, list[str]]:
@@ -144,6 +154,10 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             return {"runbook": _NOT_IN_URL.sub(lambda found: quote(found[0]), value)}
         case "depends_on":
             return {"depends_on": _names_in(value)}
+        case "quote_stderr":
+            if value.lower() not in {"on", "off", "true", "false"}:
+                raise ValueError('write "on" or "off"')
+            return {"quotes_stderr": value.lower() in {"on", "true"}}
         case "family":
             return {"family": _family_in(value)}
         case "streak":
@@ -172,5 +186,16 @@ def _streak_in(value: str) -> float:
     return float(value)
 
 
-SETTINGS = ("team", "severity", "runbook", "down_after", "alerts", "max_runtime", "depends_on", "family", "streak")
+SETTINGS = (
+    "team",
+    "severity",
+    "runbook",
+    "down_after",
+    "alerts",
+    "max_runtime",
+    "depends_on",
+    "family",
+    "streak",
+    "quote_stderr",
+)
 """The names of the settings, without `PREFIX`."""

@@ -14,7 +14,16 @@ import msgspec
 
 from telemetry.alerting.records import Ending
 from telemetry.catalogue import workload as series
-from telemetry.jobs.attempts import NO_RUN_ERROR, SETTLED_SECONDS, FailedRun, Result, Run, RunDelay, RunError
+from telemetry.jobs.attempts import (
+    NO_RUN_ERROR,
+    SETTLED_SECONDS,
+    FailedRun,
+    Result,
+    Run,
+    RunAttempt,
+    RunDelay,
+    RunError,
+)
 from telemetry.jobs.owner import Owner
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
@@ -355,6 +364,15 @@ class Runs:
         """Return the details of a failure, if its run is still known."""
         run = self._runs.get(failed.job)
         return run.error_behind(failed) if run else NO_RUN_ERROR
+
+    def last_attempts(self) -> Iterator[tuple[str, RunAttempt]]:
+        """Yield the allocations that a message may soon be about, each with its run: the newest that failed in a group."""
+        last_failed = self._runs.get(self.last_failure.job) if self.failed else None
+        for run in (*self.open.values(), *filter(None, [last_failed])):
+            failed = sorted(
+                (each for each in run.attempts.values() if each.error.task), key=lambda each: each.created_at
+            )
+            yield from ((run.job, attempt) for attempt in {each.group: each for each in failed}.values())
 
     @property
     def oldest_run(self) -> str:

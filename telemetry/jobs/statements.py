@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from telemetry.alerting.evidence import Stderr, TaskLog
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, SIGKILLED, Kind
 from telemetry.nomad.job_bodies import UNMET_CONSTRAINTS, TaskGroup
 from telemetry.nomad.quoting import GAP
@@ -11,6 +12,7 @@ from telemetry.shared.durations import short_duration
 
 MORE_MEMORY = "Raise the task's memory limit, or fix its leak."
 MISSING_DATA = "Check that the data exists, and that the task may read it."
+QUOTED_STDERR = "The task's stderr has the whole error."
 FAILING_CHECK = "Check that the task answers on the port and path of its check."
 
 _STEPS = {
@@ -43,6 +45,24 @@ class Statement(NamedTuple):
     """For a series, if *full* has words of Nomad."""
     is_vague: bool = False
     """Whether it says only that something failed, as a bare exit code does."""
+    log: TaskLog | None = None
+    """Set if only the task's stderr can say why it failed."""
+
+    def with_stderr(self, stderr: Stderr | None) -> "Statement":
+        """Return the statement with the line from the task's log, or with the reason why that is missing."""
+        if stderr is None or not (stderr.line or stderr.problem):
+            return self
+        if not stderr.line:
+            return self._replace(full=f"{self.full} {stderr.problem}", short=f"{self.short} {stderr.problem}", log=None)
+        line = first_line(stderr.line)
+        return self._replace(
+            full=f"{self.full} Its stderr says: {line}",
+            short=f"{line} {self.short}",
+            step=self.step or QUOTED_STDERR,
+            label=self.label or self.full,
+            is_vague=False,
+            log=None,
+        )
 
 
 Sentence = Statement | str
@@ -65,7 +85,14 @@ def as_label(sentence: Sentence) -> str:
 
 
 def failure_statement(
-    intro: str, reason: str, error: TaskError, *, task: str = "", client: str = "", group: str = ""
+    intro: str,
+    reason: str,
+    error: TaskError,
+    *,
+    task: str = "",
+    client: str = "",
+    group: str = "",
+    log: TaskLog | None = None,
 ) -> Statement:
     """Return a task's failure. Its full text follows *intro*. Leave out a *task* or *group* that is the only one."""
     if error.kind is Kind.OUT_OF_MEMORY and error.memory_limit:
@@ -81,6 +108,7 @@ def failure_statement(
         step=_step(reason, error, client or "the client"),
         label=f"{intro}: {reason}.",
         is_vague=not error.quote and reason not in _MEANINGS and error.kind not in _EXPLAINS_ITSELF,
+        log=log if error.is_own_exit else None,
     )
 
 

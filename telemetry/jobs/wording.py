@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.evidence import TaskLog
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.policies.page import GroupState, GroupStatus
@@ -69,7 +70,8 @@ def task_failure(
     """Return a *failure* of *allocation*. Its full text follows *intro*."""
     error = allocation.faults.error_of(failure)
     task = unless_only(failure.task, spec)
-    return failure_statement(intro, failure.reason, error, task=task, client=allocation.client, group=group)
+    log = TaskLog(allocation.id, failure.task)
+    return failure_statement(intro, failure.reason, error, task=task, client=allocation.client, group=group, log=log)
 
 
 def unplaced(intro: str, timeline: Timeline, group: str = "") -> Sentence:

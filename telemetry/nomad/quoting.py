@@ -23,7 +23,7 @@ _WORD = re.compile(r"[A-Za-z][a-z]{0,15}(?:-[a-z]{1,10}|'t)?|[A-Z]{2,5}|[345]\d\
 _BEFORE_SECRET = re.compile(r"(?i)pass\w*|token|secret|key|bearer|basic|credentials?|value")
 
 _PROSE = (
-    r"(?:access|bad|block|cannot|context|could|does|error|exists|expired|failed|file|for|from|has|in|invalid|is (?:not|"
+    r"(?:access|authentication failed|bad|block|cannot|context|could|does|error|exists|expired|failed|file|for|from|has|in|invalid|is (?:not|"
     r"expired|invalid|required)|missing|must|no|not|of|or|permission|rpc|to|unable|unexpected|was not)(?![^\s:;,])"
 )
 """How a sentence goes on after a word such as "token", if no value follows."""
@@ -60,6 +60,14 @@ _COMMAND_LINE = re.compile(r'failed to start command path="[^"]*" --- args=\[.*\
 """The error that follows names the program again."""
 _SPACED_COMMAND = re.compile(r'exec: "([^"\s]+\s[^"]*)": (?:stat \1: )?')
 """The filter removes such a command, but its spaces are the likely fault: they belong in `args`."""
+_SPACED_FILE = re.compile(r"\b(?:file (?=/)\S+(?: \S+)+?(?= not found)|fork/exec \S*[^\s:](?: [^:]+)(?=: ))")
+"""Such a command is one value. Its last word must not read as the file that is missing."""
+_AFTER_SYSTEM_ERROR = re.compile(
+    r"(?<=: )(no such file or directory|exec format error|no space left on device|read-only file system|is a directory"
+    r"|not a directory|too many open files|address already in use|operation not permitted|permission denied)(?=[^:,;]|$).*",
+    re.IGNORECASE | re.DOTALL,
+)
+"""Nothing follows such an error, except the rest of a value or of another message."""
 _SEVERAL_ERRORS = re.compile(r"(?:[2-9]|\d\d+) errors occurred:\s+\* failed")
 _HOST_AND_PORT = r"(?:[\d.]{7,15}|\[[\da-f:]{2,39}\])?:(?P<port>\d{1,5})"
 _BIND_ERRORS = (
@@ -89,7 +97,8 @@ def quote(message: str, names: Collection[str] = ()) -> str:
     text = _NESTED.sub(_unescaped, message[:_READ_MAX].strip())
     is_list = _SEVERAL_ERRORS.match(text) is not None
     text = _SPACED_COMMAND.sub("exec of a command with spaces in its name: ", _COMMAND_LINE.sub("", text))
-    text = _without_values(_BOILERPLATE.sub("", text))
+    text = _SPACED_FILE.sub("command with spaces in its name", text)
+    text = _without_values(_BOILERPLATE.sub("", text if is_list else _AFTER_SYSTEM_ERROR.sub(r"\1", text)))
     for bind_error in _BIND_ERRORS:
         text = bind_error.sub(rf"{_CANNOT_BIND} \g<port>", text)
     text = _REPEATED_GAPS.sub(GAP, _filtered(text, names))

@@ -22,6 +22,11 @@ class TaskError(NamedTuple):
     ran_seconds: float = 0.0
     """How long the task had run, if `check_restart` killed it."""
 
+    @property
+    def is_own_exit(self) -> bool:
+        """Whether the program has ended by itself, so that only its log can say why."""
+        return self.kind is Kind.EXIT and not self.memory_limit and not self.quote
+
     def after(self, reason: str) -> str:
         """Return the fixed *reason* of the failure, followed by these details."""
         details = f"limit {self.memory_limit}" if self.memory_limit else self.quote

@@ -66,6 +66,15 @@ def lines(**evidence):
     return [line.strip() for line in noise(**evidence).settings.splitlines() if "#" not in line]
 
 
+def test_many_bare_exit_codes_suggest_quoting_stderr_as_a_comment():
+    past = [alert("NomadJobCrashLooping", ("prod", name), 0, 100) for name in "abc"]
+    bare = [each._replace(record=each.record.with_brief(Brief(has_only_exit_code=True))) for each in past]
+
+    assert "quote_stderr" not in noise(past_alerts=past).settings
+    assert "quote_stderr" in noise(past_alerts=bare).settings
+    assert [] == lines(past_alerts=bare)
+
+
 def busy():
     builds, preview = runs("build-*", "family", 12, [3, 20, 41]), previews()
     past = [

@@ -119,7 +119,8 @@ namespace "{namespace}" {{
 
 def policy_text(serve: ServeSettings | None = None) -> str:
     """Return the ACL policy that all commands need. It allows logs and the test job only if *serve* uses them."""
-    keeps_logs, test_job = serve is not None and serve.history.logs, serve.test_job if serve else None
+    keeps_logs = serve is not None and (serve.history.logs or serve.quotes_stderr)
+    test_job = serve.test_job if serve else None
     rules = dict.fromkeys(each.policy for each in Source if each.policy not in {"none", Source.JOBS.policy})
     text = _POLICY_HEAD.format(reads_only="" if test_job else " None of them can change anything.")
     text += "".join(rule.replace("{ ", "{\n  ").replace(" }", "\n}") + "\n\n" for rule in rules)

@@ -74,4 +74,7 @@ def brief_of(
         # The revert comes first, but the next version still needs the repair.
         evidence = list(filter(None, (step, *evidence)))
         step = ""
-    return Brief(cause=" ".join(first_line), step=step, evidence=" ".join(evidence))
+    has_only_exit_code = is_vague and bool(statements) and statements[0].log is not None
+    return Brief(
+        cause=" ".join(first_line), step=step, evidence=" ".join(evidence), has_only_exit_code=has_only_exit_code
+    )

@@ -102,6 +102,7 @@ class JobCase:
         *step* says what to do, and *since* when the trouble began. *shares* is False for a fault that must not join
         the incident of a shared cause.
         """
+        sentences = tuple(self.with_stderr(each) if isinstance(each, Statement) else each for each in sentences)
         text, cause, version = self.cause() if shares else GroupCause()
         revert_to = version.good if version and not self.reverted else None
         brief = brief_of(sentences, cause, version, self.key[0], may_revert=revert_to is not None)
@@ -119,6 +120,13 @@ class JobCase:
             is_of_family=self.job.is_family,
             has_logs=not shares or self.has_logs(),
             brief=replace(brief, step=step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1),
+        )
+
+    def with_stderr(self, statement: Statement) -> Statement:
+        """Return *statement* with the error from the task's log, if the job's messages may quote it."""
+        may_quote = self.job.owner.quotes_stderr
+        return statement.with_stderr(
+            self.moment.evidence.stderr.get(statement.log) if statement.log and may_quote else None
         )
 
     def has_logs(self) -> bool:

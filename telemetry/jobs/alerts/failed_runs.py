@@ -5,6 +5,7 @@ import dataclasses
 from msgspec.structs import replace
 
 from telemetry.alerting.alerts import RETENTION_SECONDS, RUN_FAILED
+from telemetry.alerting.evidence import TaskLog
 from telemetry.alerting.records import FLAPPING, AlertEvidence, AlertRecord, Ending
 from telemetry.alerting.results import Finding
 from telemetry.jobs import frequent_runs
@@ -111,7 +112,8 @@ def _stray(case: JobCase, record: AlertRecord | None) -> Finding | None:
     if is_quiet or is_outdated or not case.thresholds.number(RUN_FAILED, "stray"):
         return None
     quiet = duration_in_words(QUIET_SECONDS)
-    return _last_failure(case, after=f"For {quiet}, further failed runs are reported only if the job keeps failing.")
+    finding = _last_failure(case, after=f"For {quiet}, another warning follows only if the job keeps failing.")
+    return dataclasses.replace(finding, evidence=replace(finding.evidence, is_stray=True))
 
 
 def _outage(case: JobCase) -> Finding | None:
@@ -173,8 +175,9 @@ def _failure(case: JobCase, intro: str, run: FailedRun, at: float, *, before: st
         task=unless_only(error.task, specs.get(run.group)),
         client=error.client,
         group=run.group if len(specs) > 1 else "",
+        log=TaskLog(error.allocation, error.task),
     )
-    evidence = AlertEvidence(at=at, expires_at=_expiry(case, at), run=run.job, cause=statement.short)
+    evidence = AlertEvidence(at=at, expires_at=_expiry(case, at), run=run.job, cause=case.with_stderr(statement).short)
     return case.found(
         before, statement, after, since=error.first_at or at, argument=run.job, evidence=evidence, shares=False
     )

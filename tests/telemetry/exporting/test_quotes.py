@@ -301,13 +301,18 @@ def test_only_a_bind_error_keeps_its_port(message, quoted):
         ("/opt/shop/run", "/opt/shop/run", "/opt/shop/run"),
         ("sleep", "/hunter2/bin/sleep", "…/sleep"),
         ("sleep", "/usr/bin/hunter2", "…"),
-        ("/bin/sh --pin 4711", "/bin/sh --pin 4711", "…"),
     ],
 )
 def test_a_path_passes_only_as_far_as_it_is_the_command(command, path, shown):
     names = bodies.Task("app", Config={"command": command}).names
 
     assert f"fork/exec {shown}: permission denied" == quote(f"fork/exec {path}: permission denied", names)
+
+
+def test_a_command_with_arguments_is_masked_as_one_piece():
+    quoted = quote("fork/exec /bin/sh --pin 4711: permission denied")
+
+    assert "command with spaces in its name: permission denied" == quoted
 
 
 def test_a_port_label_that_only_the_task_names_passes():
