@@ -176,9 +176,7 @@ def settings_of(top: Section, text: str) -> Settings:
     alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
-    job_defaults = read_job_defaults(top)  # The exporter loads them separately.
-    if serve is not None and any(default.quotes_stderr for default in job_defaults):
-        serve = replace(serve, quotes_stderr=True)
+    serve = _with_job_defaults(top, serve)
     top.finish()
     _check_rules(top, rules)
     return Settings(
@@ -194,6 +192,12 @@ def settings_of(top: Section, text: str) -> Settings:
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
+
+
+def _with_job_defaults(top: Section, serve: ServeSettings | None) -> ServeSettings | None:
+    """Validate `jobs`, which the exporter loads separately. The token's policy depends on it."""
+    quotes_stderr = any(default.quotes_stderr for default in read_job_defaults(top))
+    return replace(serve, quotes_stderr=quotes_stderr) if serve else None
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}
