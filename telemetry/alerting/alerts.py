@@ -271,7 +271,7 @@ OUT_OF_MEMORY = _of_group(
 DEPLOYMENT_FAILED = _of_job(
     "NomadDeploymentFailed",
     titles=Titles("{name} failed to deploy", "{name} {is} deployed"),
-    step="Find out why the new version does not become healthy.",
+    step="Read the events and the log of an allocation of the new version.",
     phrase="has a failed deployment",
     advice=(
         CAUSE,
@@ -292,7 +292,7 @@ DEPLOYMENT_STUCK = _of_job(
 NOT_STARTING = _of_group(
     "NomadAllocationNotStarting",
     titles=Titles("{name} {does} not start", "{name} {has} started"),
-    step="Find out what the task waits for.",
+    step="Read the last event of the waiting task. If it has none, read the log of its client.",
     phrase="does not start",
     numbers={"patience": 240.0},
     advice=(CAUSE, WHY, Command(JOB_STATUS, "{} lists the allocations.")),
@@ -300,7 +300,7 @@ NOT_STARTING = _of_group(
 ALLOCATIONS_MISSING = _of_group(
     "NomadJobAllocationsMissing",
     titles=Titles("{name} {is} missing allocations", "{name} {has} all allocations again"),
-    step="Find out why the allocations do not run.",
+    step="Read the job's placement failures, and the events of its newest allocations.",
     phrase="is missing allocations",
     for_seconds=120.0,
     numbers=STEADY,
@@ -309,7 +309,7 @@ ALLOCATIONS_MISSING = _of_group(
 SYSTEM_MISSING = _of_group(
     "NomadSystemJobMissing",
     titles=Titles("{name} {is} missing on some clients", "{name} run{s} on every client again"),
-    step="Find out why the allocations do not run.",
+    step="Read the events of the job's last allocation on a client where it is missing.",
     phrase="does not run everywhere it should",
     for_seconds=60.0,
     numbers=STEADY,
@@ -358,7 +358,7 @@ RUN_FAILED = _of_runs(
 RUN_MISSED = _of_runs(
     "NomadPeriodicJobMissed",
     titles=Titles("{name} missed a run", "{name} ran again"),
-    step="Find out why Nomad has not started the run.",
+    step="Check that Nomad has a leader, and that no earlier run holds this one back.",
     phrase="missed a run",
     numbers={"patience": 120.0},
     advice=(CAUSE, WHY, RUNS),
@@ -366,7 +366,7 @@ RUN_MISSED = _of_runs(
 RUN_SLOW = _of_runs(
     "NomadBatchJobSlow",
     titles=Titles("{name} run{s} for too long", "The slow run of {name} has ended"),
-    step="Check whether the run makes progress.",
+    step="Read the end of the run's log, to see whether it hangs.",
     phrase="has a slow run",
     numbers={"times": 3.0, "least": 600.0},
     advice=(CAUSE, WHY, RUNS),
@@ -374,7 +374,7 @@ RUN_SLOW = _of_runs(
 RUN_NOT_STARTING = _of_runs(
     "NomadBatchJobNotStarting",
     titles=Titles("{name} cannot start {its} run", "The run of {name} has started"),
-    step="Find out what the run waits for.",
+    step="Read the run's placement failures, and the last event of its task.",
     phrase="cannot start its run",
     numbers={"patience": 600.0},
     advice=(CAUSE, WHY, Command("nomad job status -namespace {namespace} {id}", "{} shows the details.")),
@@ -382,7 +382,7 @@ RUN_NOT_STARTING = _of_runs(
 RUN_BLOCKING = _of_runs(
     "NomadPeriodicJobBlocked",
     titles=Titles("{name} skip{s} {its} runs", "{name} can run again"),
-    step="Check whether the earlier run makes progress.",
+    step="Read the end of the earlier run's log, to see whether it hangs.",
     phrase="skips its runs",
     numbers={"patience": 3_600.0},
     advice=(CAUSE, "An earlier run has not finished, and the job sets `prohibit_overlap`.", WHY, RUNS),

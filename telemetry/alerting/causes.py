@@ -8,6 +8,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import NO_CONSUL, NO_IMAGE, NOT_FOUND, Fault, Kind, is_about_vault, missing_variable
+from telemetry.nomad.host_stats import Shortage, suspected_in
 from telemetry.nomad.quoting import plain_words
 
 JobKey = tuple[str, str]
@@ -80,7 +81,16 @@ class CauseKind(Enum):
         same_as=_LOST_CLIENTS,  # Only a probe of the clients tells the two apart.
         step="Check the network and the certificates between clients and servers.",
     )
-    DISK = CauseDefinition("The disk of client {} is full", is_outside_the_job=True, step="Free disk space on {}.")
+    DISK = CauseDefinition(
+        "The disk of client {} is full",
+        is_outside_the_job=True,
+        step="Free disk space on {}. If df shows free space, check the inodes with df -i.",
+    )
+    INODES = CauseDefinition(
+        "Client {} has run out of inodes",
+        is_outside_the_job=True,
+        step="Find the folders with the most files on {} (du --inodes), and remove those that nothing needs.",
+    )
     DRIVER = CauseDefinition(
         "Driver {} is unhealthy", is_outside_the_job=True, has_own_alert=True, step="Check {} on the job's clients."
     )
@@ -100,7 +110,7 @@ class CauseKind(Enum):
     )
     DATA = CauseDefinition("Nomad has lost its data", step="If you need the job, run it again.")
     JOB = CauseDefinition("Job {} is down", names_job=True, step="Fix job {} first.")
-    STOPPED = CauseDefinition("Job {} was stopped", names_job=True, step="Find out why job {} was stopped.")
+    STOPPED = CauseDefinition("Job {} was stopped", names_job=True, step="If that was a mistake, run job {} again.")
     CONSUL = CauseDefinition(
         "Nomad cannot read from Consul", restates_error=True, step="Check the client's Consul agent and its token."
     )
@@ -111,9 +121,7 @@ class CauseKind(Enum):
     )
     UNPLACED = CauseDefinition("Nomad cannot place allocations ({})", restates_error=True)
     MESSAGE = CauseDefinition('Nomad reports "{}"', restates_error=True)
-    DRAIN = CauseDefinition(
-        "Client {} was drained", step="Add a client that fits, or make {} eligible when it is ready."
-    )
+    DRAIN = CauseDefinition("Client {} was drained", step="Make {} eligible when it is ready.")
     REBOOT = CauseDefinition("Client {} was rebooted", is_outside_the_job=True)
     DOCKER_RESTART = CauseDefinition(
         "Docker was stopped or restarted on client {}",
@@ -189,7 +197,7 @@ def cause_in(fault: Fault) -> Cause | None:
     """Return the cause that Nomad itself states for a failure, if other jobs can share it."""
     if fault.kind is Kind.PREEMPTED:
         return Cause(CauseKind.PREEMPTION, since=fault.at)
-    if "no space left on device" in fault.text and fault.allocation and fault.kind is not Kind.RESTART:
+    if suspected_in(fault) is Shortage.SPACE and fault.allocation:
         return Cause(CauseKind.DISK, fault.allocation.NodeName, fault.at)
     if fault.kind in {Kind.PULL, Kind.START} and _NO_DOCKER.search(fault.text):
         return Cause(CauseKind.DRIVER, DOCKER, fault.at)

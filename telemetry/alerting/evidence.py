@@ -5,10 +5,19 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, JobKey
+from telemetry.nomad.capacity import Survey
+from telemetry.nomad.host_stats import HostStats
 from telemetry.nomad.probe_failures import ProbeFailure
 
 BOOT_TIMES_SECONDS = 10.0
 """The longest wait of a page for the first read of the boot times. A machine that has just booted answers slowly."""
+
+
+class Measurement(NamedTuple):
+    """The figures of a client's machine, and when they were asked for."""
+
+    at: float
+    stats: HostStats
 
 
 class ChangedSettings(NamedTuple):
@@ -86,6 +95,8 @@ class ClusterEvidence:
     drivers: Collection[tuple[str, str]] = ()
     """Each client with an unhealthy driver, and that driver."""
     full_disks: Collection[str] = ()
+    hosts: Mapping[str, Measurement] = field(default_factory=dict)
+    """The last figures of each client on which a task has failed."""
     booted: Mapping[str, float] = field(default_factory=dict)
     """When the machine of each client last booted, if that was read."""
     boots_asked_at: float | None = None
@@ -95,8 +106,8 @@ class ClusterEvidence:
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
     required_variables: RequiredVariables = field(default_factory=RequiredVariables)
-    room: Mapping[JobKey, Mapping[str, str]] = field(default_factory=dict)
-    """What each group of a job without room needs, and what is free, in sentences."""
+    room: Mapping[JobKey, Mapping[str, Survey]] = field(default_factory=dict)
+    """What each group of a job without a client needs, and what the clients have."""
     check_errors: Mapping[tuple[str, str, str], Mapping[str, str]] = field(default_factory=dict)
     """The last error of Nomad's own checks, filtered. By namespace, job and group, and then by service."""
     stderr: Mapping[TaskLog, Stderr] = field(default_factory=dict)

@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from telemetry.alerting import alerts
+from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.records import AlertEvidence, Ending, Subject
+from telemetry.alerting.records import AlertEvidence, Brief, Ending, Subject
 from telemetry.alerting.results import Clear, Finding, Gone, Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.apis.certificate import Validity
@@ -21,6 +22,7 @@ class DiskUsage(NamedTuple):
 
     name: str
     used_percent: float
+    inodes_percent: float = 0.0
 
 
 class AgentCertificates(NamedTuple):
@@ -47,16 +49,31 @@ def of_disks(
             continue
         record = records.get(subject)
         own_limit = limit - RECOVERY_PERCENT if record else limit
-        full = [disk for disk in usages if disk.used_percent >= own_limit]
+        full = [disk for disk in usages if max(disk.used_percent, disk.inodes_percent) >= own_limit]
         # Nomad leaves out a disk that it cannot read.
         unread = set(record.evidence.names if record else ()) - {disk.name for disk in usages}
         if full:
-            text = " ".join(f"{disk.name} is {disk.used_percent:.0f} % full." for disk in full)
+            text = " ".join(_disk_text(disk, own_limit) for disk in full)
+            has_space = all(disk.used_percent < own_limit for disk in full)
+            brief = _about_inodes(subject[0], text) if has_space else Brief()
             evidence = AlertEvidence(tuple(sorted({*unread, *(disk.name for disk in full)})))
-            results.append(Finding(subject, text, client.node_id, zone=client.zone, evidence=evidence))
+            results.append(Finding(subject, text, client.node_id, zone=client.zone, evidence=evidence, brief=brief))
         elif not unread:
             results.append(Clear(subject))
     return results
+
+
+def _disk_text(disk: DiskUsage, limit: float) -> str:
+    space = f"is {disk.used_percent:.0f} % full"
+    if disk.inodes_percent < limit:
+        return f"{disk.name} {space}."
+    return f"{disk.name} uses {disk.inodes_percent:.0f} % of its inodes, and {space}."
+
+
+def _about_inodes(client: str, text: str) -> Brief:
+    """The alert's usual title and step would send the reader after large files."""
+    title = f"A disk of {client} is running out of inodes"
+    return Brief(title=title, cause=text, step=Cause(CauseKind.INODES, client).step)
 
 
 def of_certificates(

@@ -88,7 +88,7 @@ def _continues(evidence: JobEvidence, earlier: Fault, later: Fault) -> bool:
 
 def _blamed(group: GroupEvidence, first: Fault) -> Job | None:
     evidence = group.evidence
-    if evidence.run or first.kind in EVICTIONS or _worked_before(group, first):
+    if evidence.run or first.kind in {*EVICTIONS, Kind.SCHEDULER} or _worked_before(group, first):
         return None
     version = evidence.version_of(first.allocation) if first.allocation else group.job
     if version is None or not _could_break(group, version, first):

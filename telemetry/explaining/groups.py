@@ -14,8 +14,9 @@ from telemetry.jobs.groups import Group
 from telemetry.jobs.policies.durations import PRESTART_SECONDS
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
+from telemetry.jobs.statements import in_full
 from telemetry.jobs.timeline.model import Reason
-from telemetry.jobs.wording import missed_deadline, not_replaced, templates_of, wait_of
+from telemetry.jobs.wording import missed_deadline, not_replaced, predecessor_wait, templates_of, wait_of
 from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
@@ -40,6 +41,8 @@ class GroupReport:
     working_since: float = 0.0
     wait: str = ""
     """What an allocation that does not start waits for."""
+    predecessor_wait: str = ""
+    """Names the old allocation that a new one waits for."""
     notes: tuple[str, ...] = ()
 
     @property
@@ -96,7 +99,8 @@ def _report(group: GroupEvidence, task_group: Group) -> GroupReport:
         blamed=onset.blamed,
         working_since=max((allocation.started_at or allocation.ended_at for allocation in working), default=0.0),
         wait=wait_of(group.timeline),
-        notes=tuple(_notes(group, has_service_fault=bool(of_services))),
+        predecessor_wait=in_full(predecessor_wait(group.timeline)),
+        notes=tuple(filter(None, (unplaced.step, *_notes(group, has_service_fault=bool(of_services))))),
     )
 
 

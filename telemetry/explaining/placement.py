@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from telemetry.explaining.allocations import GroupEvidence
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.diagnosis import Fault, Kind, unplaced
-from telemetry.nomad.job_bodies import NANOSECONDS, Evaluation, Job, PlacementFailure
+from telemetry.nomad.diagnosis import Fault, Kind
+from telemetry.nomad.job_bodies import NANOSECONDS, Evaluation, Job, PlacementFailure, last_if_failed
+from telemetry.nomad.nearest_miss import Miss, failed_evaluation, nearest_miss
 
 EVICTIONS = frozenset({Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED})
 
@@ -18,6 +19,20 @@ class Unplaced(NamedTuple):
 
     fault: Fault | None
     is_waiting: bool
+    step: str = ""
+
+
+def unplaced(group: str, failure: PlacementFailure, miss: Miss, job: Job | None = None) -> Fault:
+    """Return the *miss* that explains the *failure* of *group*, without a time."""
+    kind = Kind.NO_ROOM if failure.DimensionExhausted or failure.QuotaExhausted else Kind.CONSTRAINT
+    cause = miss.cause
+    if job is None or len(job.TaskGroups or ()) > 1:
+        cause = f"{cause.removesuffix('.')} (group {group})."
+    if not (failure.NodesEvaluated or failure.ConstraintFiltered or kind is Kind.NO_ROOM):
+        cause = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
+        if job is not None and job.Datacenters:
+            cause += f" Datacenters: {', '.join(job.Datacenters)}. Node pool: {job.NodePool or 'default'}."
+    return Fault(kind=kind, text=f"{cause} {miss.evidence}".strip())
 
 
 def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
@@ -29,6 +44,12 @@ def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
     # Nomad does not update an evaluation's reason while the group waits, so prefer the result of a fresh plan.
     failure = evidence.planned.get(group.name, recorded)
     is_waiting = evidence.queued.get(group.name, 0) > 0
+    broken = last_if_failed(evidence.evaluations)
+    is_short = is_waiting or len(group.wanted) + len(group.working) * group.is_batch < group.timeline.counts.asked
+    if broken and is_short and not (failure and is_waiting):
+        miss = failed_evaluation(broken)
+        fault = Fault(kind=Kind.SCHEDULER, text=miss.cause, at=broken.CreateTime / NANOSECONDS)
+        return Unplaced(fault, is_waiting=True, step=miss.step)
     if failure is None:
         if not _has_no_client(group):
             return Unplaced(None, is_waiting)
@@ -40,12 +61,12 @@ def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
             return Unplaced(None, is_waiting)
         is_waiting = True
     failure = failure.with_constraints(_named_constraints(group, failed))
-    fault = replace(unplaced(group.name, failure, group.job), at=_waiting_since(group, failed))
-    if is_waiting and fault.kind is Kind.NO_ROOM and (room := evidence.room.get(group.name)):
-        fault = replace(fault, text=f"{fault.text} {room}")
-    if is_waiting:
-        fault = _with_eviction(group, fault, past)
-    return Unplaced(fault, is_waiting)
+    survey = evidence.room.get(group.name) if is_waiting else None
+    miss = nearest_miss(failure, survey, is_system=group.is_on_every_client)
+    fault = replace(unplaced(group.name, failure, miss, group.job), at=_waiting_since(group, failed))
+    if not is_waiting:
+        return Unplaced(fault, is_waiting)
+    return Unplaced(_with_eviction(group, fault, past), is_waiting, miss.step)
 
 
 def _named_constraints(group: GroupEvidence, failed: Sequence[Evaluation]) -> tuple[str, ...]:

@@ -6,7 +6,16 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import Fault, diagnose, failures
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskGroup, TaskState
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Evaluation,
+    Job,
+    JobStub,
+    PlacementFailure,
+    TaskGroup,
+    TaskState,
+)
 from telemetry.nomad.task_errors import NO_ERROR, TaskError, error_of, quote_of
 
 SETTLED_SECONDS = 10.0
@@ -57,6 +66,8 @@ class RunDelay(NamedTuple):
     reason: str
     event: str = ""
     """The filtered last event of the task that waits. *reason* has it too."""
+    failure: PlacementFailure | None = None
+    """Why the scheduler has found no client."""
 
 
 class RunError(NamedTuple):
@@ -122,6 +133,7 @@ class Run:
     _queued_index: int = 0
     _reasons: Mapping[str, str] = field(default_factory=dict)
     _reasons_index: int = 0
+    _failures: dict[str, PlacementFailure] = field(default_factory=dict)
     _constraints: dict[str, _NamedConstraints] = field(default_factory=dict)
     """By group. A later evaluation may hide them."""
 
@@ -147,14 +159,14 @@ class Run:
         if evaluation.QueuedAllocations is not None:
             self._queue(evaluation.QueuedAllocations, evaluation.ModifyIndex)
         if evaluation.FailedTGAllocs and evaluation.ModifyIndex >= self._reasons_index:
-            reasons = {}
+            self._failures = {}
             for group, failure in evaluation.FailedTGAllocs.items():
                 if failure.constraints:
                     self._constraints[group] = _NamedConstraints(
                         failure.constraints, evaluation.CreateTime / NANOSECONDS
                     )
-                reasons[group] = failure.with_constraints(self._known_constraints(group)).reason
-            self._reasons = reasons
+                self._failures[group] = failure.with_constraints(self._known_constraints(group))
+            self._reasons = {group: failure.reason for group, failure in self._failures.items()}
             self._reasons_index = evaluation.ModifyIndex
         return before != (self._queued, self._reasons)
 
@@ -249,7 +261,7 @@ class Run:
             own = [attempt for attempt in self.attempts.values() if attempt.group == group]
             if all(attempt.stage is not Stage.LIVE for attempt in own):
                 since = max([self.started_at, *(attempt.ended_at for attempt in own)])
-                yield RunDelay(since, self.job, group, self._unplaced_reason(group))
+                yield RunDelay(since, self.job, group, self._unplaced_reason(group), failure=self._failures.get(group))
 
     def pending(self, main_tasks: Mapping[str, frozenset[str]]) -> Iterator[RunDelay]:
         """Yield each allocation with a main task that has not started. *main_tasks* has their names by group."""

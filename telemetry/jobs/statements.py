@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 from telemetry.alerting.evidence import Stderr, TaskLog
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, SIGKILLED, Kind
-from telemetry.nomad.job_bodies import UNMET_CONSTRAINTS, TaskGroup
+from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.nomad.nearest_miss import Miss
 from telemetry.nomad.quoting import GAP
 from telemetry.nomad.task_errors import TaskError
 from telemetry.shared.durations import short_duration
@@ -19,7 +20,7 @@ _STEPS = {
     Kind.OUT_OF_MEMORY: MORE_MEMORY,
     Kind.TEMPLATE: "Check the template, and the data that it reads.",
     Kind.ARTIFACT: "Check the artifact's source, and that the client can reach it.",
-    Kind.CHECK: "Find out why the check fails. If the task needs longer to start, raise the grace of check_restart.",
+    Kind.CHECK: "Read the task's log. If the task needs longer to start, raise the grace of check_restart.",
 }
 _EXPLAINS_ITSELF = frozenset({Kind.OUT_OF_MEMORY, Kind.CHECK})
 _MEANINGS = {
@@ -121,13 +122,12 @@ def check_statement(text: str, services: Sequence[str], errors: Mapping[str, str
     return Statement(f"{text} {short}", short, FAILING_CHECK, label=text)
 
 
-def placement_statement(intro: str, reason: str, *, lacks_room: bool, group: str = "") -> Statement:
-    """Return the scheduler's *reason* for finding no client."""
-    step = "Check the job's constraints, and that a matching client is ready and eligible."
-    if lacks_room:
-        step = "Free that resource on a client, or add a client."
-    error = reason if reason == UNMET_CONSTRAINTS else f"no client fits: {reason}"
-    return Statement(f"{intro}: {reason}.", first_line(error, group=group), step)
+def placement_statement(intro: str, reason: str, miss: Miss, *, group: str = "") -> Statement:
+    """Return why the scheduler finds no client. *reason* is its whole tally."""
+    short = first_line(miss.cause.removesuffix("."), group=group)
+    label = f"{intro}: {reason}."
+    is_restated = miss.cause.lower().removeprefix("no client fits: ") in label.lower()
+    return Statement(label if is_restated else f"{label} {miss.cause}", short, miss.step, label=label)
 
 
 def first_line(error: str, **places: str) -> str:

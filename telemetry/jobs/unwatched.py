@@ -25,7 +25,8 @@ _EXPLANATIONS = {
         step="Check the server addresses, the TLS settings and the firewall.",
     ),
     StaleReason.NO_LEADER: Brief(
-        cause="The servers report that the cluster has no leader.", step="Check the Nomad servers."
+        cause="The servers report that the cluster has no leader.",
+        step="Check that most Nomad servers run, and that they reach each other.",
     ),
     StaleReason.UNREADABLE: Brief(
         cause="The serve process cannot parse a response from Nomad.", step="Read the log of the serve process."

@@ -22,14 +22,17 @@ from telemetry.jobs.statements import (
     unless_only,
 )
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
+from telemetry.nomad.capacity import Survey
 from telemetry.nomad.diagnosis import CLIENT_LOST, PREEMPTED, Failure
 from telemetry.nomad.job_bodies import TaskGroup
+from telemetry.nomad.nearest_miss import CHECK_CONSTRAINTS, Miss, failed_evaluation, nearest_miss
 from telemetry.shared.durations import duration_in_words
 
 LETTERS_MAX = 300
 NAMES_MAX = 3
 """Maximum sidecars, and maximum services, that are named for one group."""
 _SHORTER_DELAY = "Check the delay, the attempts and the interval of the restart block."
+_AWAIT_SHUTDOWN = "Check the job's shutdown_delay and kill_timeout. If they have passed, read that client's log."
 _STOPPED_FOR_UPDATE = f"{Reason.UPDATE.text}."
 
 
@@ -46,13 +49,17 @@ def outage_text(timeline: Timeline, status: GroupStatus, cause: Cause | None = N
 
 
 def outage_sentences(
-    timeline: Timeline, status: GroupStatus, cause: Cause | None = None, check_errors: Mapping[str, str] | None = None
+    timeline: Timeline,
+    status: GroupStatus,
+    cause: Cause | None = None,
+    check_errors: Mapping[str, str] | None = None,
+    survey: Survey | None = None,
 ) -> list[Sentence]:
     """Return what broke, and what keeps the group from serving now."""
     last_ending = _last_ending(timeline, status.since)
     if last_ending == _STOPPED_FOR_UPDATE and timeline.services.broken:
         last_ending = ""  # The update has started its tasks, so their checks are what is wrong.
-    sentences = [_obstacle(timeline, status, check_errors or {})]
+    sentences = [_obstacle(timeline, status, check_errors or {}, survey)]
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)
         sentences += sorted({barrier.value for barrier in barriers if barrier})
@@ -74,12 +81,45 @@ def task_failure(
     return failure_statement(intro, failure.reason, error, task=task, client=allocation.client, group=group, log=log)
 
 
-def unplaced(intro: str, timeline: Timeline, group: str = "") -> Sentence:
-    """Return why Nomad finds no client, or "". Its full text follows *intro*."""
-    if timeline.blocked is None:
+def unplaced(intro: str, timeline: Timeline, group: str = "", survey: Survey | None = None) -> Sentence:
+    """Return why Nomad places no allocation, or "". Its full text follows *intro*."""
+    miss = miss_of(timeline, survey)
+    if miss is None:
         return ""
-    reason = timeline.blocked.reason[:LETTERS_MAX]
-    return placement_statement(intro, reason, lacks_room=bool(timeline.placement.exhausted), group=group)
+    reason = timeline.blocked.reason[:LETTERS_MAX] if timeline.blocked else "its evaluation has failed"
+    return placement_statement(intro, reason, miss, group=group)
+
+
+def miss_of(timeline: Timeline, survey: Survey | None) -> Miss | None:
+    """Return what keeps Nomad from placing an allocation; None if none waits for a client."""
+    placement = timeline.placement
+    if timeline.blocked and placement.tally:
+        return nearest_miss(placement.tally, survey, is_system=timeline.is_system)
+    if timeline.blocked:
+        return Miss(f"No client fits: {timeline.blocked.reason:.{LETTERS_MAX}}.", CHECK_CONSTRAINTS)
+    if placement.failed_evaluation and (placement.queued or len(timeline.wanted) < timeline.counts.asked):
+        return failed_evaluation(placement.failed_evaluation)
+    return None
+
+
+def predecessor_wait(timeline: Timeline) -> Sentence:
+    """Say which old allocation a new one waits for, or return "". A client sets up no task before that has stopped."""
+    ending = [
+        allocation
+        for allocation in timeline.allocations
+        if allocation.desired != "run"
+        and allocation.client_status in {"pending", "running"}
+        and not allocation.end.is_collected
+    ]
+    for new in timeline.allocations:
+        if not new.is_pending or new.tasks.have_started or new.faults.failures:
+            continue
+        for old in ending:
+            if old.replacement == new.id or (old.slot == new.slot and not old.replacement):
+                label = _on_client("The new allocation waits for the old one to stop.", old)
+                text = f"{label} Allocation {old.id[:8]} is still {old.client_status}."
+                return Statement(text, text, _AWAIT_SHUTDOWN, label=label)
+    return ""
 
 
 def wait_of(timeline: Timeline) -> str:
@@ -89,16 +129,14 @@ def wait_of(timeline: Timeline) -> str:
 
 def wait_sentence(timeline: Timeline) -> Sentence:
     """Return the same as `wait_of`, with Nomad's words about missing data."""
-    stopping = {allocation.slot: allocation for allocation in timeline.allocations if allocation.is_stopping}
+    if for_predecessor := predecessor_wait(timeline):
+        return for_predecessor
     waits: list[Sentence] = []
     for allocation in timeline.allocations:
         if not allocation.is_pending:
             continue
         is_first_start = not allocation.tasks.have_started
-        if is_first_start and allocation.slot in stopping:
-            old = stopping[allocation.slot]
-            waits.append(stated(_on_client("The new allocation waits for the old one to stop.", old)))
-        elif allocation.tasks.waiting:
+        if allocation.tasks.waiting:
             waits.append(_task_wait(allocation, timeline.spec))
         elif is_first_start and not allocation.faults.failures:
             waits.append(_on_client("The allocation has not been set up.", allocation))
@@ -194,7 +232,9 @@ def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
     return f"{sentence.removesuffix('.')} on client {allocation.client:.80}."
 
 
-def _obstacle(timeline: Timeline, status: GroupStatus, check_errors: Mapping[str, str]) -> Sentence:
+def _obstacle(
+    timeline: Timeline, status: GroupStatus, check_errors: Mapping[str, str], survey: Survey | None
+) -> Sentence:
     services = sorted(timeline.services.broken)[:NAMES_MAX]
     broken = ", ".join(services)
     if timeline.is_stopped_by_revert:
@@ -203,8 +243,8 @@ def _obstacle(timeline: Timeline, status: GroupStatus, check_errors: Mapping[str
         return stated(f"Consul has no instance of service {broken}.")
     if broken:
         return check_statement(f"The checks of service {broken} fail on every allocation.", services, check_errors)
-    if timeline.blocked:
-        return unplaced("Nomad cannot place the group", timeline)
+    if not_placed := unplaced("Nomad cannot place the group", timeline, survey=survey):
+        return not_placed
     if timeline.counts.disconnected:
         return Barrier.DISCONNECTED.value
     if not timeline.counts.serving:

@@ -1,18 +1,24 @@
 """Reads what each client has free, and what a task group asks for."""
 
 from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from urllib.parse import quote
 
 import msgspec
 
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.reader import Reader
+from telemetry.nomad.source import ANY_NAMESPACE
 
 CLIENTS_MAX = 200
 ALLOCATIONS_MAX = 5_000
 """Nomad has no cheaper way to show the free room than a list of all allocations. A larger region gets no figures."""
+DETAILS_MAX = 20
+"""The attributes of a client cost one request. With more clients, constraints on attributes stay unknown."""
 
 
 class Resource(Enum):
@@ -22,13 +28,26 @@ class Resource(Enum):
     MEMORY = "MB of memory"
     DISK = "MB of disk"
 
+    @property
+    def unit(self) -> str:
+        """The unit without the resource."""
+        return self.value.split()[0]
+
 
 class _Port(msgspec.Struct, frozen=True):
     Value: int = 0
+    HostNetwork: str = ""
 
 
 class _Network(msgspec.Struct, frozen=True):
     ReservedPorts: list[_Port] | None = None
+    DynamicPorts: list[_Port] | None = None
+    Mode: str = ""
+
+    @property
+    def is_on_every_client(self) -> bool:
+        ports = (*(self.ReservedPorts or ()), *(self.DynamicPorts or ()))
+        return self.Mode in {"", "host"} and all(port.HostNetwork in {"", "default"} for port in ports)
 
 
 class _Amount(msgspec.Struct, frozen=True):
@@ -64,12 +83,35 @@ class _Lifecycle(msgspec.Struct, frozen=True):
     Sidecar: bool = False
 
 
+class _HostVolume(msgspec.Struct, frozen=True):
+    ID: str = ""
+
+
+class _Claim(msgspec.Struct, frozen=True):
+    JobID: str = ""
+    TaskGroupName: str = ""
+    VolumeID: str = ""
+
+
+class _Details(msgspec.Struct, frozen=True):
+    """What constraints can ask about a client. No value is ever shown."""
+
+    Attributes: dict[str, str] | None = None
+    Meta: dict[str, str] | None = None
+
+    def value_of(self, target: str) -> str | None:
+        kind, _, name = target.removeprefix("${").removesuffix("}").partition(".")
+        return ((self.Meta if kind == "meta" else self.Attributes) or {}).get(name)
+
+
 class SizedNode(Node, frozen=True):
     """A client in the node list with `resources=true`."""
 
     NodeClass: str = ""
     NodeResources: _Amounts | None = None
     ReservedResources: _Amounts | None = None
+    HostVolumes: dict[str, _HostVolume] | None = None
+    """None if the list does not show them, as in older versions of Nomad."""
 
 
 class _Allocated(msgspec.Struct, frozen=True):
@@ -81,6 +123,7 @@ class _Allocated(msgspec.Struct, frozen=True):
 class _Allocation(msgspec.Struct, frozen=True):
     Namespace: str = ""
     JobID: str = ""
+    TaskGroup: str = ""
     NodeID: str = ""
     ClientStatus: str = ""
     AllocatedResources: _Allocated | None = None
@@ -92,6 +135,25 @@ class Constraint(msgspec.Struct, frozen=True):
     LTarget: str = ""
     Operand: str = ""
     RTarget: str = ""
+
+    @property
+    def text(self) -> str:
+        """The scheduler's words for it."""
+        return f"{self.LTarget} {self.Operand} {self.RTarget}"
+
+    @property
+    def needs_details(self) -> bool:
+        """Whether it asks for a value that the node list does not have."""
+        return self.LTarget.startswith(("${attr.", "${meta.")) and not self.LTarget.startswith("${attr.nomad.")
+
+
+class Volume(msgspec.Struct, frozen=True):
+    """A `volume` block."""
+
+    Type: str = ""
+    Source: str = ""
+    Sticky: bool = False
+    PerAlloc: bool = False
 
 
 class _Task(msgspec.Struct, frozen=True):
@@ -107,7 +169,7 @@ class _Group(msgspec.Struct, frozen=True):
     Networks: list[_Network] | None = None
     EphemeralDisk: _Amount | None = None
     Constraints: list[Constraint] | None = None
-    Volumes: dict[str, object] | None = None
+    Volumes: dict[str, Volume] | None = None
 
 
 class _Job(msgspec.Struct, frozen=True):
@@ -117,7 +179,7 @@ class _Job(msgspec.Struct, frozen=True):
     NodePool: str = ""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class ClientRoom:
     """What a client has free, at most: a token may not see every allocation."""
 
@@ -125,6 +187,9 @@ class ClientRoom:
     free: Counter[Resource]
     ports: dict[int, tuple[str, str]] = field(default_factory=dict)
     """The namespace and the job that hold each port."""
+    groups: set[tuple[str, str, str]] = field(default_factory=set)
+    """The namespace, job and group of each allocation that has not ended."""
+    details: _Details | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,9 +201,38 @@ class Demand:
     drivers: frozenset[str]
     datacenters: tuple[str, ...]
     pool: str
-    constraints: tuple[Constraint, ...]
-    has_other_needs: bool
-    """Whether it needs a volume, a device or whole cores."""
+    job_constraints: tuple[Constraint, ...]
+    group_constraints: tuple[Constraint, ...]
+    """Those of the group, and then those of its tasks."""
+    host_volumes: tuple[Volume, ...]
+    has_csi_volume: bool
+    has_host_network: bool
+    """Whether it needs a network that a client may lack."""
+    has_devices: bool
+    has_cores: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """What one group needs, and what the clients have."""
+
+    group: tuple[str, str, str]
+    """Namespace, job and group."""
+    demand: Demand
+    rooms: Sequence[ClientRoom] | None
+    claimed: frozenset[str] = frozenset()
+    """The IDs of the volumes on which the group is known to have a sticky claim."""
+    is_partial: bool = False
+    """Whether the token may miss the allocations of some namespaces."""
+    names_any_job: bool = False
+    """Whether a text may name a job of another namespace."""
+    explained: dict[str, tuple[str, str, str]] = field(default_factory=dict, compare=False)
+    """The cache of `nearest_miss`."""
+
+    @property
+    def name(self) -> str:
+        """The job's name in a sentence."""
+        return f"{self.group[1]:.60}"
 
 
 def read_rooms(reader: Reader) -> list[ClientRoom] | None:
@@ -159,6 +253,7 @@ def read_rooms(reader: Reader) -> list[ClientRoom] | None:
         lifecycles = taken.TaskLifecycles or {}
         tasks = [(lifecycles.get(name), amounts.counts) for name, amounts in (taken.Tasks or {}).items()]
         room.free -= _peak(tasks) + taken.Shared.counts
+        room.groups.add((allocation.Namespace, allocation.JobID, allocation.TaskGroup))
         room.ports |= {port.Value: (allocation.Namespace, allocation.JobID) for port in taken.Shared.Ports or ()}
     return list(rooms.values())
 
@@ -169,18 +264,70 @@ def read_demands(reader: Reader, namespace: str, name: str) -> dict[str, Demand]
     return {group.Name: _demand(job, group) for group in job.TaskGroups or ()}
 
 
+def read_surveys(
+    reader: Reader,
+    namespace: str,
+    name: str,
+    rooms: Sequence[ClientRoom] | None,
+    demands: dict[str, Demand] | None = None,
+) -> dict[str, Survey]:
+    """Return the survey of each group of a job. Raises ApiFailure if its *demands* must be read, and cannot be."""
+    if demands is None:
+        demands = read_demands(reader, namespace, name)
+    constraints = (each for demand in demands.values() for each in (*demand.job_constraints, *demand.group_constraints))
+    if rooms and len(rooms) <= DETAILS_MAX and any(constraint.needs_details for constraint in constraints):
+        _add_details(reader, rooms)
+    claims: list[_Claim] = []
+    if any(volume.Sticky for demand in demands.values() for volume in demand.host_volumes):
+        with suppress(ApiFailure):
+            claims = reader.get("/v1/volumes/claims", list[_Claim], {"namespace": namespace, "job_id": name})
+    is_partial = bool(rooms) and not _sees_all_namespaces(reader)
+    return {
+        group: Survey(
+            group=(namespace, name, group),
+            demand=demand,
+            rooms=rooms,
+            claimed=frozenset(
+                claim.VolumeID for claim in claims if (claim.JobID, claim.TaskGroupName) == (name, group)
+            ),
+            is_partial=is_partial,
+        )
+        for group, demand in demands.items()
+    }
+
+
+def _add_details(reader: Reader, rooms: Sequence[ClientRoom]) -> None:
+    with suppress(ApiFailure):
+        for room in rooms:
+            if room.details is None:
+                room.details = reader.find(f"/v1/node/{quote(room.node.ID, safe='')}", _Details, {})
+
+
+def _sees_all_namespaces(reader: Reader) -> bool:
+    try:
+        reader.get("/v1/jobs", list[object], {"namespace": ANY_NAMESPACE, "per_page": "1"})
+    except ApiFailure:
+        return False
+    return True
+
+
 def _demand(job: _Job, group: _Group) -> Demand:
     tasks = group.Tasks or []
     of_tasks = (constraint for task in tasks for constraint in task.Constraints or ())
-    has_hardware = any(task.Resources and (task.Resources.Cores or task.Resources.Devices) for task in tasks)
+    volumes = (group.Volumes or {}).values()
     return Demand(
         amounts=_peak([(task.Lifecycle, _counts(task.Resources)) for task in tasks]) + _counts(group.EphemeralDisk),
         ports=tuple(port.Value for network in group.Networks or () for port in network.ReservedPorts or ()),
         drivers=frozenset(task.Driver for task in tasks),
         datacenters=tuple(job.Datacenters or ("*",)),
         pool=job.NodePool or "default",
-        constraints=(*(job.Constraints or ()), *(group.Constraints or ()), *of_tasks),
-        has_other_needs=bool(group.Volumes) or has_hardware,
+        job_constraints=tuple(job.Constraints or ()),
+        group_constraints=(*(group.Constraints or ()), *of_tasks),
+        host_volumes=tuple(volume for volume in volumes if volume.Type == "host"),
+        has_csi_volume=any(volume.Type != "host" for volume in volumes),
+        has_host_network=not all(network.is_on_every_client for network in group.Networks or ()),
+        has_devices=any(task.Resources and task.Resources.Devices for task in tasks),
+        has_cores=any(task.Resources and task.Resources.Cores for task in tasks),
     )
 
 

@@ -13,8 +13,6 @@ from typing import NamedTuple
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
-    Job,
-    PlacementFailure,
     Role,
     TaskEvent,
     TaskState,
@@ -96,6 +94,7 @@ class Kind(Enum):
     OUT_OF_MEMORY = "out of memory"
     NO_ROOM = "no room"
     CONSTRAINT = "no matching client"
+    SCHEDULER = "failed evaluation"
     MISSING = "missing variable or secret"
     TEMPLATE = "template error"
     PULL = "failed pull"
@@ -252,26 +251,6 @@ def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
         is_blocked=is_blocked,
         message=last[task] if kind is Kind.MISSING else "",
     )
-
-
-def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> Fault:
-    """Return the scheduler's reason for finding no client for *group*, without a time."""
-    exhausted = [*sorted(failure.DimensionExhausted or ()), *(f"quota {each}" for each in failure.QuotaExhausted or ())]
-    if exhausted:
-        lacking = ", ".join(re.sub(r"^(network|devices): ", "", each) for each in exhausted)
-        return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted resources: {lacking}.')
-    if failure.hides_constraints:
-        text = f'No client meets the constraints of group "{group}". Nomad does not say which one is not met.'
-        return Fault(kind=Kind.CONSTRAINT, text=text)
-    if filtered := sorted(failure.constraints or failure.ClassFiltered or ()):
-        return Fault(
-            kind=Kind.CONSTRAINT,
-            text=f'No client matches group "{group}". Clients were filtered out by: {"; ".join(filtered)}.',
-        )
-    text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
-    if job is not None and job.Datacenters:
-        text += f" Datacenters: {', '.join(job.Datacenters)}. Node pool: {job.NodePool or 'default'}."
-    return Fault(kind=Kind.CONSTRAINT, text=text)
 
 
 def missing_variable(message: str) -> str:

@@ -6,6 +6,7 @@ write null where events omit a field. Source: recorded streams of Nomad 1.3.14 a
 """
 
 import re
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, TypeVar
 
@@ -327,7 +328,7 @@ class PlacementFailure(msgspec.Struct, frozen=True, gc=False):
         """Return the failure with the constraints that are *known* from another evaluation, if it hides its own."""
         if not (known and self.hides_constraints):
             return self
-        return msgspec.structs.replace(self, ConstraintFiltered=dict.fromkeys(known, 1))
+        return msgspec.structs.replace(self, ConstraintFiltered=dict.fromkeys(known, 0))  # The counts are unknown.
 
     @property
     def reason(self) -> str:
@@ -357,13 +358,28 @@ class Evaluation(msgspec.Struct, frozen=True, gc=False):
     TriggeredBy: str = ""
     ID: str = ""
     WaitUntil: datetime | None = None
+    StatusDescription: str = ""
+
+
+def last_if_failed(evaluations: Iterable[Evaluation]) -> Evaluation | None:
+    """Return the last evaluation that a scheduler has finished, if it has failed."""
+    finished = (each for each in evaluations if each.Status in {"complete", "failed"})
+    last = max(finished, key=lambda each: each.ModifyIndex, default=None)
+    return last if last is not None and last.Status == "failed" else None
 
 
 def telling_evaluations(evaluations: list[Evaluation], job_index: int) -> list[Evaluation]:
     """Return the evaluations that say why the job version with Raft index *job_index* is not placed, oldest first.
 
     That is the last one. If it hides the constraints, the last one that names them comes before it.
+    A failed evaluation follows, unless a later one has succeeded.
     """
+    telling = _with_reasons(evaluations, job_index)
+    failed = last_if_failed(evaluations)
+    return telling if failed is None or failed in telling else [*telling, failed]
+
+
+def _with_reasons(evaluations: list[Evaluation], job_index: int) -> list[Evaluation]:
     done = sorted((each for each in evaluations if each.QueuedAllocations), key=lambda each: each.ModifyIndex)
     if not done or not any(failure.hides_constraints for failure in (done[-1].FailedTGAllocs or {}).values()):
         return done[-1:]

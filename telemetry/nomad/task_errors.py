@@ -4,6 +4,7 @@ import re
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import SIGKILLED, Fault, Kind
+from telemetry.nomad.host_stats import Shortage, suspected_in
 from telemetry.nomad.job_bodies import Allocation, Task, TaskGroup
 from telemetry.nomad.quoting import quote
 
@@ -21,6 +22,8 @@ class TaskError(NamedTuple):
     """Whether a new value in a template can explain it. That is not so for a denied read or a failed pull."""
     ran_seconds: float = 0.0
     """How long the task had run, if `check_restart` killed it."""
+    suspected: Shortage | None = None
+    """The client's resource that the error points at."""
 
     @property
     def is_own_exit(self) -> bool:
@@ -38,6 +41,10 @@ NO_ERROR = TaskError()
 
 def error_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
     """Return the details of *fault*. *spec* is the group in the allocation's job version."""
+    return _details_of(fault, spec)._replace(suspected=suspected_in(fault))
+
+
+def _details_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
     if fault.kind is Kind.OUT_OF_MEMORY or fault.reason in SIGKILLED:
         return TaskError(fault.kind, memory_limit=memory_limit_of(spec.task(fault.task) if spec else None))
     if fault.kind is Kind.CHECK:

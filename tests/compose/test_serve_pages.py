@@ -173,7 +173,7 @@ def test_an_incident_keeps_its_evidence_when_the_job_changes(serve, nomad, tmp_p
 
     for words in ("exited with code 3", "Terminated", f"{failed} failed", "Version 1 was submitted", "job revert"):
         assert (True, False) == (words in section(page, "evidence"), words in section(page, "now")), words
-    assert "No client has room" in section(page, "now")
+    assert "No client fits: memory exhausted" in section(page, "now")
     assert keeps_logs == ("hunter2" in page) == ("hunter2" in (tmp_path / "incidents@c@global.json").read_text())
     assert keeps_logs == any("/logs/" in each for each in nomad.asked_with("serve"))
     without_logs = section(pages.get(LINK, "default"), "evidence")

@@ -17,13 +17,13 @@ from compose.inspection.why.history import HistorySource, noted
 from compose.inspection.why.open_alerts import OpenAlerts
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
-from telemetry.explaining.room import room_text
 from telemetry.history.records import History, merged
 from telemetry.jobs.families import WILDCARD, pattern_of
 from telemetry.nomad.bodies import BodyError, Node, typed
-from telemetry.nomad.capacity import read_demands, read_rooms
+from telemetry.nomad.capacity import Survey, read_rooms, read_surveys
 from telemetry.nomad.check_results import CheckResult, passes_of
 from telemetry.nomad.diagnosis import Kind, faults_of
+from telemetry.nomad.host_stats import HostStats, suspected_in
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -46,6 +46,8 @@ CLIENT_SECONDS = 3.0
 """Timeout for logs and checks, which a server fetches from a client that may hang."""
 PLAN_SECONDS = 1.0
 """A plan needs the leader. Without one, Nomad would hold the request for 5 s."""
+MEASURED_SECONDS = 3_600.0
+"""A client's present figures say nothing about an older failure. Nomad reschedules at least once an hour by default."""
 CHECKED_MAX = 8
 """Checks are read for this many allocations per group, and for the others only if a service fails on all of these."""
 THREADS = 8
@@ -131,6 +133,7 @@ class Gatherer:
         nodes = threads.submit(self._nodes, evidence, notes)
         evidence = self._with_checks(evidence, threads, notes)
         evidence = self._with_consul(evidence, notes)
+        self._measure(evidence, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
                 "Nomad's garbage collector has removed failed allocations of this job. `outrider serve` still has their events. "
@@ -222,15 +225,29 @@ class Gatherer:
                 return {}, "To see why placement fails now, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad why placement fails now: {error}"
 
-    def _room(self, evidence: JobEvidence, notes: list[str]) -> dict[str, str]:
+    def _room(self, evidence: JobEvidence, notes: list[str]) -> dict[str, Survey]:
         recorded = (failure for each in evidence.evaluations for failure in (each.FailedTGAllocs or {}).values())
-        lacks_room = any(failure and failure.DimensionExhausted for failure in evidence.planned.values() or recorded)
-        if not lacks_room or evidence.job is None or evidence.job.Type in {"system", "sysbatch"}:
+        if not any(evidence.planned.values() or recorded):
             return {}
-        name = evidence.run or evidence.name
+        job = evidence.namespace, evidence.run or evidence.name
         rooms = optional("the free room", "node:read", notes, lambda: read_rooms(self.nomad))
-        demands = optional("the job", "read-job", notes, lambda: read_demands(self.nomad, evidence.namespace, name))
-        return {group: room_text(demand, rooms) for group, demand in (demands or {}).items()}
+        surveys = optional("the job", "read-job", notes, lambda: read_surveys(self.nomad, *job, rooms))
+        return {group: replace(survey, names_any_job=True) for group, survey in (surveys or {}).items()}
+
+    def _measure(self, evidence: JobEvidence, notes: list[str]) -> None:
+        """Add a note with the figures of a client, if the last failure points at its disk or memory."""
+        faults = (fault for allocation in evidence.allocations for fault in faults_of(allocation) if fault.task)
+        fault = max(faults, key=lambda fault: fault.at, default=None)
+        suspected = suspected_in(fault) if fault and evidence.now - fault.at <= MEASURED_SECONDS else None
+        if fault is None or fault.allocation is None or suspected is None:
+            return
+        client = fault.allocation.NodeName
+        params = {"node_id": fault.allocation.NodeID}
+        nomad = self.nomad.within(CLIENT_SECONDS)
+        what = f'the figures of client "{client}"'
+        stats = optional(what, "node:read", notes, lambda: nomad.find("/v1/client/stats", HostStats, params))
+        if stats and (text := stats.text(suspected, client)):
+            notes.append(text)
 
     def _kept(self, namespace: str, name: str) -> History:
         return self._history.read(self.nomad.api, self.nomad.region(), namespace, name) if self._history else noted()

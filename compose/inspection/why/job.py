@@ -9,11 +9,13 @@ from compose.inspection.why.outlook import retry_of, risks_of, skipped_runs
 from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import GroupReport, reports_of
+from telemetry.explaining.placement import unplaced
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
-from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
+from telemetry.nomad.diagnosis import Fault, Kind, faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
 from telemetry.nomad.masking import masked
+from telemetry.nomad.nearest_miss import nearest_miss
 from telemetry.shared.commands import Place, command
 from telemetry.shared.durations import short_duration
 
@@ -45,7 +47,7 @@ def explain(
     report = reports[0] if reports else _of_absent_job(evidence)
     answer = headline(evidence, reports)
     if not answer.kind:
-        answer = _with_predecessor(_with_cause(answer, evidence, report), evidence)
+        answer = _with_predecessor(_with_cause(answer, evidence, report), reports)
     if answer.is_well and evidence.open_alerts:
         names = ", ".join(evidence.open_alerts)
         answer = replace(answer, state=f"{answer.state} An alert about it is still open: {names}.")
@@ -97,7 +99,9 @@ def why_about(place: Place, flags: Sequence[str], job: tuple[str, str] | None = 
 def _of_absent_job(evidence: JobEvidence) -> GroupReport:
     faults = [fault for each in evidence.allocations for fault in faults_of(each) if fault.kind is not Kind.DRAIN]
     faults += (
-        replace(unplaced(group, failure), at=each.CreateTime / NANOSECONDS)
+        replace(
+            unplaced(group, failure, nearest_miss(failure, None, is_system=False)), at=each.CreateTime / NANOSECONDS
+        )
         for each in evidence.evaluations
         for group, failure in (each.FailedTGAllocs or {}).items()
     )
@@ -138,32 +142,14 @@ def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> A
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
 
-def _with_predecessor(answer: Answer, evidence: JobEvidence) -> Answer:
+def _with_predecessor(answer: Answer, reports: Sequence[GroupReport]) -> Answer:
     """Say that a new allocation waits for the one that it replaces, unless a failure explains more."""
-    wait = "" if answer.is_well else _predecessor_wait(evidence)
-    if not wait:
+    wait = next((report.predecessor_wait for report in reports if report.predecessor_wait), "")
+    if answer.is_well or not wait:
         return answer
     if answer.kind in {Kind.WAITING.value, Kind.UNKNOWN.value}:
         return replace(answer, kind=Kind.WAITING.value, cause=f"{wait} No task has failed.")
     return replace(answer, also=(*answer.also, wait))
-
-
-def _predecessor_wait(evidence: JobEvidence) -> str:
-    """A client sets up no task before the previous allocation has stopped, even if that one never ran."""
-    by_id = {
-        allocation.ID: allocation for allocation in evidence.allocations if allocation.ID not in evidence.collected
-    }
-    for allocation in starting_allocations(evidence):
-        previous = by_id.get(allocation.PreviousAllocation or "")
-        events = (event for state in (allocation.TaskStates or {}).values() for event in state.Events or ())
-        if previous is None or any(event.Type != "Received" for event in events):
-            continue
-        if previous.DesiredStatus != "run" and previous.ClientStatus in {"pending", "running"}:
-            return (
-                f"The new allocation waits for the old one to stop on client {previous.NodeName}."
-                f" Allocation {previous.ID[:8]} is still {previous.ClientStatus}."
-            )
-    return ""
 
 
 def _is_short(evidence: JobEvidence, report: GroupReport) -> bool:

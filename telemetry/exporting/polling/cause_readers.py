@@ -12,7 +12,7 @@ from urllib.parse import quote
 import msgspec
 
 from telemetry.alerting.causes import Cause, CauseKind, JobKey
-from telemetry.alerting.evidence import LossReport
+from telemetry.alerting.evidence import LossReport, Measurement
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.polling.probes import ClientReply, answering_server, is_connected, probe_client
 from telemetry.exporting.polling.readers import Reading
@@ -20,6 +20,7 @@ from telemetry.exporting.state.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.jobs.alerts.causes import could_break
 from telemetry.jobs.alerts.restarts import docker_stopped_at
 from telemetry.nomad.bodies import NodeDetails
+from telemetry.nomad.host_stats import HostStats
 from telemetry.nomad.job_bodies import NANOSECONDS
 from telemetry.nomad.reader import Reader
 from telemetry.shared.address import is_host_port
@@ -31,8 +32,6 @@ FRESH_SECONDS = 120.0
 """Causes are investigated only for failures up to this age."""
 READS_MAX = 50
 """Maximum reads per round for each kind: clients, disks, variable lists and jobs."""
-FULL_BYTES = 8 * 1024 * 1024
-"""A disk with less free space counts as full."""
 _FEW_CLIENTS = 3
 """With this many clients at most, `serve` or a server is likely to share a machine with one."""
 _STARTING_SECONDS = 1.0
@@ -42,27 +41,6 @@ _HURRIED_SECONDS = 1.0
 _THREADS = 25
 
 T = TypeVar("T")
-
-
-class _DiskStats(msgspec.Struct, frozen=True):
-    Size: int = 0
-    Available: int = 0
-
-
-class _Host(msgspec.Struct, frozen=True):
-    AllocDirStats: _DiskStats | None = None
-    Timestamp: int = 0
-    Uptime: int = 0
-
-    @property
-    def is_full(self) -> bool:
-        disk = self.AllocDirStats
-        return disk is not None and disk.Size > 0 and disk.Available < FULL_BYTES
-
-    @property
-    def booted_at(self) -> float | None:
-        """By the client's clock, which also dates the events of its tasks."""
-        return self.Timestamp / NANOSECONDS - self.Uptime if self.Timestamp and self.Uptime else None
 
 
 class _Variable(msgspec.Struct, frozen=True):
@@ -172,7 +150,7 @@ def _report(lost_at: float, jobs: frozenset[JobKey], probe: ClientReply | None) 
 
 
 class FailureReader(Asking):
-    """Looks for a full disk, a reboot, a restart of Docker and a changed variable behind each job that has just failed."""
+    """Measures the clients, and looks for a reboot, a restart of Docker and a changed variable behind a new failure."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
@@ -214,7 +192,11 @@ class FailureReader(Asking):
 
     def _read_hosts(self, nodes: list[str]) -> None:
         evidence = self._reading.region_state.evidence
-        hosts = _each(lambda node: self._find("/v1/client/stats", _Host, node_id=node) or _Host(), nodes)
+        asked_at = self._reading.clock.wall()
+        answers = _each(lambda node: self._find("/v1/client/stats", HostStats, node_id=node), nodes)
+        hosts = {node: host for node, host in answers.items() if host is not None}
+        kept = {node: measurement for node, measurement in evidence.hosts.items() if node in evidence.names}
+        evidence.hosts = kept | {node: Measurement(asked_at, host) for node, host in hosts.items()}
         evidence.full_disks = {node for node, host in hosts.items() if host.is_full}
         evidence.booted = self._renewed(evidence.booted, {node: host.booted_at for node, host in hosts.items()})
 

@@ -3,13 +3,12 @@
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 
-import msgspec
-
 from telemetry.alerting.alerts import DISK_FILLING
 from telemetry.cluster.standalone import DiskUsage, of_disks
 from telemetry.exporting.polling.cause_readers import Asking
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.nomad.host_stats import HostStats
 
 ROUND_SECONDS = 30.0
 CLIENTS_MAX = 50
@@ -20,34 +19,13 @@ _UNLISTED_SECONDS = 5.0
 _THREADS = 5
 
 
-class _MountedDisk(msgspec.Struct, frozen=True):
-    Device: str = ""
-    Mountpoint: str = ""
-    Size: int = 0
-    UsedPercent: float = 0.0
-    InodesUsedPercent: float = 0.0
-
-    @property
-    def is_image(self) -> bool:
-        """A read-only image is always full. It has no free inode, or is a CD."""
-        return self.InodesUsedPercent >= 100 or self.Device.startswith("/dev/sr")
-
-
-class _ClientDisks(msgspec.Struct, frozen=True):
-    DiskStats: list[_MountedDisk] | None = None
-    AllocDirStats: _MountedDisk | None = None
-
-    def usages(self) -> list[DiskUsage]:
-        """Return each device once. Nomad lists only physical disks, and the allocations may be on another kind."""
-        devices: dict[str, _MountedDisk] = {}
-        for disk in self.DiskStats or ():
-            if disk.Size > 0 and not disk.is_image:
-                devices.setdefault(disk.Device, disk)
-        found = [DiskUsage(f"Disk {disk.Device} at {disk.Mountpoint}", disk.UsedPercent) for disk in devices.values()]
-        own = self.AllocDirStats
-        if own and own.Size > 0 and all(disk.Size != own.Size for disk in devices.values()):
-            found.append(DiskUsage("The disk of the allocations", own.UsedPercent))
-        return found
+def usages_of(stats: HostStats) -> list[DiskUsage]:
+    """Return the disks of a client, each with its name in a message."""
+    usages = []
+    for disk in stats.disks:
+        name = "The disk of the allocations" if disk is stats.own_disk else f"Disk {disk.Device} at {disk.Mountpoint}"
+        usages.append(DiskUsage(name, disk.UsedPercent, disk.InodesUsedPercent))
+    return usages
 
 
 class DisksReader(Asking):
@@ -78,5 +56,5 @@ class DisksReader(Asking):
         return ROUND_SECONDS
 
     def _read(self, node_id: str) -> list[DiskUsage]:
-        found = self._find("/v1/client/stats", _ClientDisks, node_id=node_id)
-        return found.usages() if found else []
+        found = self._find("/v1/client/stats", HostStats, node_id=node_id)
+        return usages_of(found) if found else []

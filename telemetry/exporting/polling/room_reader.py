@@ -1,16 +1,15 @@
-"""Finds out why a group has no room, so that its alert can say so."""
+"""Finds out what the clients lack for a group, so that its alert can say so. No alert waits for it."""
 
 import logging
 import math
 
 from telemetry.alerting.causes import JobKey
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.explaining.room import room_text
 from telemetry.exporting.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
 from telemetry.exporting.polling.probes import answering_server
 from telemetry.exporting.polling.readers import Reading
 from telemetry.exporting.state.settings import LIST_TIMEOUT_SECONDS, ExporterSettings
-from telemetry.nomad.capacity import Demand, read_demands, read_rooms
+from telemetry.nomad.capacity import Demand, read_demands, read_rooms, read_surveys
 from telemetry.nomad.reader import Reader
 
 log = logging.getLogger(__name__)
@@ -21,7 +20,7 @@ SOONEST_SECONDS = 15.0
 
 
 class RoomReader(Asking):
-    """Sends no request while every group has room."""
+    """Sends no request while every group finds its clients."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         super().__init__(settings, reading)
@@ -57,6 +56,5 @@ class RoomReader(Asking):
         for job, index in unread:
             self._demands[job, index] = read_demands(reader, *job)
         self._reading.region_state.evidence.room = {
-            job: {group: room_text(demand, rooms, job[0]) for group, demand in demands.items()}
-            for (job, _), demands in self._demands.items()
+            job: read_surveys(reader, *job, rooms, demands) for (job, _), demands in self._demands.items()
         }

@@ -48,6 +48,13 @@ def _is_restated(cause: Cause, errors: Sequence[str]) -> bool:
     return cause.definition.restates_error and bool(errors) and not cause.through
 
 
+def _after_drain(drain: Cause, step: str) -> str:
+    """The *step* for the other clients comes first, because somebody has drained this one on purpose."""
+    if not step:
+        return drain.step
+    return step if drain.step in step else f"{step} Or {drain.step[0].lower()}{drain.step[1:]}"
+
+
 def brief_of(
     sentences: Sequence[Sentence], cause: Cause | None, version: BadVersion | None, namespace: str, *, may_revert: bool
 ) -> Brief:
@@ -70,6 +77,8 @@ def brief_of(
         evidence.insert(0, f"This job depends on {needed:.200}.")
     steps = [cause.step if cause else "", *(statement.step for statement in statements)]
     step = next(filter(None, steps), "")
+    if cause and cause.kind is CauseKind.DRAIN and not cause.through:
+        step = _after_drain(cause, next(filter(None, steps[1:]), ""))
     if may_revert:
         # The revert comes first, but the next version still needs the repair.
         evidence = list(filter(None, (step, *evidence)))

@@ -14,13 +14,15 @@ from telemetry.alerting.results import Finding
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.briefs import brief_of, never_worked
 from telemetry.jobs.alerts.causes import shared_cause_of
+from telemetry.jobs.alerts.hosts import HostFigures, figures_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
 from telemetry.jobs.policies.shortfall import pending_seconds
 from telemetry.jobs.statements import Sentence, Statement, failure_statement, in_full
 from telemetry.jobs.timeline.model import Timeline
-from telemetry.jobs.wording import task_failure, unplaced
+from telemetry.jobs.wording import miss_of, task_failure, unplaced
+from telemetry.nomad.capacity import Survey
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, missing_variable
 from telemetry.nomad.task_errors import NO_ERROR
 
@@ -104,6 +106,8 @@ class JobCase:
         """
         sentences = tuple(self.with_stderr(each) if isinstance(each, Statement) else each for each in sentences)
         text, cause, version = self.cause() if shares else GroupCause()
+        figures = self.host_figures(cause) if shares else HostFigures()
+        sentences = (*sentences, figures.text)
         revert_to = version.good if version and not self.reverted else None
         brief = brief_of(sentences, cause, version, self.key[0], may_revert=revert_to is not None)
         return Finding(
@@ -119,7 +123,9 @@ class JobCase:
             revert_to=revert_to,
             is_of_family=self.job.is_family,
             has_logs=not shares or self.has_logs(),
-            brief=replace(brief, step=step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1),
+            brief=replace(
+                brief, step=step or figures.step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1
+            ),
         )
 
     def with_stderr(self, statement: Statement) -> Statement:
@@ -128,6 +134,10 @@ class JobCase:
         return statement.with_stderr(
             self.moment.evidence.stderr.get(statement.log) if statement.log and may_quote else None
         )
+
+    def host_figures(self, cause: Cause | None) -> HostFigures:
+        """Return the figures of a client that a failure or its *cause* points at."""
+        return max((each.host_figures(cause) for each in groups_of(self)), default=HostFigures())
 
     def has_logs(self) -> bool:
         """Return False if the task that is to blame never ran."""
@@ -190,7 +200,8 @@ class GroupCase(JobCase):
 
     def unplaced(self, *, names_group: bool = False) -> Sentence:
         """Return why a placement has failed, or ""."""
-        return unplaced(f"Nomad cannot place group {self.name}", self.timeline, self.name if names_group else "")
+        intro = f"Nomad cannot place group {self.name}"
+        return unplaced(intro, self.timeline, self.name if names_group else "", self.survey)
 
     @property
     def check_errors(self) -> Mapping[str, str]:
@@ -208,11 +219,21 @@ class GroupCase(JobCase):
                 return Statement(text, text, "Check the path, and that an ACL policy lets this job read it.")
         return ""
 
+    def host_figures(self, cause: Cause | None) -> HostFigures:
+        """Return the figures of a client that a failure or its *cause* points at."""
+        is_failing = self.group.status.state.is_outage or self.failures.streaks
+        return figures_of(self.timeline, cause, self.moment.evidence) if is_failing else HostFigures()
+
+    @property
+    def survey(self) -> Survey | None:
+        """What the group needs and what the clients have, if that has been read."""
+        return self.moment.evidence.room.get(self.key, {}).get(self.name)
+
     @property
     def room(self) -> str:
-        """What the group needs and what is free, if it lacks a resource."""
-        lacks_room = self.timeline.blocked and self.timeline.placement.exhausted
-        return self.moment.evidence.room.get(self.key, {}).get(self.name, "") if lacks_room else ""
+        """What else is known about the clients, if the group finds none."""
+        miss = miss_of(self.timeline, self.survey)
+        return miss.evidence if miss else ""
 
     def has_logs(self) -> bool:
         """Return False if the task that is to blame never ran."""

@@ -5,6 +5,7 @@ from collections import defaultdict
 from telemetry.alerting.causes import Cause, CauseKind, JobKey, named_clients
 from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.jobs.alerts.hosts import measured_disk, without_inodes
 from telemetry.jobs.alerts.restarts import is_broken_by_docker, needs_docker
 from telemetry.jobs.groups import Group
 from telemetry.jobs.intervals import OPEN
@@ -42,10 +43,11 @@ def shared_cause_of(job: JobKey, group: Group, evidence: ClusterEvidence) -> Cau
         return loss
     nodes = _failing_clients(timeline, broken)
     reboot = _reboot(timeline, broken, evidence)
-    stated = _stated_cause(timeline, broken)
+    stated = _stated_cause(timeline, broken, evidence)
     if reboot and stated and stated.kind is CauseKind.DRIVER:
         stated = None  # Nomad can start before Docker. A driver that stays unhealthy is still named.
     cause = _unhealthy_driver(timeline, nodes, evidence) or stated or _full_disk(nodes, evidence)
+    cause = cause or without_inodes(nodes, broken.at, evidence)
     docker = None if reboot else _docker_restart(timeline, broken, evidence)
     if cause and docker and cause.key == docker.key:
         return docker
@@ -130,9 +132,13 @@ def _unhealthy_driver(timeline: Timeline, nodes: set[str], evidence: ClusterEvid
     return None
 
 
-def _stated_cause(timeline: Timeline, broken: Break) -> Cause | None:
-    causes = (allocation.faults.cause for allocation in timeline.allocations)
-    return next((cause for cause in causes if cause and cause.since >= broken.at - SKEW_SECONDS), None)
+def _stated_cause(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -> Cause | None:
+    for allocation in timeline.allocations:
+        cause = allocation.faults.cause
+        if cause and cause.since >= broken.at - SKEW_SECONDS:
+            is_of_disk = cause.kind is CauseKind.DISK
+            return measured_disk(cause, allocation.node, broken.at, evidence) if is_of_disk else cause
+    return None
 
 
 def _full_disk(nodes: set[str], evidence: ClusterEvidence) -> Cause | None:

@@ -12,16 +12,21 @@ from telemetry.jobs.alerts.failed_runs import failed, has_succeeded, is_repaired
 from telemetry.jobs.alerts.group_warnings import over
 from telemetry.jobs.attempts import RunDelay
 from telemetry.jobs.statements import Sentence, Statement, first_line
+from telemetry.nomad.nearest_miss import nearest_miss
 from telemetry.shared.durations import duration_in_words
 
 _SOON_SECONDS = 60.0
 """A run begins to wait a moment after it is placed, so two equal limits pass a moment apart."""
 
 
-def _waiting(wait: RunDelay | None) -> Sentence:
+def _waiting(case: JobCase, wait: RunDelay | None) -> Sentence:
     if wait is None:
         return ""
-    return Statement(f"Nomad has not started {wait.job}: {wait.reason}.", first_line(wait.event or wait.reason))
+    text = f"Nomad has not started {wait.job}: {wait.reason}."
+    if wait.failure is None:
+        return Statement(text, first_line(wait.event or wait.reason))
+    miss = nearest_miss(wait.failure, None, is_system=case.job.kind == "sysbatch")
+    return Statement(text, miss.cause, miss.step)
 
 
 def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
@@ -30,7 +35,9 @@ def _missed(case: JobCase, record: AlertRecord | None) -> Finding | None:
         return until_success(case, record)
     text = f"The job should have started {over(runs.timing.late)} ago."
     due_at = round(now - runs.timing.late)
-    return case.found(text, _waiting(runs.timing.wait), since=due_at, evidence=AlertEvidence(at=due_at), shares=False)
+    return case.found(
+        text, _waiting(case, runs.timing.wait), since=due_at, evidence=AlertEvidence(at=due_at), shares=False
+    )
 
 
 def _is_on_time(case: JobCase, record: AlertRecord) -> bool | Ending:
@@ -43,7 +50,7 @@ def _not_starting(case: JobCase, _: AlertRecord | None) -> Finding | None:
     if wait is None or now - wait.since <= case.thresholds.number(alerts.RUN_NOT_STARTING, "patience"):
         return None
     text = f"The run has waited for {over(now - wait.since)}."
-    return case.found(text, _waiting(wait), since=wait.since, argument=wait.job, shares=False)
+    return case.found(text, _waiting(case, wait), since=wait.since, argument=wait.job, shares=False)
 
 
 def _has_started(case: JobCase, record: AlertRecord) -> bool:
@@ -88,8 +95,9 @@ def _slow_by_waiting(case: JobCase, wait: RunDelay, limit: str) -> Finding:
     """The run does not run, so the usual title would mislead."""
     waited = f"The run has waited for {over(case.moment.now - wait.since)}."
     alert = alerts.RUN_NOT_STARTING
+    step = "" if wait.failure else alert.step
     finding = case.found(
-        waited, _waiting(wait), limit, step=alert.step, since=wait.since, argument=wait.job, shares=False
+        waited, _waiting(case, wait), limit, step=step, since=wait.since, argument=wait.job, shares=False
     )
     title = alert.titles.effect.format(name=case.name_in_titles, its="its")
     return dataclasses.replace(finding, brief=replace(finding.brief, title=title))

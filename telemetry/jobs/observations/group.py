@@ -22,6 +22,7 @@ from telemetry.nomad.job_bodies import (
     DeploymentGroup,
     Evaluation,
     Job,
+    PlacementFailure,
     Registration,
     TaskGroup,
 )
@@ -43,6 +44,10 @@ class Placement(NamedTuple):
     """The resources that the last failed placement lacked."""
     constraints: tuple[str, ...] = ()
     """The constraints that an evaluation of the current job version has last named. A later one may hide them."""
+    tally: PlacementFailure | None = None
+    """The scheduler's counts behind *failure*."""
+    failed_evaluation: Evaluation | None = None
+    """Set until a scheduler completes another one."""
 
 
 class Rollout(NamedTuple):
@@ -76,6 +81,8 @@ class Observations:
     is_stopped_by_revert: bool = False
     at_maximum_since: float | None = None
     """When its autoscaler reached its maximum."""
+    took_over_at: float = 0.0
+    """When the group took the place of one that had served, or 0."""
     revision: int = 0
 
     @property
@@ -126,9 +133,15 @@ class Observations:
         self.lifetime = lifetime._replace(floor=max(lifetime.floor, self.lifetime.floor))
         self.revision += 1
 
+    def record_takeover(self, at: float) -> None:
+        """Record when the group took the place of one that had served. 0 means that it did not."""
+        self.took_over_at = at
+        self.revision += 1
+
     def begin(self, index: int) -> None:
         """Begin a new lifetime, because the group was absent, stopped or at count zero at Raft *index*."""
         self.record_lifetime(Lifetime(floor=index, was_stable=False))
+        self.record_takeover(0.0)
         self.record_placement(self.placement._replace(first_failed_at=OPEN))
         self.checks = Checks(self.checks.services, self.checks.providers, self.checks.read_providers)
 
@@ -146,17 +159,22 @@ class Observations:
 
     def record_evaluation(self, evaluation: Evaluation) -> None:
         """Record the evaluation's queued count and placement failure."""
+        if evaluation.Status in {"complete", "failed"}:
+            failed = evaluation if evaluation.Status == "failed" else None
+            self.record_placement(self.placement._replace(failed_evaluation=failed))
         queued = (evaluation.QueuedAllocations or {}).get(self.spec.Name)
         failure = (evaluation.FailedTGAllocs or {}).get(self.spec.Name)
         if queued is None and not (self.kind == "system" and failure):
             return
-        placement = self.placement._replace(queued=queued or 0, failure="", exhausted=())
+        placement = self.placement._replace(queued=queued or 0, failure="", exhausted=(), tally=None)
         if failure is not None:
             if failure.constraints and evaluation.CreateIndex >= self.versions.current.index:
                 placement = placement._replace(constraints=failure.constraints)
             failure = failure.with_constraints(placement.constraints)
             placement = placement._replace(
-                failure=failure.reason or "no client fits", exhausted=tuple(sorted(failure.DimensionExhausted or ()))
+                failure=failure.reason or "no client fits",
+                exhausted=tuple(sorted(failure.DimensionExhausted or ())),
+                tally=failure,
             )
             if evaluation.CreateTime and not self.allocations:
                 failed_at = min(placement.first_failed_at, evaluation.CreateTime / NANOSECONDS)

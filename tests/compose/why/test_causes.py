@@ -151,7 +151,7 @@ def test_no_room_after_the_loss_of_a_client_is_blamed_on_the_client(nodes, kind)
 
     answer = why([OLD], lost, evaluations=(unplaced(60, DimensionExhausted={"cpu": 1}),), queued={"g": 1}, nodes=nodes)
 
-    assert (kind, True) == (answer.kind, "Exhausted resources: cpu." in answer.cause)
+    assert (kind, True) == (answer.kind, "client fits: cpu exhausted." in answer.cause)
 
 
 @pytest.mark.parametrize(("is_draining", "words"), [(True, "is draining"), (False, "was drained")])

@@ -101,11 +101,9 @@ def memory(old, new):
 def test_a_lack_of_room_is_blamed_only_on_a_version_that_needs_more(change, is_blamed):
     failure = unplaced(99, NodesEvaluated=1, DimensionExhausted={"memory": 1})
 
-    answer = why(
-        [version(1, 100), OLD], diffs=(change,), evaluations=(failure,), queued={"g": 1}, room={"g": "It needs more."}
-    )
+    answer = why([version(1, 100), OLD], diffs=(change,), evaluations=(failure,), queued={"g": 1})
 
-    assert "It needs more." in answer.cause
+    assert "memory exhausted" in answer.cause
     assert is_blamed == any("revert" in command for command in answer.next)
 
 

@@ -57,9 +57,9 @@ def logs_of(name):
         ("bad", 'New version: Version 1 has never worked. Task "t" exited with code 3.'),
         ("var", 'Missing variable or secret: Task "t" waits for the Nomad variable "nomad/jobs/var",'),
         ("art", 'Failed download: Task "t" cannot download its artifact: '),
-        ("room", 'No room: No client has room for group "g". Exhausted resources: memory.'),
-        ("con", 'No matching client: No client matches group "g". Clients were filtered out by: ${meta.x} = y.'),
-        ("sys", 'No matching client: No client matches group "g". Clients were filtered out by: ${meta.x} = y.'),
+        ("room", "No room: No client fits: memory exhausted."),
+        ("con", "No matching client: No client fits: constraint ${meta.x} = y."),
+        ("sys", "No matching client: No client fits: constraint ${meta.x} = y."),
         ("dc", 'No matching client: Group "g" has no ready and eligible client in its datacenters'),
         ("nobin", 'Failed start: Task "t" could not be started: '),
         ("chr", 'Failing check: Task "t" was restarted by `check_restart`: check "c" unhealthy'),
@@ -82,7 +82,7 @@ def test_it_names_the_cause_of_a_recorded_failure(nomad, why, name, cause):
 @pytest.mark.parametrize(
     ("plan", "words", "is_old"),
     [
-        ({"FailedTGAllocs": {"g": {"DimensionExhausted": {"cpu": 1}}}}, ": cpu.", False),
+        ({"FailedTGAllocs": {"g": {"DimensionExhausted": {"cpu": 1}}}}, ": cpu exhausted.", False),
         ({"Annotations": {"DesiredTGUpdates": {"g": {"Place": 1}}}}, "although a client has room now", False),
         ({"Annotations": {"DesiredTGUpdates": {"g": {"Ignore": 1}}}}, "No matching client", True),
         (DENIED, "use a token that has `submit-job`", True),

@@ -231,7 +231,9 @@ def test_an_allocation_that_waits_for_the_old_one_names_that_client():
     page = region.until(500)["a"]
     cause = page.cause
 
-    assert cause.endswith("The new allocation waits for the old one to stop on client hung.")
+    assert cause.endswith(
+        "The new allocation waits for the old one to stop on client hung. Allocation a is still running."
+    )
     assert not page.details.has_logs
     assert "" == wait_of(Region({"a": ""}).workload._jobs["default", "a"].groups["g"].timeline)
 

@@ -73,7 +73,7 @@ def test_a_run_keeps_the_constraint_until_it_is_submitted_again(submitted, is_na
     assert is_named == ("meta.rack" in wait.reason)
 
 
-@pytest.mark.parametrize(("named_ago", "words"), [(90, "${meta.rack} = a"), (200, "No client meets the constraints")])
+@pytest.mark.parametrize(("named_ago", "words"), [(90, "${meta.rack} = a"), (200, "No client meets the job's")])
 def test_why_names_the_same_constraint(named_ago, words):
     evaluations = (unplaced(named_ago, ConstraintFiltered=NAMED), unplaced(60, ConstraintFiltered=HIDDEN))
 

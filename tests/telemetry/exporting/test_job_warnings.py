@@ -254,7 +254,7 @@ def test_a_slow_run_that_has_never_started_says_what_it_waits_for():
     brief = slow_brief(batch, 311)
 
     assert ("Missing: kv.block(…).", START + 10) == (brief.cause, brief.since)
-    assert "Find out what the run waits for." == brief.step
+    assert "Read the run's placement failures, and the last event of its task." == brief.step
     assert "job cannot start its run" == brief.title
 
 

@@ -7,12 +7,13 @@ import pytest
 
 from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.apis.nomad_api import ApiUnreachable
-from telemetry.explaining.room import room_text
 from telemetry.exporting.polling import room_reader
-from telemetry.nomad.capacity import ALLOCATIONS_MAX, read_demands, read_rooms
+from telemetry.nomad.capacity import ALLOCATIONS_MAX, read_rooms, read_surveys
+from telemetry.nomad.job_bodies import PlacementFailure
+from telemetry.nomad.nearest_miss import nearest_miss
 
 WEB = ("shop", "web")
-TOO_LITTLE = "It needs 500 MHz of CPU, and the most free is 200, on c1."
+TOO_LITTLE = "Client c1 has 200 MHz of CPU free, and web needs 500 MHz."
 INELIGIBLE = {"SchedulingEligibility": "ineligible"}
 
 
@@ -38,7 +39,7 @@ def task(shares, **more):
 class Nomad:
     def __init__(self, clients, allocations, **group):
         job = {"Datacenters": ["dc*"], "TaskGroups": [{"Name": "g", "Tasks": [task(500)]} | group]}
-        self.bodies = {"/v1/nodes": clients, "/v1/allocations": allocations, "/v1/job/web": job}
+        self.bodies = {"/v1/nodes": clients, "/v1/allocations": allocations, "/v1/job/web": job, "/v1/jobs": []}
         self.requests = 0
 
     def get(self, path, kind, params):
@@ -49,8 +50,13 @@ class Nomad:
 
     find = get
 
-    def text(self):
-        return room_text(read_demands(self, *WEB)["g"], read_rooms(self), "shop")
+    def text(self, dimension="cpu"):
+        return text_of(read_surveys(self, *WEB, read_rooms(self))["g"], dimension)
+
+
+def text_of(survey, dimension="cpu"):
+    miss = nearest_miss(PlacementFailure(1, DimensionExhausted={dimension: 1}), survey, is_system=False)
+    return f"{miss.cause} {miss.evidence}".strip()
 
 
 @pytest.mark.parametrize(
@@ -79,7 +85,7 @@ def test_the_job_that_holds_a_port_is_named_only_within_its_namespace(namespace,
     networks = [{"ReservedPorts": [{"Value": 443}]}]
     nomad = Nomad([client("c1")], [taking(10, 443, Namespace=namespace)], Networks=networks)
 
-    assert f"{holder} holds port 443 on c1." == nomad.text()
+    assert f"{holder} holds port 443 on c1." == nomad.text("network: reserved port collision https=443")
 
 
 def test_a_sidecar_adds_to_the_needed_cpu_but_a_prestart_task_does_not():
@@ -90,7 +96,9 @@ def test_a_sidecar_adds_to_the_needed_cpu_but_a_prestart_task_does_not():
 
 
 def test_free_capacity_is_omitted_if_there_are_too_many_allocations():
-    assert "It needs 500 MHz of CPU." == Nomad([client("c1")], [taking(1)] * (ALLOCATIONS_MAX + 1)).text()
+    expected = "No client fits: cpu exhausted. It needs 500 MHz of CPU."
+
+    assert expected == Nomad([client("c1")], [taking(1)] * (ALLOCATIONS_MAX + 1)).text()
 
 
 def test_serve_reads_capacity_only_while_a_job_is_unplaced_and_drops_stale_figures(monkeypatch, caplog):
@@ -107,11 +115,11 @@ def test_serve_reads_capacity_only_while_a_job_is_unplaced_and_drops_stale_figur
     def step(now):
         clock.monotonic = lambda: now
         reader.step()
-        return nomad.requests, region_state.evidence.room
+        return nomad.requests, {job: text_of(groups["g"]) for job, groups in region_state.evidence.room.items()}
 
     assert (0, {}) == step(0)
     waiting[WEB] = 7
-    assert (3, {WEB: {"g": TOO_LITTLE}}) == step(1) == step(59)
+    assert (4, {WEB: TOO_LITTLE}) == step(1) == step(59)
     del nomad.bodies["/v1/nodes"]
-    assert (4, {}) == step(61)
+    assert (5, {}) == step(61)
     assert "cannot read the free room" in caplog.text

@@ -77,6 +77,9 @@ def waits(*allocations, kind="service", **failure):
     return scene(job(kind=kind), *allocations, evaluations=(evaluation,), queued=queued)
 
 
+GAVE_UP = bodies.Evaluation("prod", "web", "failed", {"g": 1}, StatusDescription="maximum attempts reached (5)")
+
+
 def loaded(evidence, workload):
     workload.load(evidence.versions, [bodies.JobStub("web", "prod")], evidence.allocations, [], NOW - 400)
     workload.take(evidence.evaluations, NOW - 400)
@@ -141,6 +144,7 @@ SCENES = {
     "lost": (scene(job(), ended(status="lost")), "JobDown"),
     "preempted": (scene(job(), ended(DesiredStatus="evict")), "JobDown"),
     "no room": (waits(DimensionExhausted={"cpu": 1}), "cpu exhausted"),
+    "failed evaluation": (scene(job(), evaluations=(GAVE_UP,), queued={"g": 1}), "The scheduler failed: maximum attempts"),
 }  # fmt: skip
 
 

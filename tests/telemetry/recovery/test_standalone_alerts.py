@@ -6,8 +6,10 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.recording.slow import SLOW_SECONDS
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
-from telemetry.exporting.polling.disks import _ClientDisks, _MountedDisk
+from telemetry.exporting.polling.disks import usages_of
 from telemetry.exporting.state.series import Expiry
+from telemetry.nomad.host_stats import Disk, HostStats
+from tests.telemetry.recovery import network
 from tests.telemetry.recovery.cases import named
 from tests.telemetry.recovery.incident import Incident
 from tests.telemetry.recovery.region import DAY
@@ -73,16 +75,37 @@ def test_an_unreadable_ca_does_not_end_the_warning_about_it():
 
 
 def test_images_are_left_out_and_each_device_counts_once():
-    root = _MountedDisk("/dev/sda1", "/", 1_000, 50.0, 10.0)
-    others = [_MountedDisk("/dev/sda1", "/bind", 1_000, 50.0), _MountedDisk("/dev/loop0", "/snap", 9, 100.0, 100.0)]
-    disks = _ClientDisks(
-        [root, *others, _MountedDisk("/dev/sr0", "/cd", 9, 100.0)], _MountedDisk(Size=1_000, UsedPercent=50.0)
-    )
+    root = Disk("/dev/sda1", "/", 1_000, 50.0, 10.0)
+    others = [Disk("/dev/sda1", "/bind", 1_000, 50.0), Disk("/dev/loop0", "/snap", 9, 100.0, 100.0)]
+    disks = HostStats([root, *others, Disk("/dev/sr0", "/cd", 9, 100.0)], Disk(Size=1_000, UsedPercent=50.0))
 
-    assert [("Disk /dev/sda1 at /", 50.0)] == disks.usages()
-    assert [("The disk of the allocations", 97.0)] == _ClientDisks(
-        None, _MountedDisk(Size=5, UsedPercent=97.0)
-    ).usages()
+    assert [("Disk /dev/sda1 at /", 50.0, 10.0)] == usages_of(disks)
+    assert [("The disk of the allocations", 97.0, 0.0)] == usages_of(HostStats(None, Disk(Size=5, UsedPercent=97.0)))
+
+
+@pytest.mark.parametrize(("percent", "used"), [(1.0, 10), (100.0, 950)])
+def test_a_disk_without_free_inodes_is_no_image(percent, used):
+    disk = Disk("/dev/sdb1", "/data", 1_000, percent, 100.0, Used=used)
+
+    assert [("Disk /dev/sdb1 at /data", percent, 100.0)] == usages_of(HostStats([disk]))
+
+
+def test_the_warning_comes_before_the_inodes_run_out(monkeypatch):
+    disk = {"Device": "/dev/sdb1", "Mountpoint": "/data", "Size": 2**37, "UsedPercent": 1.0, "InodesUsedPercent": 96.0}
+    with living("inodes", Delivery.NOTIFY) as world:
+        world.region.join("web", "web")
+        monkeypatch.setattr(
+            network, "_host_stats", lambda client: {"DiskStats": [disk] if client.name == "web" else []}
+        )
+        world.run(240)
+        [record] = world.records({"alert": "NomadClientDiskFilling"})
+        assert "A disk of web is running out of inodes" == record.brief.title
+        assert "Disk /dev/sdb1 at /data uses 96 % of its inodes, and is 1 % full." == record.brief.cause
+
+        disk["InodesUsedPercent"] = 50.0
+        world.run(90)
+
+        assert [Ending.RECOVERED] == [record.ending for record in world.records({"alert": "NomadClientDiskFilling"})]
 
 
 def test_the_certificate_of_a_client_warns_until_it_is_seen_renewed():

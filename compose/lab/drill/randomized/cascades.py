@@ -42,7 +42,7 @@ _IN_NOMADS_WORDS = {
     Cascade.VAULT: r"(?i)vault",
     Cascade.PREEMPTION: r"preempted|higher priority took its place",
     Cascade.CONSUL: r"(?i)consul|kv\.block",
-    Cascade.NO_ROOM: r"memory exhausted",
+    Cascade.NO_ROOM: r"memory exhausted|MB of memory free",
     Cascade.VARIABLE: f"Variable {re.escape(VARIABLE)} was changed",
 }
 """How a message of `serve` shows these causes, because it quotes Nomad and leaves out the job's own namespace."""
