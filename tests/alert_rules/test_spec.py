@@ -37,6 +37,7 @@ def test_every_number_of_an_alert_reaches_its_rule(spec):
     shipped = expressions(rule_set(SHIPPED))
     for number in spec.numbers:
         other = number.default * 0.5 if number.default * 0.5 >= number.least else min(number.default * 1.5, number.most)
+        other = other or min(1.0, number.most)
         assert other != number.default, number.name
         assert number.name in served or shipped != expressions(chosen(spec.alert, numbers={number.name: other})), (
             number.name
