@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, JobKey
-from telemetry.nomad.capacity import Survey
+from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.host_stats import HostStats
 from telemetry.nomad.probe_failures import ProbeFailure
 
@@ -106,7 +106,7 @@ class ClusterEvidence:
     variables: Mapping[JobKey, Cause] = field(default_factory=dict)
     """For each job, the Nomad variable that changed just before the job failed and that its templates read."""
     required_variables: RequiredVariables = field(default_factory=RequiredVariables)
-    room: Mapping[JobKey, Mapping[str, Survey]] = field(default_factory=dict)
+    room: Mapping[JobKey, Mapping[str, PlacementSurvey]] = field(default_factory=dict)
     """What each group of a job without a client needs, and what the clients have."""
     check_errors: Mapping[tuple[str, str, str], Mapping[str, str]] = field(default_factory=dict)
     """The last error of Nomad's own checks, filtered. By namespace, job and group, and then by service."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.capacity import Survey
+from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure, Registration
 
@@ -37,7 +37,7 @@ class JobEvidence:
     """Whether the job has ever had an allocation."""
     planned: Mapping[str, PlacementFailure | None] = field(default_factory=dict)
     """A fresh plan's result for each waiting group: the placement failure, or None if the group fits."""
-    room: Mapping[str, Survey] = field(default_factory=dict)
+    room: Mapping[str, PlacementSurvey] = field(default_factory=dict)
     """If a group finds no client: what each group needs, and what the clients have."""
     nodes: Mapping[str, Node] | None = None
     """By ID; None if they were not read."""

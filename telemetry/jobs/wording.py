@@ -22,7 +22,7 @@ from telemetry.jobs.statements import (
     unless_only,
 )
 from telemetry.jobs.timeline.model import Barrier, ObservedAllocation, Reason, Timeline
-from telemetry.nomad.capacity import Survey
+from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.diagnosis import CLIENT_LOST, PREEMPTED, Failure
 from telemetry.nomad.job_bodies import TaskGroup
 from telemetry.nomad.nearest_miss import CHECK_CONSTRAINTS, Miss, failed_evaluation, nearest_miss
@@ -53,7 +53,7 @@ def outage_sentences(
     status: GroupStatus,
     cause: Cause | None = None,
     check_errors: Mapping[str, str] | None = None,
-    survey: Survey | None = None,
+    survey: PlacementSurvey | None = None,
 ) -> list[Sentence]:
     """Return what broke, and what keeps the group from serving now."""
     last_ending = _last_ending(timeline, status.since)
@@ -81,7 +81,7 @@ def task_failure(
     return failure_statement(intro, failure.reason, error, task=task, client=allocation.client, group=group, log=log)
 
 
-def unplaced(intro: str, timeline: Timeline, group: str = "", survey: Survey | None = None) -> Sentence:
+def unplaced(intro: str, timeline: Timeline, group: str = "", survey: PlacementSurvey | None = None) -> Sentence:
     """Return why Nomad places no allocation, or "". Its full text follows *intro*."""
     miss = miss_of(timeline, survey)
     if miss is None:
@@ -90,7 +90,7 @@ def unplaced(intro: str, timeline: Timeline, group: str = "", survey: Survey | N
     return placement_statement(intro, reason, miss, group=group)
 
 
-def miss_of(timeline: Timeline, survey: Survey | None) -> Miss | None:
+def miss_of(timeline: Timeline, survey: PlacementSurvey | None) -> Miss | None:
     """Return what keeps Nomad from placing an allocation; None if none waits for a client."""
     placement = timeline.placement
     if timeline.blocked and placement.tally:
@@ -233,7 +233,7 @@ def _on_client(sentence: str, allocation: ObservedAllocation) -> str:
 
 
 def _obstacle(
-    timeline: Timeline, status: GroupStatus, check_errors: Mapping[str, str], survey: Survey | None
+    timeline: Timeline, status: GroupStatus, check_errors: Mapping[str, str], survey: PlacementSurvey | None
 ) -> Sentence:
     services = sorted(timeline.services.broken)[:NAMES_MAX]
     broken = ", ".join(services)

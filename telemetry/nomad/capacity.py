@@ -213,7 +213,7 @@ class Demand:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Survey:
+class PlacementSurvey:
     """What one group needs, and what the clients have."""
 
     group: tuple[str, str, str]
@@ -270,7 +270,7 @@ def read_surveys(
     name: str,
     rooms: Sequence[ClientRoom] | None,
     demands: dict[str, Demand] | None = None,
-) -> dict[str, Survey]:
+) -> dict[str, PlacementSurvey]:
     """Return the survey of each group of a job. Raises ApiFailure if its *demands* must be read, and cannot be."""
     if demands is None:
         demands = read_demands(reader, namespace, name)
@@ -283,7 +283,7 @@ def read_surveys(
             claims = reader.get("/v1/volumes/claims", list[_Claim], {"namespace": namespace, "job_id": name})
     is_partial = bool(rooms) and not _sees_all_namespaces(reader)
     return {
-        group: Survey(
+        group: PlacementSurvey(
             group=(namespace, name, group),
             demand=demand,
             rooms=rooms,

@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from telemetry.nomad.capacity import ClientRoom, Constraint, Demand, Survey
+from telemetry.nomad.capacity import ClientRoom, Constraint, Demand, PlacementSurvey
 from telemetry.nomad.job_bodies import PlacementFailure
 
 CONSUL_VERSION = "${attr.consul.version}"
@@ -20,7 +20,7 @@ _EQUAL = frozenset({"=", "==", "is"})
 _UNEQUAL = frozenset({"!=", "not"})
 
 
-class Stage(IntEnum):
+class FilterStage(IntEnum):
     """A client that fails at a later stage has come closer."""
 
     JOB_CONSTRAINT = auto()
@@ -37,27 +37,27 @@ class Stage(IntEnum):
 
 
 _STAGES = {
-    "missing drivers": Stage.DRIVER,
-    "missing devices": Stage.DEVICE,
-    "missing network": Stage.NETWORK,
-    "missing host network": Stage.NETWORK,
-    "invalid host network": Stage.NETWORK,
-    "missing secrets provider": Stage.SECRETS,
-    "missing compatible host volumes": Stage.HOST_VOLUME,
-    "CSI ": Stage.CSI_VOLUME,
-    "missing CSI ": Stage.CSI_VOLUME,
-    "did not meet topology": Stage.CSI_VOLUME,
-    DISTINCT_HOSTS: Stage.DISTINCT_HOSTS,
-    "distinct_property": Stage.DISTINCT_PROPERTY,
-    "missing property": Stage.DISTINCT_PROPERTY,
+    "missing drivers": FilterStage.DRIVER,
+    "missing devices": FilterStage.DEVICE,
+    "missing network": FilterStage.NETWORK,
+    "missing host network": FilterStage.NETWORK,
+    "invalid host network": FilterStage.NETWORK,
+    "missing secrets provider": FilterStage.SECRETS,
+    "missing compatible host volumes": FilterStage.HOST_VOLUME,
+    "CSI ": FilterStage.CSI_VOLUME,
+    "missing CSI ": FilterStage.CSI_VOLUME,
+    "did not meet topology": FilterStage.CSI_VOLUME,
+    DISTINCT_HOSTS: FilterStage.DISTINCT_HOSTS,
+    "distinct_property": FilterStage.DISTINCT_PROPERTY,
+    "missing property": FilterStage.DISTINCT_PROPERTY,
 }
 """By the start of the scheduler's words. All other words are a constraint of the job file."""
 
 
-class Check(NamedTuple):
+class SchedulerCheck(NamedTuple):
     """One check of the scheduler. Checks sort in the order in which it makes them."""
 
-    stage: Stage
+    stage: FilterStage
     position: int = 0
 
 
@@ -66,26 +66,26 @@ def is_constraint(reason: str) -> bool:
     return not reason.startswith(tuple(_STAGES))
 
 
-def check_of(reason: str, demand: Demand | None) -> Check | None:
+def check_of(reason: str, demand: Demand | None) -> SchedulerCheck | None:
     """Return the check that gave *reason*; None for a constraint whose place in the job is unknown."""
     for start, stage in _STAGES.items():
         if reason.startswith(start):
-            return Check(stage)
+            return SchedulerCheck(stage)
     for check, constraint in _constraints(demand) if demand else ():
         if constraint.text == reason:
             return check
-    return Check(Stage.GROUP_CONSTRAINT) if reason == f"{CONSUL_VERSION} semver >= 1.8.0" else None
+    return SchedulerCheck(FilterStage.GROUP_CONSTRAINT) if reason == f"{CONSUL_VERSION} semver >= 1.8.0" else None
 
 
 def nearest_reasons(failure: PlacementFailure, demand: Demand | None) -> list[str]:
     """Return the filter that stopped the closest clients, or all that may have."""
     checks = {reason: check_of(reason, demand) for reason in failure.constraints}
     last = max(filter(None, checks.values()), default=None)
-    is_past_constraints = last is not None and last.stage > Stage.GROUP_CONSTRAINT
+    is_past_constraints = last is not None and last.stage > FilterStage.GROUP_CONSTRAINT
     return [reason for reason, check in checks.items() if check == last or not (check or is_past_constraints)]
 
 
-def in_reach(survey: Survey) -> list[ClientRoom]:
+def in_reach(survey: PlacementSurvey) -> list[ClientRoom]:
     """Return the clients of the job's datacenters and node pool, by name."""
     demand = survey.demand
     found = (
@@ -97,7 +97,7 @@ def in_reach(survey: Survey) -> list[ClientRoom]:
     return sorted(found, key=lambda room: room.node.Name)
 
 
-def reaches(survey: Survey, room: ClientRoom, check: Check) -> bool | None:
+def reaches(survey: PlacementSurvey, room: ClientRoom, check: SchedulerCheck) -> bool | None:
     """Return whether the client passes all checks before *check*; None if the answers do not show it."""
     earlier = {passes for each, passes in verdicts(survey, room).items() if each < check}
     if False in earlier:
@@ -105,28 +105,28 @@ def reaches(survey: Survey, room: ClientRoom, check: Check) -> bool | None:
     return None if None in earlier else True
 
 
-def verdicts(survey: Survey, room: ClientRoom) -> dict[Check, bool | None]:
+def verdicts(survey: PlacementSurvey, room: ClientRoom) -> dict[SchedulerCheck, bool | None]:
     """Return whether the client passes each check that the group needs, apart from its room."""
     demand = survey.demand
     listed = room.node.listed
     found = {check: _meets(room, constraint) for check, constraint in _constraints(demand)}
-    found[Check(Stage.DRIVER)] = demand.drivers <= set(listed.detected) - set(listed.unhealthy)
+    found[SchedulerCheck(FilterStage.DRIVER)] = demand.drivers <= set(listed.detected) - set(listed.unhealthy)
     if demand.has_devices:
-        found[Check(Stage.DEVICE)] = None
+        found[SchedulerCheck(FilterStage.DEVICE)] = None
     if demand.has_host_network:
-        found[Check(Stage.NETWORK)] = None
+        found[SchedulerCheck(FilterStage.NETWORK)] = None
     if demand.host_volumes:
-        found[Check(Stage.HOST_VOLUME)] = False if missing_volumes(demand, room) else None
+        found[SchedulerCheck(FilterStage.HOST_VOLUME)] = False if missing_volumes(demand, room) else None
     if demand.has_csi_volume:
-        found[Check(Stage.CSI_VOLUME)] = None
+        found[SchedulerCheck(FilterStage.CSI_VOLUME)] = None
     operands = {constraint.Operand for constraint in (*demand.job_constraints, *demand.group_constraints)}
     if DISTINCT_HOSTS in operands:
         runs_other_group = any(group[:2] == survey.group[:2] for group in room.groups)
-        found[Check(Stage.DISTINCT_HOSTS)] = (
+        found[SchedulerCheck(FilterStage.DISTINCT_HOSTS)] = (
             False if survey.group in room.groups else None if runs_other_group else True
         )
     if "distinct_property" in operands:
-        found[Check(Stage.DISTINCT_PROPERTY)] = None
+        found[SchedulerCheck(FilterStage.DISTINCT_PROPERTY)] = None
     return found
 
 
@@ -138,14 +138,14 @@ def missing_volumes(demand: Demand, room: ClientRoom) -> list[str]:
     return [volume.Source for volume in demand.host_volumes if not volume.PerAlloc and volume.Source not in present]
 
 
-def _constraints(demand: Demand) -> Iterator[tuple[Check, Constraint]]:
+def _constraints(demand: Demand) -> Iterator[tuple[SchedulerCheck, Constraint]]:
     for stage, constraints in (
-        (Stage.JOB_CONSTRAINT, demand.job_constraints),
-        (Stage.GROUP_CONSTRAINT, demand.group_constraints),
+        (FilterStage.JOB_CONSTRAINT, demand.job_constraints),
+        (FilterStage.GROUP_CONSTRAINT, demand.group_constraints),
     ):
         for position, constraint in enumerate(constraints):
             if not constraint.Operand.startswith("distinct_"):
-                yield Check(stage, position), constraint
+                yield SchedulerCheck(stage, position), constraint
 
 
 def _meets(room: ClientRoom, constraint: Constraint) -> bool | None:

@@ -7,11 +7,11 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from telemetry.nomad.capacity import ClientRoom, Resource, SizedNode, Survey
+from telemetry.nomad.capacity import ClientRoom, PlacementSurvey, Resource, SizedNode
 from telemetry.nomad.feasibility import (
     CONSUL_VERSION,
-    Check,
-    Stage,
+    FilterStage,
+    SchedulerCheck,
     check_of,
     in_reach,
     is_constraint,
@@ -27,18 +27,18 @@ CHECK_CONSTRAINTS = "Check the job's constraints, and that a matching client is 
 
 _CLIENTS_NAMED = 3
 _LETTERS_MAX = 200
-_ROOM = Check(Stage.ROOM)
+_ROOM = SchedulerCheck(FilterStage.ROOM)
 _RESOURCES = {"memory": Resource.MEMORY, "cpu": Resource.CPU, "disk": Resource.DISK}
 _HOST_NETWORK = re.compile(r'missing (host network "[^"]{1,60}")')
 _FIXED_WORDS = re.compile(r"(maximum attempts reached|evaluation reached delivery limit) \(\d{1,4}\)")
 _STEPS = {
-    Stage.DRIVER: "Check that the task's driver is installed, enabled and healthy on {}.",
-    Stage.DEVICE: "Check the job's device blocks, and the device plugin on {}.",
-    Stage.NETWORK: "Check the job's network block, and the networks and CNI plugins on {}.",
-    Stage.SECRETS: "Check the provider of the job's secret block, and its plugin on {}.",
-    Stage.HOST_VOLUME: "Check that the volume exists and is ready on {}. Check its access mode and sticky claims too.",
-    Stage.CSI_VOLUME: "Check the CSI volume's status, its claims and its plugin.",
-    Stage.DISTINCT_PROPERTY: "Lower the count, or review the job's distinct_property constraint.",
+    FilterStage.DRIVER: "Check that the task's driver is installed, enabled and healthy on {}.",
+    FilterStage.DEVICE: "Check the job's device blocks, and the device plugin on {}.",
+    FilterStage.NETWORK: "Check the job's network block, and the networks and CNI plugins on {}.",
+    FilterStage.SECRETS: "Check the provider of the job's secret block, and its plugin on {}.",
+    FilterStage.HOST_VOLUME: "Check that the volume exists and is ready on {}. Check its access mode and sticky claims too.",
+    FilterStage.CSI_VOLUME: "Check the CSI volume's status, its claims and its plugin.",
+    FilterStage.DISTINCT_PROPERTY: "Lower the count, or review the job's distinct_property constraint.",
 }
 _ANY_CLIENT = "the job's clients"
 
@@ -51,7 +51,7 @@ class Miss(NamedTuple):
     evidence: str = ""
 
 
-def nearest_miss(failure: PlacementFailure, survey: Survey | None, *, is_system: bool) -> Miss:
+def nearest_miss(failure: PlacementFailure, survey: PlacementSurvey | None, *, is_system: bool) -> Miss:
     """Return the explanation of *failure*. Without a *survey*, it names no client."""
     if survey is None:
         return _explained(failure, None, is_system=is_system)
@@ -71,7 +71,7 @@ def failed_evaluation(evaluation: Evaluation) -> Miss:
     return Miss(f"The scheduler failed: {words}." if words else "The scheduler failed.", step)
 
 
-def _explained(failure: PlacementFailure, survey: Survey | None, *, is_system: bool) -> Miss:
+def _explained(failure: PlacementFailure, survey: PlacementSurvey | None, *, is_system: bool) -> Miss:
     nearest: list[str] = []
     if failure.DimensionExhausted:
         miss = _without_room(failure, survey, is_system=is_system)
@@ -101,7 +101,7 @@ def _no_client_fits(reasons: Sequence[str]) -> str:
 # The clients pass all filters, but are full.
 
 
-def _without_room(failure: PlacementFailure, survey: Survey | None, *, is_system: bool) -> Miss:
+def _without_room(failure: PlacementFailure, survey: PlacementSurvey | None, *, is_system: bool) -> Miss:
     dimensions = failure.DimensionExhausted or {}
     resources = [resource for name, resource in _RESOURCES.items() if name in dimensions]
     is_about_ports = any("port collision" in name for name in dimensions)
@@ -121,7 +121,7 @@ def _without_room(failure: PlacementFailure, survey: Survey | None, *, is_system
     return Miss(cause, step, f"It needs {' and '.join(needs)}." if needs else "")
 
 
-def _closest_to_room(failure: PlacementFailure, survey: Survey, *, is_system: bool) -> list[ClientRoom]:
+def _closest_to_room(failure: PlacementFailure, survey: PlacementSurvey, *, is_system: bool) -> list[ClientRoom]:
     rooms = [room for room in in_reach(survey) if room.node.takes_work]
     if is_system:
         rooms = [room for room in rooms if survey.group not in room.groups]
@@ -133,7 +133,7 @@ def _closest_to_room(failure: PlacementFailure, survey: Survey, *, is_system: bo
 
 
 def _short_clients(
-    survey: Survey, closest: Sequence[ClientRoom], resources: Sequence[Resource], *, is_system: bool
+    survey: PlacementSurvey, closest: Sequence[ClientRoom], resources: Sequence[Resource], *, is_system: bool
 ) -> Miss | None:
     needed = survey.demand.amounts
     shortages = []
@@ -167,7 +167,7 @@ def _make_room(where: str, alternative: str) -> str:
     return f"{options}, or lower the job's resources if it needs less."
 
 
-def _held_port(survey: Survey, closest: Sequence[ClientRoom]) -> Miss | None:
+def _held_port(survey: PlacementSurvey, closest: Sequence[ClientRoom]) -> Miss | None:
     for room in closest:
         for port in _taken_ports(survey, room):
             namespace, job = room.ports[port]
@@ -181,27 +181,29 @@ def _held_port(survey: Survey, closest: Sequence[ClientRoom]) -> Miss | None:
     return None
 
 
-def _taken_ports(survey: Survey, room: ClientRoom) -> list[int]:
+def _taken_ports(survey: PlacementSurvey, room: ClientRoom) -> list[int]:
     return [port for port in survey.demand.ports if port in room.ports]
 
 
 # A filter stops every client.
 
 
-def _filtered(failure: PlacementFailure, nearest: Sequence[str], survey: Survey | None, *, is_system: bool) -> Miss:
+def _filtered(
+    failure: PlacementFailure, nearest: Sequence[str], survey: PlacementSurvey | None, *, is_system: bool
+) -> Miss:
     cause = _no_client_fits([f"constraint {reason}" if is_constraint(reason) else reason for reason in nearest])
     reason = nearest[0]
     check = check_of(reason, survey.demand if survey else None)
-    if check is None or (len(nearest) > 1 and check.stage <= Stage.GROUP_CONSTRAINT):
+    if check is None or (len(nearest) > 1 and check.stage <= FilterStage.GROUP_CONSTRAINT):
         return Miss(cause, CHECK_CONSTRAINTS)
-    if check.stage is Stage.DISTINCT_HOSTS:
+    if check.stage is FilterStage.DISTINCT_HOSTS:
         name = survey.name if survey else "the job"
         step = "Remove that constraint." if is_system else "Add a client, or lower the count."
         return Miss(f"Each suitable client already runs {name}, and it sets distinct_hosts.", step)
     count = (failure.ConstraintFiltered or {})[reason]
     closest = _stopped_at(check, count, survey) if survey and len(nearest) == 1 else []
     where = _names(closest) or _ANY_CLIENT
-    if survey and check.stage is Stage.HOST_VOLUME and (miss := _without_volume(survey, closest)):
+    if survey and check.stage is FilterStage.HOST_VOLUME and (miss := _without_volume(survey, closest)):
         return miss
     step = _STEPS.get(check.stage, CHECK_CONSTRAINTS).format(where)
     lack = ""
@@ -215,7 +217,7 @@ def _filtered(failure: PlacementFailure, nearest: Sequence[str], survey: Survey 
     elif network := _HOST_NETWORK.match(reason):
         lack = f"no {network[1]}"
         step = f"Define that host network on {where}, or correct its name in the job." if closest else step
-    elif survey and closest and check.stage is Stage.DRIVER:
+    elif survey and closest and check.stage is FilterStage.DRIVER:
         lack = _lacking_driver(survey, closest)
     if survey is None or not closest:
         return Miss(cause, step)
@@ -226,7 +228,7 @@ def _filtered(failure: PlacementFailure, nearest: Sequence[str], survey: Survey 
     return Miss(cause, step, f"That stops {where}, which came closest." if has_come_closer else "")
 
 
-def _stopped_at(check: Check, count: int, survey: Survey) -> list[ClientRoom]:
+def _stopped_at(check: SchedulerCheck, count: int, survey: PlacementSurvey) -> list[ClientRoom]:
     """Return the clients that are known to be among the *count* that the scheduler stopped at *check*."""
     possible = []
     certain = []
@@ -240,7 +242,7 @@ def _stopped_at(check: Check, count: int, survey: Survey) -> list[ClientRoom]:
     return possible if len(possible) == count else certain
 
 
-def _lacking_driver(survey: Survey, closest: Sequence[ClientRoom]) -> str:
+def _lacking_driver(survey: PlacementSurvey, closest: Sequence[ClientRoom]) -> str:
     lacking: set[str] = set()
     for room in closest:
         listed = room.node.listed
@@ -248,20 +250,20 @@ def _lacking_driver(survey: Survey, closest: Sequence[ClientRoom]) -> str:
     return f"no healthy driver {min(lacking):.40}" if len(lacking) == 1 else ""
 
 
-def _merit(survey: Survey, check: Check) -> str:
+def _merit(survey: PlacementSurvey, check: SchedulerCheck) -> str:
     """Return what sets the clients that reach *check* apart from the others, or ""."""
     demand = survey.demand
     for constraint in (*demand.job_constraints, *demand.group_constraints):
         own = check_of(constraint.text, demand)
         if (constraint.LTarget, constraint.Operand) == ("${node.class}", "=") and own and own < check:
             return f"the class {constraint.RTarget:.40}"
-    is_rare = any(not verdicts(survey, room)[Check(Stage.DRIVER)] for room in in_reach(survey))
-    if is_rare and check.stage > Stage.DRIVER and len(demand.drivers) == 1:
+    is_rare = any(not verdicts(survey, room)[SchedulerCheck(FilterStage.DRIVER)] for room in in_reach(survey))
+    if is_rare and check.stage > FilterStage.DRIVER and len(demand.drivers) == 1:
         return f"the driver {min(demand.drivers):.40}"
     return ""
 
 
-def _without_volume(survey: Survey, closest: Sequence[ClientRoom]) -> Miss | None:
+def _without_volume(survey: PlacementSurvey, closest: Sequence[ClientRoom]) -> Miss | None:
     demand = survey.demand
     if any(volume.PerAlloc for volume in demand.host_volumes):
         return None
@@ -272,18 +274,24 @@ def _without_volume(survey: Survey, closest: Sequence[ClientRoom]) -> Miss | Non
         return _with_unusable_volume(survey, equipped)
     for room in in_reach(survey):
         has_volumes = room.node.HostVolumes and not missing_volumes(demand, room)
-        if has_volumes and not room.node.takes_work and reaches(survey, room, Check(Stage.HOST_VOLUME)) is not False:
+        if (
+            has_volumes
+            and not room.node.takes_work
+            and reaches(survey, room, SchedulerCheck(FilterStage.HOST_VOLUME)) is not False
+        ):
             source = demand.host_volumes[0].Source
             cause = f"The host volume {source:.60} is on {room.node.Name:.45}, which is {_state(room.node)}."
             return Miss(cause, _bring_back(room.node))
     lacking = [set(missing_volumes(demand, room)) for room in closest]
     if not lacking or not (everywhere := set.intersection(*lacking)):
         return None
-    cause = _has_but(closest, _merit(survey, Check(Stage.HOST_VOLUME)), f"no host volume {min(everywhere):.60}")
+    cause = _has_but(
+        closest, _merit(survey, SchedulerCheck(FilterStage.HOST_VOLUME)), f"no host volume {min(everywhere):.60}"
+    )
     return Miss(cause, "Check the volume's source in the job, and which client has its data.")
 
 
-def _with_unusable_volume(survey: Survey, equipped: Sequence[ClientRoom]) -> Miss:
+def _with_unusable_volume(survey: PlacementSurvey, equipped: Sequence[ClientRoom]) -> Miss:
     volumes = survey.demand.host_volumes
     for source in (volume.Source for volume in volumes if volume.Sticky):
         for room in survey.rooms or ():
@@ -307,7 +315,7 @@ def _with_unusable_volume(survey: Survey, equipped: Sequence[ClientRoom]) -> Mis
 # Clients that the scheduler does not consider.
 
 
-def _spare(survey: Survey) -> str:
+def _spare(survey: PlacementSurvey) -> str:
     fitting = {
         room.node.ID: (room.node, reaches(survey, room, _ROOM))
         for room in in_reach(survey)

@@ -20,7 +20,7 @@ from telemetry.explaining.evidence import JobEvidence
 from telemetry.history.records import History, merged
 from telemetry.jobs.families import WILDCARD, pattern_of
 from telemetry.nomad.bodies import BodyError, Node, typed
-from telemetry.nomad.capacity import Survey, read_rooms, read_surveys
+from telemetry.nomad.capacity import PlacementSurvey, read_rooms, read_surveys
 from telemetry.nomad.check_results import CheckResult, passes_of
 from telemetry.nomad.diagnosis import Kind, faults_of
 from telemetry.nomad.host_stats import HostStats, suspected_in
@@ -225,7 +225,7 @@ class Gatherer:
                 return {}, "To see why placement fails now, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad why placement fails now: {error}"
 
-    def _room(self, evidence: JobEvidence, notes: list[str]) -> dict[str, Survey]:
+    def _room(self, evidence: JobEvidence, notes: list[str]) -> dict[str, PlacementSurvey]:
         recorded = (failure for each in evidence.evaluations for failure in (each.FailedTGAllocs or {}).values())
         if not any(evidence.planned.values() or recorded):
             return {}

@@ -22,7 +22,7 @@ from telemetry.jobs.policies.shortfall import pending_seconds
 from telemetry.jobs.statements import Sentence, Statement, failure_statement, in_full
 from telemetry.jobs.timeline.model import Timeline
 from telemetry.jobs.wording import miss_of, task_failure, unplaced
-from telemetry.nomad.capacity import Survey
+from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, missing_variable
 from telemetry.nomad.task_errors import NO_ERROR
 
@@ -225,7 +225,7 @@ class GroupCase(JobCase):
         return figures_of(self.timeline, cause, self.moment.evidence) if is_failing else HostFigures()
 
     @property
-    def survey(self) -> Survey | None:
+    def survey(self) -> PlacementSurvey | None:
         """What the group needs and what the clients have, if that has been read."""
         return self.moment.evidence.room.get(self.key, {}).get(self.name)
 
