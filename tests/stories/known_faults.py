@@ -4,11 +4,6 @@ Each function recognises the violations of one fault, so that new seeds fail onl
 has a short story for each. When that story passes, delete the function.
 """
 
-from compose.lab.judge.violations import Breach
-from tests.stories.events import Setup
-from tests.stories.truth import AT_RISK
-from tests.telemetry.recovery.delivery import SETTINGS
-
 
 class Case:
     """A violation, and its circumstances."""
@@ -19,14 +14,7 @@ class Case:
         self.subject = violation.subject
 
 
-def alertmanager_sends_the_end_of_a_warning_in_the_next_one(case):
-    """A server dies just after the warning about another has ended. Alertmanager sends that end up to a minute late."""
-    if case.breach is not Breach.FALSE_OVER or case.subject != AT_RISK or case.told.plan.setup is Setup.NOTIFY:
-        return False
-    return case.at - case.since <= SETTINGS.rules.times.group_interval_seconds
-
-
-KNOWN_FAULTS = (alertmanager_sends_the_end_of_a_warning_in_the_next_one,)
+KNOWN_FAULTS = ()
 """The first one that fits explains a violation."""
 
 

@@ -33,7 +33,8 @@ class _Sent(NamedTuple):
 class Holdings:
     """The state of the Alertmanager at *url*.
 
-    An end is repeated only if Alertmanager may have lost it. Any other repeat would turn up in the group's next message.
+    An end is repeated only if Alertmanager may have lost it, or to correct its text while it waits there. Any other
+    repeat would turn up in the group's next message.
     """
 
     def __init__(self, url: str, posting: Posting) -> None:
@@ -141,16 +142,25 @@ class Holdings:
         sent = self._sent.get(post.fingerprint)
         decides = self._posting.decides(outgoing.incident)
         if not post.is_firing:
-            is_sent = sent is not None and not sent.is_firing
             if not decides:
                 return post.fingerprint in self._listed and self._is_left_over(outgoing, present)
-            return not is_sent and self.url in post.holders and self._is_true(outgoing, present)
+            if sent is not None and not sent.is_firing:
+                return self._needs_correction(outgoing, sent, now)
+            return self.url in post.holders and self._is_true(outgoing, present)
         if not decides:
             return self._is_neglected(post, sent, now)
         if post.fingerprint not in self._listed and self._has_vanished(post):
             return present.health(outgoing.member.record) is BAD  # Another process has ended it.
         # All alerts are repeated in the same moment, which takes one request.
         return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
+
+    def _needs_correction(self, end: Outgoing, sent: _Sent, now: float) -> bool:
+        """The end of a warning waits for `group_interval`. If its fault returns meanwhile, its text must say so.
+
+        The alert is alone in its group, and Alertmanager never notifies of a group that has only an end that it has sent.
+        """
+        interval = self._posting.feed.table.messages.settings.times.group_interval_seconds
+        return end.is_overtaken and sent.content != end.content and abs(now - sent.at) <= interval
 
     def _is_true(self, end: Outgoing, present: Present) -> bool:
         """An end that this Alertmanager gets late must not arrive during the subject's next outage."""

@@ -10,6 +10,7 @@ from compose.serve.incidents import news
 from compose.serve.incidents.describing import lead_among
 from compose.serve.incidents.incident import Incident, Member, Post, member_id
 from compose.serve.messages.shared import NAMES_MAX
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import RecordKey
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.exporting.present import Present
@@ -39,13 +40,16 @@ class Outgoing(NamedTuple):
     """Set if its annotations have the message of the whole incident."""
     is_first: bool = False
     unposted: tuple[RecordKey, ...] = ()
+    is_overtaken: bool = False
+    """Whether it ends a warning about the whole region, and the next such fault is pending."""
 
     @property
     def content(self) -> tuple[object, ...]:
         """What decides the annotations. If it changes, the alert is posted again."""
         record = self.member.record
         others = [(member.record.subject, member.record.ended_at) for member in self.speaks_for]
-        return self.post.is_firing, record.opened_at, record.ended_at, self.is_late, self.change, self.is_first, others
+        role = self.is_late, self.change, self.is_first, self.is_overtaken
+        return self.post.is_firing, record.opened_at, record.ended_at, role, others
 
     @property
     def order(self) -> tuple[bool, int]:
@@ -67,8 +71,17 @@ def outgoing_of(incident: Incident, present: Present, thresholds: Thresholds) ->
             member.record.definition, member.record.owner
         )
         is_late = told.is_late and post.is_firing and post.member in told.down
-        posts.append(Outgoing(incident, post, member, told.down.get(post.member, told.first_at), is_late, is_private))
+        announced_at = told.down.get(post.member, told.first_at)
+        is_overtaken = not post.is_firing and not incident.shared and _is_pending_again(member, present)
+        posts.append(Outgoing(incident, post, member, announced_at, is_late, is_private, is_overtaken=is_overtaken))
     yield from _with_roles(incident, posts, present) if incident.shared and posts else posts
+
+
+def _is_pending_again(member: Member, present: Present) -> bool:
+    record = member.record
+    if member.is_page or record.subject or record.definition.is_own:
+        return False
+    return present.open_record(record.key) is None and present.health(record) is BAD
 
 
 def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present) -> Iterator[Outgoing]:
