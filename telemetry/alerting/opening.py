@@ -41,7 +41,8 @@ def records_of(
 ) -> list[AlertRecord]:
     """Return a record for each of the *due* findings. *incidents* has those that share one."""
     alert = table.alert
-    latest = {record.subject[_JOB]: record for record in (*table.ended.values(), *table.open.values())}
+    earlier = (*table.ended.values(), *table.open.values())
+    latest = {record.subject[_JOB]: record for record in earlier if not record.is_of_missed_outage}
     records = []
     for state in due:
         subject = state.finding.subject

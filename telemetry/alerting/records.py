@@ -27,6 +27,8 @@ LABEL_BYTES_MAX = 2_048
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
+NO_GROUP = ""
+"""In place of the group, it marks a NomadJobDown record about outages that were over when `serve` could see again."""
 
 
 class RecordKey(NamedTuple):
@@ -282,6 +284,11 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_of_one_off_job(self) -> bool:
         """Whether it is about a batch job that Nomad collects by itself, or about a family of them."""
         return self.definition.is_of_runs and self.evidence.may_vanish
+
+    @property
+    def is_of_missed_outage(self) -> bool:
+        """Whether it reports afterwards that a job was down while `serve` could not see it."""
+        return self.subject[2:] == (NO_GROUP,) and bool(self.job)
 
     @property
     def is_of_unreachable_region(self) -> bool:

@@ -40,6 +40,7 @@ class Present:
         self._is_removed = is_removed
         self.now = now
         self._alerts = region_state.alert_store.survey(now)
+        self._store = region_state.alert_store
         self._workload = region_state.workload
         self._visibility = region_state.visibility
         self._sees_jobs = sees_jobs(region_state, now)
@@ -76,6 +77,20 @@ class Present:
         if health is UNKNOWN and self._has_expired(record):
             return Good(self.now, Ending.EXPIRED)
         return health
+
+    def missed_outages(self) -> list[AlertRecord]:
+        """Return the records about unseen outages that wait for a message."""
+        due = self._workload.missed.due if self._workload and self._sees_jobs else ()
+        last = ((record, self.ended_record(record.key)) for record in due)
+        return [record for record, ended in last if ended is None or ended.ended_at < record.brief.recovered_at]
+
+    def note_reported(self, missed: Collection[AlertRecord]) -> None:
+        """Store these `missed_outages`, so that neither a peer nor the next process reports them."""
+        self._store.learn(missed, self.now)
+
+    def has_page(self, job: Subject) -> bool:
+        """Return whether a group of *job* has an open NomadJobDown record."""
+        return job in self._alerts.down_jobs
 
     def is_seen(self, job: Subject) -> bool:
         """Return whether the view of *job* is current."""

@@ -1,7 +1,8 @@
 """The availability of jobs, and the runs of batch jobs, as callers of `JobHistory` get them. Pure.
 
 Only exceptions are stored. A job is up whenever its namespace was seen and no interval says otherwise. Time that was
-not seen is unknown, so a crash of `serve` or a denied token can never count as up. Times are Unix seconds.
+not seen is unknown, so a crash of `serve` or a denied token can never count as up. It counts as down where task
+events prove that afterwards. Times are Unix seconds.
 """
 
 from bisect import bisect_right
@@ -40,6 +41,8 @@ class IntervalKind(IntEnum):
     DOWN = 1
     UNKNOWN = 2
     OFF = 3
+    PROVEN_DOWN = 4
+    """Task events show that the job was down. It counts as `DOWN`, also in time that was not seen."""
 
 
 _DOWN, _OFF = IntervalKind.DOWN.value, IntervalKind.OFF.value
@@ -87,7 +90,7 @@ class Outage(msgspec.Struct, frozen=True):
     end: float | None
     """None while it lasts."""
     down_seconds: float
-    """The part of it that Outrider saw, within the period that was asked for."""
+    """The part of it that Outrider saw or that task events prove, within the period that was asked for."""
 
 
 class Outcome(Enum):

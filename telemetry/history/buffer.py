@@ -1,12 +1,21 @@
 """Collects what the evaluations of the jobs change, until `JobHistory` writes it. Pure apart from its lock."""
 
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from telemetry.history.availability import KEPT_SECONDS, AvailabilityState, IntervalKind, Outcome, StoredRun
-from telemetry.history.intervals import ALL_UP, Current, GroupInterval, of_ended_job, of_job, of_whole_job, state_of
+from telemetry.history.intervals import (
+    ALL_UP,
+    Current,
+    GroupInterval,
+    of_ended_job,
+    of_job,
+    of_whole_job,
+    proven_of,
+    state_of,
+)
 from telemetry.jobs.attempts import KILLED, Result
 from telemetry.jobs.evaluated import EVERY_NAMESPACE, EvaluatedJobs
 from telemetry.jobs.intervals import OPEN
@@ -59,6 +68,7 @@ class _BufferedJob:
     appeared_at: float
     row: JobRow | None = None
     current: Current = ALL_UP
+    proven: Sequence[GroupInterval] = ()
     results: tuple[Result, ...] = ()
     missed_at: float = 0.0
     """The last launch that was recorded as missed."""
@@ -133,6 +143,7 @@ class HistoryBuffer:
             row = row._replace(state=AvailabilityState.UNKNOWN)
         elif found.runs is None:
             update = of_job(found, job.current, now)
+            self._note_proven(key, job, proven_of(found))
             row = JobRow(found.owner.team, found.kind, state_of(found, update.current))
         else:
             update = of_ended_job(job.current, now)
@@ -144,6 +155,11 @@ class HistoryBuffer:
             self._changes.jobs[key] = row, job.appeared_at, now
         job.row = row
         job.current = update.current
+
+    def _note_proven(self, key: JobKey, job: _BufferedJob, proven: Sequence[GroupInterval]) -> None:
+        if proven and proven != job.proven:
+            self._changes.put(key, proven)
+            job.proven = proven
 
     def _note_appearance(self, key: JobKey, created_at: float | None, now: float) -> None:
         self._jobs[key] = _BufferedJob(now)

@@ -71,6 +71,12 @@ def of_job(job: JobState, before: Current, now: float) -> Update:
     return Update(Current(gaps) if gaps else ALL_UP, settled)
 
 
+def proven_of(job: JobState) -> list[GroupInterval]:
+    """Return the down time that task events have just shown for a blind period."""
+    kind = IntervalKind.PROVEN_DOWN
+    return [GroupInterval(name, kind, *gap) for name, group in job.groups.items() for gap in group.unseen_down_time]
+
+
 def of_whole_job(kind: IntervalKind, before: Current, since: float) -> Update:
     """Return the intervals of a job that is off, lost or unreadable as a whole."""
     if before.whole_job is not None and before.whole_job.kind is kind:

@@ -32,6 +32,7 @@ FRESH_SECONDS = 15.0
 
 _OWN = "job = (SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
 _ALWAYS_OFF: list[StoredInterval] = [(IntervalKind.OFF, 0.0, OPEN)]
+_PROVEN = IntervalKind.PROVEN_DOWN.value
 _STATES = {each.value: each for each in AvailabilityState}
 
 
@@ -104,13 +105,16 @@ def _divided(
             first = max(edges[0], watched[0].start) if watched else OPEN
             views[scope] = Period(watched, edges), first, bool(watched) and seen.is_fresh(watched[-1].end)
         period, first, is_fresh = views[scope]
+        stored = intervals.get(number, ())
         own = _ALWAYS_OFF
         if kind in SERVING_TYPES:
             own = [(IntervalKind.OFF, 0.0, first_seen)] if first_seen > first else []
-            own += intervals.get(number, ())
+            own += ((down if each == _PROVEN else each, start, end) for each, start, end in stored)
             own = disjoint([*own, (IntervalKind.OFF, last_seen, OPEN)] if last_seen != OPEN else own)
         existed_from = period.existed_from(first_seen)
-        if number in intervals:
+        if proven := [Interval(start, end) for each, start, end in stored if each == _PROVEN]:
+            period = Period([*seen.of(scope), *proven], edges)
+        if stored:
             times, slices = period.divided(own, existed_from)
         else:
             key = scope, existed_from, tuple(own)
@@ -133,9 +137,11 @@ def _divided(
 
 def outages(database: sqlite3.Connection, now: float, key: tuple[str, str], since: float, until: float) -> list[Outage]:
     """Return the outages of a job that reach into the period, the newest first."""
-    period = Period(SeenTimes(database, now).of(key[0]), (since, until))
+    seen = SeenTimes(database, now).of(key[0])
     query = f"SELECT start, stop FROM stretches WHERE {_OWN} AND kind = ?"  # noqa: S608
-    intervals = union(Interval(*each) for each in database.execute(query, (*key, IntervalKind.DOWN)))
+    proven = [Interval(*each) for each in database.execute(query, (*key, _PROVEN))]
+    intervals = union([*proven, *(Interval(*each) for each in database.execute(query, (*key, IntervalKind.DOWN)))])
+    period = Period([*seen, *proven], (since, until))
     return [
         Outage(start, None if end == OPEN else end, period.seen_seconds(start, end))
         for start, end in reversed(intervals)

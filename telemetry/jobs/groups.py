@@ -1,22 +1,25 @@
 """One task group of a service or system job: its observations, their timeline, and what the policies decided. Pure."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.jobs.intervals import OPEN
+from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.group import Observations
+from telemetry.jobs.observations.takeovers import takeover_in
 from telemetry.jobs.observations.versions import Lifetime, Versions, lifetime_of, version_in
 from telemetry.jobs.policies import page
-from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, SERVED_SECONDS
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, MISSED_SECONDS, SERVED_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
 from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
+from telemetry.jobs.policies.unseen import MissedOutage, missed_outages, proven_down_time, settled_until
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, Job, TaskGroup
@@ -28,6 +31,15 @@ _NEVER_SERVED = GroupStatus(GroupState.STARTING)
 
 GroupKey = tuple[str, str, str]
 """Namespace, job and group."""
+
+
+class Predecessor(NamedTuple):
+    """What a group passes on to one that takes its place."""
+
+    status: GroupStatus
+    passed: Collection[str]
+    """The services whose checks have passed."""
+    is_failing: bool = False
 
 
 @dataclass(slots=True)
@@ -47,7 +59,7 @@ class Group:
     registered: tuple[tuple[str, str], ...] = ()
     """The provider and the name of its services in the catalogs, if the job file computes a name."""
     fixed_at: float = 0.0
-    """The failures before this time no longer count, because a revert has fixed them or their warning has ended."""
+    """The failures before this time no longer count, because a revert has fixed them or they have been reported."""
     is_failing: bool = False
     """Whether it has an outage, and either nothing serves or its crash loop has only just started a task."""
     seems_steady: bool = False
@@ -58,6 +70,12 @@ class Group:
     """When a service that its templates read was last deployed, scaled or moved."""
     upstream_read_for: float = 0.0
     """The time of the restart for which *upstream_changed_at* was looked up."""
+    reviewed_until: float = 0.0
+    """No outage before this time is news. It is 0 until the group has served."""
+    unseen_down_time: tuple[Interval, ...] = ()
+    """The down time after *reviewed_until* that began before the end of the last blind period."""
+    missed: tuple[MissedOutage, ...] = ()
+    """The outages that were lately found in such down time. Some may have had a page."""
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
@@ -109,8 +127,8 @@ class Group:
         is_low = self.observed.versions.current.priority < DEFAULT_PRIORITY
         return is_low and self.status.is_preempted and not has_recovered_unseen
 
-    def evaluate(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE) -> None:
-        """Apply the policies to the timeline at *now*."""
+    def evaluate(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE, resumed_at: float = 0.0) -> None:
+        """Apply the policies to the timeline at *now*. The last blind period ended at *resumed_at*."""
         self.observed.correlate(evidence, now, needs_probe=self.status.state.is_overdue)
         if page.is_emptied_on_purpose(self.status, self.timeline):
             self._begin(max(allocation.created_index for allocation in self.timeline.allocations) + 1)
@@ -122,7 +140,14 @@ class Group:
             self.fixed_at = now
             self._count_failures(now)
         self._describe_outage(now)
+        self._review(now, resumed_at)
         self._forget_collected()
+
+    def dismiss_failures(self, until: float, now: float) -> None:
+        """Stop counting the failures before *until*, because another message reports them."""
+        if until > self.fixed_at:
+            self.fixed_at = until
+            self._count_failures(now)
 
     def release_timeline(self) -> None:
         """Free the memory of the timeline. It is built again when it is needed."""
@@ -158,11 +183,31 @@ class Group:
             self._begin(job.JobModifyIndex)
         self.observed.record_version(job, version_in(job, spec))
 
+    def as_predecessor(self) -> Predecessor:
+        """Return what it passes on to a group that takes its place."""
+        status = self.status
+        if status.state is GroupState.STARTING and self.observed.took_over_at:  # It has not been evaluated yet.
+            status = replace(status, state=GroupState.REPLACING)
+        return Predecessor(status, self.observed.checks.passed, self.is_failing)
+
+    def take_over(self, predecessors: Iterable[Predecessor], at: float) -> None:
+        """Inherit the right to page from those *predecessors* that had served, which Nomad stopped *at* this time."""
+        for status, passed, is_failing in predecessors:
+            if status.state is GroupState.STARTING:
+                continue
+            self.observed.record_takeover(at)
+            self.observed.record_passed(passed)
+            if is_failing and not status.state.is_paged:
+                # Nobody has been paged for that outage yet, and a rollout would not give it a grace period either.
+                self.status = replace(status, state=GroupState.INTERRUPTED)
+
     def needs_versions(self, now: float) -> bool:
         """Return whether the earlier versions are needed, to evaluate an allocation or to tell if the group has served."""
         observed = self.observed
         if not self.spec.Count or observed.lifetime.was_stable is not None:
             return False
+        if self.reviewed_until and proven_down_time(self.timeline, self.reviewed_until):
+            return True  # A person may have stopped the job meanwhile.
         wanted = self.timeline.wanted
         if any(observed.versions.find(allocation.version) is None for allocation in wanted):
             return True
@@ -171,8 +216,14 @@ class Group:
     def record_versions(self, jobs: Sequence[Job]) -> bool:
         """Record the versions of the job, oldest first. Return whether the allocations must be read again."""
         lifetime = lifetime_of(self.spec.Name, jobs)
+        takeover = takeover_in(self.spec.Name, jobs)
+        is_heir = takeover is not None and takeover.at > 0 and (takeover.is_proven or self.observed.took_over_at > 0)
+        took_over_at, passed = self.observed.took_over_at, self.observed.checks.passed
         if lifetime.floor > self.evaluated_index:
             self._begin(lifetime.floor)
+        if takeover is not None:
+            self.observed.record_takeover((took_over_at or takeover.at) if is_heir else 0.0)
+            self.observed.record_passed(passed if is_heir else ())
         self.observed.record_lifetime(lifetime)
         return self.observed.record_earlier_versions(jobs)
 
@@ -205,6 +256,23 @@ class Group:
         ended = (run for run in self.timeline.runs if run.end != OPEN)
         self.steady_until = max((run.end for run in ended if is_steady(run.seconds)), default=0.0)
 
+    def _review(self, now: float, resumed_at: float) -> None:
+        """Look for down time that no evaluation has seen. The review goes on until the group works again."""
+        state = self.status.state
+        since = self.reviewed_until
+        down = proven_down_time(self.timeline, since) if 0 < since < resumed_at else []
+        self.unseen_down_time = tuple(
+            Interval(start, resumed_at if end == OPEN else end) for start, end in down if start < resumed_at
+        )
+        missed = {outage.start: outage for outage in self.missed if now - outage.found_at < MISSED_SECONDS}
+        if self.unseen_down_time and not state.is_outage:
+            missed = {
+                outage.start: outage for outage in missed_outages(since, resumed_at, self.situation(now))
+            } | missed
+        self.missed = tuple(sorted(missed.values()))
+        if state is GroupState.SERVING or (state is not GroupState.STARTING and not self.unseen_down_time):
+            self.reviewed_until = max(since, settled_until(self.status, self.timeline))
+
     def _count_failures(self, now: float) -> None:
         reported_until = max(self.status.recovered_at, self.fixed_at)
         self.failures = failures_of(
@@ -223,6 +291,7 @@ class Group:
         if index > self.floor:
             self.observed.begin(index)
             self.status = _NEVER_SERVED
+            self.reviewed_until = 0.0
 
     def _forget_collected(self) -> None:
         """Forget garbage-collected allocations, unless they show how a current problem began or goes on."""

@@ -469,6 +469,7 @@ class JobTable:
             and not saved.vanished_at
         ):
             known.runs.restore(saved, now)
+        known.inherit(key, self._stored)
         for name, group in known.groups.items():
             if stored := self._stored.pop((*key, name), None):
                 known.restore(stored)

@@ -1,6 +1,6 @@
 """The state of one job, and its series. Pure."""
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -12,7 +12,8 @@ from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.jobs.deployments import ENDED, UNFINISHED, Progress, progressed_at, rollout_of, steps_of
 from telemetry.jobs.group_series import group_samples
-from telemetry.jobs.groups import Group
+from telemetry.jobs.groups import Group, GroupKey, Predecessor
+from telemetry.jobs.observations.takeovers import predecessors, wanted_groups
 from telemetry.jobs.observations.versions import Lifetime
 from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems
 from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS
@@ -105,6 +106,8 @@ class JobState:
 
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Apply a version of the job. *is_followed* means that no earlier version was missed."""
+        # An automatic revert keeps the time of the version that it restores.
+        submitted_at = job.SubmitTime / NANOSECONDS if job.SubmitTime > self.submitted else now
         self.modified = job.JobModifyIndex
         self.created = job.CreateIndex
         self.submitted = job.SubmitTime
@@ -118,6 +121,9 @@ class JobState:
         if self.runs is not None:
             self.runs.register(job, now)
             return
+        before = {name: group.spec for name, group in self.groups.items() if group.spec.Count}
+        legacies = {name: self.groups[name].as_predecessor() for name in before}
+        after = wanted_groups(job)
         groups = {}
         for spec in job.TaskGroups or ():
             group = self.groups.get(spec.Name)
@@ -125,6 +131,8 @@ class JobState:
                 group = Group.first_seen(job, spec, floor=job.JobModifyIndex if is_followed else job.CreateIndex)
             else:
                 group.record_version(job, spec)
+            if spec.Count:
+                group.take_over((legacies[name] for name in predecessors(spec, before, after)), submitted_at)
             if not is_followed:
                 group.observed.record_lifetime(Lifetime(was_stable=None if job.Version else job.Stable))
             groups[spec.Name] = group
@@ -177,13 +185,24 @@ class JobState:
         if stored.failed and stored.index >= self.created:
             self.progress = Progress(*stored.failed)
 
-    def evaluate(self, now: float, evidence: ClusterEvidence) -> None:
-        """Evaluate the job's groups at *now*."""
+    def inherit(self, key: JobKey, stored: Mapping[GroupKey, StoredGroup]) -> None:
+        """Let the groups without *stored* state take the place of the stored ones that no longer run."""
+        wanted = {name: group for name, group in self.groups.items() if group.spec.Count}
+        new = [group for name, group in wanted.items() if not group.evaluated_index and (*key, name) not in stored]
+        if not new or self.modified == self.created:
+            return
+        own = (each for each in stored.values() if each.key[:2] == key and each.index >= self.created)
+        ended = [Predecessor(each.status, each.passed) for each in own if each.key[2] not in wanted]
+        for group in new:
+            group.take_over(ended, self.submitted / NANOSECONDS)
+
+    def evaluate(self, now: float, evidence: ClusterEvidence, resumed_at: float = 0.0) -> None:
+        """Evaluate the job's groups at *now*. The last blind period ended at *resumed_at*."""
         self.saved = None
         if self.owner.severity != self._severity:
             self._severity, self.severity_since = self.owner.severity, now
         for group in self.groups.values():
-            group.evaluate(now, evidence)
+            group.evaluate(now, evidence, resumed_at)
         if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
             self.rolled_back = None
 

@@ -9,6 +9,7 @@ from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
 from telemetry.jobs.observations.checks import CheckSource, Instance
 from telemetry.jobs.policies.page import GroupState, GroupStatus, without_boot_wait
+from telemetry.jobs.policies.unseen import MissedOutage
 from telemetry.nomad.job_bodies import Deployment
 
 _CATALOG = "catalog"
@@ -46,6 +47,9 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's failed deployment, and when it failed."""
     failed_on: tuple[str, ...] = ()
     reported_at: float = 0.0
+    took_over_at: float = 0.0
+    reviewed_until: float = 0.0
+    missed: tuple[MissedOutage, ...] = ()
 
 
 def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] | None) -> StoredGroup:
@@ -65,6 +69,9 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
         failed=failed,
         failed_on=tuple(sorted(observed.placement.failed_on)),
         reported_at=group.reported_at,
+        took_over_at=observed.took_over_at,
+        reviewed_until=group.reviewed_until,
+        missed=group.missed,
     )
 
 
@@ -86,6 +93,8 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
     group.status = stored.status
     group.evaluated_index = stored.index
     group.reported_at = stored.reported_at
+    group.reviewed_until = stored.reviewed_until
+    group.missed = stored.missed
 
     observed = group.observed
     for failure in stored.failing:
@@ -101,6 +110,8 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
             absent[unusable.allocation] = Absence(since=None)
     observed.catalog = Catalog(absent)
     observed.record_passed(stored.passed)
+    if stored.took_over_at:
+        observed.record_takeover(stored.took_over_at)
     observed.record_lifetime(observed.lifetime._replace(floor=stored.floor))
     if stored.index == observed.versions.current.index:
         observed.record_failed_clients(stored.failed_on, expected=None)

@@ -25,6 +25,7 @@ from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
 from telemetry.jobs.alerts.causes import last_break
 from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
+from telemetry.jobs.alerts.missed import MissedOutages
 from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_samples
 from telemetry.jobs.alerts.present import present_page
 from telemetry.jobs.alerts.restarts import Container, needs_docker
@@ -89,6 +90,7 @@ class Workload(JobTable):
         self.alert_store = alert_store or AlertStore()
         self.alert_store.rules_of = self._rules_of
         self.recorder: Recorder | None = None
+        self.missed = MissedOutages()
         self._warm_up_seconds = 0.0 if any(each.status.since for each in self._stored.values()) else WARM_UP_SECONDS
         self._first_evaluated_at = math.inf
         self._problems: dict[JobKey, list[Sampled]] = {}
@@ -212,13 +214,13 @@ class Workload(JobTable):
         return found
 
     def without_room(self) -> dict[JobKey, int]:
-        """Return the services that lack a resource, each with the Raft index of its version."""
+        """Return the service and system jobs that find no client, each with the Raft index of its version."""
         with self._lock:
-            services = ((key, self._jobs[key]) for key in self._restless if self._jobs[key].kind == "service")
+            jobs = ((key, self._jobs[key]) for key in self._restless if self._jobs[key].owner.alerts)
             return {
                 key: known.modified
-                for key, known in services
-                if known.owner.alerts and any(group.timeline.placement.exhausted for group in known.groups.values())
+                for key, known in jobs
+                if any(group.timeline.blocked and group.timeline.placement.tally for group in known.groups.values())
             }
 
     def required_variables(self) -> dict[Variable, set[JobKey]]:
@@ -336,6 +338,7 @@ class Workload(JobTable):
         self, now: float, visibility: Visibility | None = None, evidence: ClusterEvidence | None = None
     ) -> float:
         """Evaluate the visible jobs, and return when the next page is due. Without *visibility*, all are visible."""
+        self.missed.note_view(now, visibility)
         if visibility is not None and visibility.stale_reason(now) is not None:
             if self.recorder:
                 self.recorder(EvaluatedJobs(now=now))
@@ -362,6 +365,7 @@ class Workload(JobTable):
             unhealthy = {key: known for key, known in seen.items() if key in self._restless}
             upstream = upstream_causes(self._jobs, unhealthy, self._stops, moment.evidence, now)
             self._last = replace(moment, upstream=shared_symptoms(unhealthy, moment.evidence) | upstream)
+            self.missed.follow(seen, self._jobs, moment, self.alert_store)
             self._evaluate_alerts(unhealthy, register, self._last, visibility)
             self._record(seen, visibility, now)
             for key in seen.keys() - unhealthy.keys():
@@ -461,7 +465,7 @@ class Workload(JobTable):
 
     def _evaluate(self, key: JobKey, known: JobState, moment: Moment) -> None:
         try:
-            known.evaluate(moment.now, moment.evidence)
+            known.evaluate(moment.now, moment.evidence, self.missed.resumed_at)
             if known.is_calm:
                 self._restless.discard(key)
             else:

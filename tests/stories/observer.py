@@ -13,6 +13,8 @@ class Fact(Enum):
     SERVES = auto()
     WANTED = auto()
     FAILS_CHECKS = auto()
+    CRASHES = auto()
+    """A task has failed, and waits for its restart."""
     HAS_FAULT = auto()
     """Its tasks or their clients are broken, or it has no allocation."""
     ON_DEAD_CLIENT = auto()
@@ -75,6 +77,8 @@ class Observer:
                 yield Fact.SERVES, name
             elif running and not passing:
                 yield Fact.FAILS_CHECKS, name
+            if any(each.tasks["main"]["Restarts"] and not each.runs for each in live[job]):
+                yield Fact.CRASHES, name
             away = [each.client for each in live[job] if not each.client.is_up]
             for client in away:
                 yield Fact.ON_CUT_CLIENT if client.is_cut_off else Fact.ON_DEAD_CLIENT, name

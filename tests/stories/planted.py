@@ -129,6 +129,14 @@ def a_start_does_not_wait_for_the_clients(monkeypatch):
     monkeypatch.setattr(ReadTimes, "may_miss_failures", lambda *_: False)
 
 
+def unseen_outages_are_not_reported(monkeypatch):
+    monkeypatch.setattr(Present, "missed_outages", lambda _: [])
+
+
+def unseen_outages_are_reported_again(monkeypatch):
+    monkeypatch.setattr(Present, "note_reported", lambda *_: None)
+
+
 def peers_do_not_agree_on_an_incident(monkeypatch):
     monkeypatch.setattr(Posting, "_copy", lambda *_: None)
 

@@ -107,7 +107,7 @@ class _Story:
         if any(fact is Fact.NO_LEADER for fact, _ in changed):
             self._monitoring.stall(self._random())
         # The tasks of a crash loop start and end all the time.
-        if any(fact is not Fact.SERVES for fact, _ in changed):
+        if any(fact not in {Fact.SERVES, Fact.CRASHES} for fact, _ in changed):
             self._changed_at = self._region.now
 
     def _random(self):

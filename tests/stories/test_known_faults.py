@@ -16,6 +16,8 @@ ADMIN_RECOVERS_FIRST = (
     Event(30, Kind.CHECKS_FAIL, "mail", 500),
 )
 """One incident. Its update about admin is due at about 365 s."""
+WIKI_FAILS_AND_RECOVERS = (Event(40, Kind.CRASH, "wiki", 80), Event(390, Kind.DISPATCH, "succeeds", 5))
+"""The run keeps the story going until the message about wiki is due."""
 
 
 def story(setup, *events, until, seed=1):
@@ -226,6 +228,12 @@ STORIES = {
     "late_page_inhibits_a_present_warning": (draw(33077), 620),
     "restarted_alertmanager_gets_an_overtaken_end": (draw(33100), 720),
     "alertmanager_sends_the_end_of_a_warning_in_the_next_one": (draw(32015), 220),
+    "job_dies_while_the_servers_are_away": story(
+        Setup.TWO_SERVES, Event(30, Kind.QUORUM_LOST, "", 150), *WIKI_FAILS_AND_RECOVERS, until=400
+    ),
+    "job_dies_while_serve_is_stopped": story(
+        Setup.NOTIFY, Event(30, Kind.SERVE_STOPS, "first", 150), *WIKI_FAILS_AND_RECOVERS, until=400
+    ),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

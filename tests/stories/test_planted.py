@@ -59,6 +59,19 @@ def test_a_written_story_finds_a_start_without_doubt():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("name", ["job_dies_while_the_servers_are_away", "job_dies_while_serve_is_stopped"])
+def test_a_written_story_demands_a_message_about_an_unseen_outage(name):
+    assert violations_with(planted.unseen_outages_are_not_reported, *STORIES[name], Breach.MISSED)
+
+
+@pytest.mark.slow
+def test_a_written_story_finds_a_second_message_about_an_unseen_outage():
+    plan, until = STORIES["job_dies_while_serve_is_stopped"]
+
+    assert violations_with(planted.unseen_outages_are_reported_again, plan, until, Breach.PAGED_TWICE)
+
+
+@pytest.mark.slow
 def test_a_written_story_finds_an_update_that_calls_unread_jobs_down():
     """An update must be due just after a start, and before the jobs are read. Few seeds meet that moment."""
     plan, until = STORIES["update_after_a_start_calls_recovered_jobs_down"]

@@ -136,9 +136,17 @@ class _JobHistory:
             certain=[outage for outage in certain if not self._is_excused(outage)],
             unresolvable=[outage for outage in certain if not split.within(outage.start, outage.end)],
             possible=self._possible(),
+            recorded=self._recorded(),
             released=Spans([(0.0, self._observer.now)]) - self._wanted,
             obstacles=self._obstacles,
         )
+
+    def _recorded(self):
+        """Limit 1: only a task that has failed leaves events. A check does not, and neither does a silent client."""
+        without_events = (
+            self._when(Fact.FAILS_CHECKS) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
+        )
+        return self._when(Fact.CRASHES) - self._serving - without_events
 
     def _is_excused(self, outage):
         return self._may_look_like_a_repeat(outage) or self._may_seem_never_to_have_worked(outage)

@@ -11,6 +11,8 @@ RECOVERY = 15.0
 """Limit 1: Outrider needs this long to see the cluster again."""
 DELIVERY = 20.0
 """The part of a job's 50 s that follows its 30 s. A message can be this much older than its arrival."""
+MISSED_WITHIN = 100.0
+"""Limit 1: an outage that Outrider could not see is reported this long after it is over, and Outrider sees again."""
 FLAPPING = 300.0
 UPDATE = 300.0
 EARLY_UPDATE = 60.0

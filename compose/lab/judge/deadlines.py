@@ -4,7 +4,7 @@ import math
 from functools import cached_property
 from itertools import pairwise
 
-from compose.lab.judge.allowances import MARGIN
+from compose.lab.judge.allowances import MARGIN, MISSED_WITHIN
 from compose.lab.judge.spans import Spans, union
 from compose.lab.judge.truth import Outage, SubjectTruth
 
@@ -30,7 +30,7 @@ class Deadlines:
         seen = (outage.down - obstacles.blind).within(long_enough, outage.end)
         noticed = next((start + _SEEN for start, end in seen if end - start >= _SEEN), None)
         if noticed is None:
-            return None
+            return self._of_unseen(outage)
         silenced = obstacles.silenced.moved(0, self._terms.delivery)
         deadline = (self.waiting | silenced).after(noticed, self._terms.within - self._terms.must_last)
         if outage.end < deadline and self.truth.released.within(outage.end, deadline):
@@ -41,6 +41,23 @@ class Deadlines:
         if (silenced | obstacles.dropping).within(outage.start, deadline):
             return None
         return max(deadline, self.of_end(noticed))
+
+    def _of_unseen(self, outage: Outage) -> float | None:
+        """Return when an outage must have been reported that only task events show. A later outage postpones that."""
+        obstacles = self._obstacles
+        is_long = (outage.down & self.truth.recorded).seconds >= self._terms.must_last
+        if not is_long or not outage.down & obstacles.blind:
+            return None
+        due = self._extended(self._outages | Spans([(outage.start, outage.end)]), MISSED_WITHIN)
+        deadline = next(end for start, end in due if start <= outage.start <= end)
+        excuses = obstacles.dropping | obstacles.silenced | self.truth.released
+        return None if excuses.within(outage.start, deadline) else deadline
+
+    def may_report_unseen(self, told_at: float, at: float) -> bool:
+        """Return whether a long outage began unseen before *at*, and went on after the message of *told_at*."""
+        unseen = (each for each in self.truth.possible if self._obstacles.blind.within(each.stopped, each.end))
+        times = (outage.down | self.truth.recorded.within(outage.stopped, outage.end) for outage in unseen)
+        return any(down.seconds >= self._terms.waits - MARGIN and down.within(told_at, at) for down in times)
 
     def of_end(self, named_at: float, update_seconds: float = 0.0) -> float:
         """Return when the outage that was called down at *named_at* must have been called over.

@@ -26,6 +26,8 @@ class Notification:
     """Whether it closes the incident, and so calls everything over that the incident has called down."""
     is_late: bool = False
     """Whether it says that it is not about the present: a page that is over, an earlier alert's end, or an expiry."""
+    is_about_unseen: bool = False
+    """Whether it reports afterwards that jobs were down while Outrider could not see them."""
     is_reminder: bool = False
     """Whether it says why it repeats the last message."""
 

@@ -1,6 +1,7 @@
 """Checks the four promises to a person, without knowing how they are kept.
 
 1. An outage that must page does so in time, unless a person's silence covers exactly that outage.
+   If Outrider could not see it, and task events show it, it is reported once afterwards.
 2. What a message calls down was down when it was sent. What it calls over was working, or was stopped on purpose.
 3. Every subject that a message named as down gets an end.
 4. Normal work pages nobody, and an update has news.
@@ -51,6 +52,7 @@ class Judge:
             found += self._false_claims(incident)
             found += self._without_end(incident)
             found += self._second_page(incident)
+            found += self._needless_report(incident)
             found += news.updates_without_news(incident, self._truth)
         return sorted(found, key=lambda violation: violation.at)
 
@@ -177,6 +179,18 @@ class Judge:
         if not self._truth.repeating.within(since - MARGIN, page.at):
             what = f"the message of {since:.0f} s has reported that outage"
             yield _about(page, Breach.PAGED_TWICE, known[0].subject, what, since=since)
+
+    def _needless_report(self, incident: Incident) -> Iterator[Violation]:
+        report = incident.first
+        for subject in sorted(report.down & self.deadlines.keys()) if report.is_about_unseen else ():
+            earlier = (each.first.at for each in self._mentions[subject] if each.first.at < report.at)
+            told_at = max(earlier, default=-math.inf)
+            may_repeat = self._truth.repeating.within(told_at - MARGIN, report.at)
+            if not self.deadlines[subject].may_report_unseen(-math.inf, report.at):
+                yield _about(report, Breach.FALSE_DOWN, subject, "it has had no long outage that was not seen")
+            elif not may_repeat and not self.deadlines[subject].may_report_unseen(told_at, report.at):
+                what = f"the message of {told_at:.0f} s has reported that outage"
+                yield _about(report, Breach.PAGED_TWICE, subject, what, since=told_at)
 
     def _open_page(self, subject: Subject, page: Notification) -> Mention | None:
         """Return the mention with which another incident has reported the present outage of *subject*."""

@@ -15,6 +15,7 @@ _REMINDER = re.compile(
 )
 _FIRING = ("CRITICAL", "WARNING")
 _LATE = ("(late, now over)", "earlier alert only", "EXPIRED")
+_UNSEEN = "while Outrider could not see it"
 _WARNED = " (warning)"
 _EXPIRED = " (expired, not recovered)"
 
@@ -60,6 +61,7 @@ def read(at: float, incident: str, title: str, text: str, jobs: Iterable[str], *
         is_shared=is_shared,
         is_end=is_end,
         is_late=any(mark in title for mark in _LATE),
+        is_about_unseen=not is_end and _UNSEEN in text,
         is_reminder=bool(_REMINDER.search(text)),
     )
 

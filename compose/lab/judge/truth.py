@@ -70,6 +70,8 @@ class SubjectTruth:
     possible: Sequence[Outage] = ()
     unresolvable: Sequence[Outage] | None = None
     """The outages during which nothing may call the subject over, if these differ from the certain ones."""
+    recorded: Spans = field(default_factory=Spans)
+    """When task events show that the subject was down. Such time must be reported even if Outrider was blind."""
     released: Spans = field(default_factory=Spans)
     """When a person may have stopped the subject, or turned its alerts off."""
     obstacles: Obstacles = field(default_factory=Obstacles)

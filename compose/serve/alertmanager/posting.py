@@ -81,7 +81,12 @@ class Posting:
             self._decided_at, self._copied = self.feed.clock.monotonic(), b""
         # After a switch to the relay, `serve` only ends the alerts that it has begun.
         is_direct = table.messages.settings.is_direct
-        opened = table.follow(present, lambda record: decides or is_of_process(record.key), admits=is_direct)
+        opened = table.follow(
+            present,
+            lambda record: decides or is_of_process(record.key),
+            admits=is_direct,
+            by_team=not table.messages.settings.receivers,  # The operator's own routes may send any alert to a team.
+        )
         for incident, member in opened if is_direct else ():
             if has_team_copy(table, incident, member) and not self._reaches_all(incident, member):
                 table.admit(member.record, present.now, is_for_team=True)

@@ -5,7 +5,7 @@ A subject is a member of one incident at a time. A missing record ends nothing, 
 
 import hashlib
 import math
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -14,11 +14,21 @@ from compose.serve.incidents.incident import Incident, Member, MemberId, cause_o
 from compose.serve.messages.writer import Messages
 from telemetry.alerting.alerts import AT_RISK, JOB_DOWN
 from telemetry.alerting.health import BAD, Good
-from telemetry.alerting.records import AlertRecord, Brief, CauseDetails, Ending, RecordKey, SharedIncident, Subject
+from telemetry.alerting.records import (
+    AlertRecord,
+    Brief,
+    CauseDetails,
+    Ending,
+    IncidentDetails,
+    RecordKey,
+    SharedIncident,
+    Subject,
+)
 from telemetry.exporting.present import Present
 
 KEY_PREFIX = "outrider-"
 TEAM_SUFFIX = " for the team"
+MISSED_TITLE = "Jobs were down while Outrider could not see them"
 
 Membership = tuple[Incident, Member]
 
@@ -38,19 +48,24 @@ class IncidentTable:
         self.index()
 
     def follow(
-        self, present: Present, is_mine: Callable[[AlertRecord], bool], *, admits: bool = True
+        self, present: Present, is_mine: Callable[[AlertRecord], bool], *, admits: bool = True, by_team: bool = False
     ) -> list[Membership]:
-        """Update the members whose record *is_mine* to decide. Return those that have just got an open record."""
+        """Update the members whose record *is_mine* to decide. Return those that have just got a record to report.
+
+        With *by_team*, each team's missed outages get their own incident.
+        """
         self.index()
         members = ((incident, member) for incident in self.incidents.values() for member in incident.members.values())
         mine = [(incident, member) for incident, member in members if not member.has_left and is_mine(member.record)]
         opened = [(incident, member) for incident, member in mine if self._update(incident, member, present)]
         for incident in self._unannounced(is_mine):
-            self._drop_named(incident)
+            self._drop_named(incident, present)
         outsiders = [
             each for each in present.open_records if member_id(each) not in self._memberships and is_mine(each)
         ]
         opened += (self.admit(each, present.now) for each in outsiders if admits and self._is_news(each, present))
+        missed = [each for each in present.missed_outages() if admits and is_mine(each) and not self.incident_of(each)]
+        opened += self._admit_missed(missed, present, by_team=by_team)
         for incident in self._unannounced(is_mine):
             self._name_failing_jobs(incident, present)
         self._followed_at = present.now
@@ -116,6 +131,16 @@ class IncidentTable:
         self.incidents[key] = self._open_groups[group] = incident
         return incident
 
+    def _admit_missed(self, missed: Sequence[AlertRecord], present: Present, *, by_team: bool) -> list[Membership]:
+        """Open one incident for the outages that were over when `serve` could see again. Its first message is late."""
+        if not missed or JOB_DOWN.name not in self.messages.rules:
+            return []
+        members = (member for incident in self.incidents.values() for member in incident.members.values())
+        named_at = {each.record.job: each.joined_at for each in members if each.record.alert == JOB_DOWN.name}
+        records = [_in_missed_incident(each, each.owner[0] if by_team else "") for each in missed]
+        present.note_reported(records)
+        return [self.admit(each, present.now) for each in records if named_at.get(each.job, 0.0) < each.brief.since]
+
     def _is_news(self, record: AlertRecord, present: Present) -> bool:
         """A stored record that this process cannot confirm may belong to an incident that has ended."""
         is_new = record.opened_at >= self._followed_at
@@ -153,8 +178,13 @@ class IncidentTable:
         shared = (each for each in self._open_groups.values() if each.shared and not each.is_announced)
         return [incident for incident in shared if all(is_mine(each.record) for each in incident.members.values())]
 
-    def _drop_named(self, incident: Incident) -> None:
-        for name in [name for name, member in incident.members.items() if member.is_only_named]:
+    def _drop_named(self, incident: Incident, present: Present) -> None:
+        """Also drop a missed outage whose job has got a page, because it would hold back the message about the others."""
+
+        def is_dropped(member: Member) -> bool:
+            return member.is_only_named or (member.record.is_of_missed_outage and present.has_page(member.record.job))
+
+        for name in [name for name, member in incident.members.items() if is_dropped(member)]:
             del incident.members[name]
             if self._memberships.get(name) is incident:
                 del self._memberships[name]
@@ -208,6 +238,14 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
     if shared is None:
         return SharedIncident(record.incident, record.about, "", record.opened_at, record.opened_at, is_page=False)
     return replace(shared, incident=record.incident, title=record.about, sent_as=None)
+
+
+def _in_missed_incident(record: AlertRecord, team: str) -> AlertRecord:
+    """The incident lists no jobs, because a team's own copy of the alert would show that list."""
+    at = record.opened_at
+    number = hashlib.sha256(f"{at} {team}".encode()).hexdigest()[:8]
+    shared = SharedIncident(number, MISSED_TITLE, "missed", at, at, is_page=False, details=IncidentDetails())
+    return replace(record, incident=number, together="yes", about=MISSED_TITLE, shared_incident=shared)
 
 
 def _with_end(record: AlertRecord, ended: AlertRecord | None) -> AlertRecord:

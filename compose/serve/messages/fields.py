@@ -95,6 +95,8 @@ def name_of(record: AlertRecord) -> str:
 
 def effect_of(record: AlertRecord) -> str:
     """Return the title of *record* while it fires."""
+    if record.is_of_missed_outage:
+        return f"{name_of(record)} was down"
     effect = record.title or headline(record.definition.titles.effect, record, name_of(record))
     return f"{effect} (flapping)" if record.is_flapping else effect
 

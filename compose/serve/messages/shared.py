@@ -79,7 +79,9 @@ class SharedWriter:
         """One job's error must not read as that of all jobs."""
         other_causes = self._other_causes(message, lead, down)
         step = "They failed together, cause unknown. Look for something that they share."
-        if has_had_cause:
+        if lead.is_of_missed_outage:
+            step = "No repair is needed now. Find out why they failed, because that can happen again."
+        elif has_had_cause:
             step = f"Each has its own error now. For {message.name}: {message.step}"
         elif lead.details and lead.details.revert_to is not None:
             step = f"They failed together. For {message.name}: {message.step}"
@@ -106,6 +108,8 @@ def _alike(lead: AlertRecord, records: Iterable[AlertRecord]) -> list[Subject]:
 
 
 def _effect(lead: AlertRecord, jobs: Sequence[Subject], *, culprit: Subject, is_open_ended: bool) -> str:
+    if lead.is_of_missed_outage:
+        return f"{_names(jobs)} were down"
     effect = lead.definition.titles.effect
     if not culprit:
         return headline(effect, lead, _names(jobs, is_open_ended=is_open_ended), is_plural=True)

@@ -59,7 +59,7 @@ class ServiceAudience:
             is_notified = is_told(incident, name)
             if self._table.messages.severity(member.record) == INFO:
                 member.mute(now, is_muted=True)
-            elif not member.record.ended_at:
+            elif not member.record.ended_at or (member.record.is_of_missed_outage and not member.has_left):
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
                 is_inhibited = not is_notified and self._inhibitions.hide(member)
                 member.mute(now, is_muted=is_silenced or is_inhibited)

@@ -30,7 +30,7 @@ class DueMessage:
 
 
 def _ends_quietly(record: AlertRecord) -> bool:
-    if record.evidence.is_stray:
+    if record.evidence.is_stray or record.is_of_missed_outage:
         return True
     is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job
     return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)

@@ -134,7 +134,7 @@ def plan_of(settings: Settings, options: Options, standalone: Standalone | None 
 
 def _without_prometheus(plan: RegionPlan, settings: Settings, standalone: Standalone) -> RegionPlan:
     chosen = thresholds_of(settings.rules, is_standalone=True).chosen
-    thresholds = replace(plan.exporter.thresholds, chosen=chosen, has_second_opinion=False)
+    thresholds = replace(plan.exporter.thresholds, chosen=chosen, has_second_opinion=False, reports_missed=True)
     exporter = replace(
         plan.exporter,
         prometheus=None,
@@ -155,6 +155,8 @@ def _plans_of(
         thresholds = replace(thresholds_of(settings.rules), private=_private(settings, region.cluster))
         if settings.rules.is_direct:
             thresholds = replace(thresholds, end_wait_seconds=0.0)
+        else:
+            thresholds = replace(thresholds, reports_missed=False)
         exporter = replace(
             shared,
             thresholds=thresholds,

@@ -19,6 +19,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
+from telemetry.jobs.policies.recovery import recovered_from
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import missed_deadline, outage_sentences
 from telemetry.metrics.registry import Sampled
@@ -57,7 +58,7 @@ def evaluate_pages(
 ) -> set[Subject]:
     """Evaluate NomadJobDown, and return the groups with an outage and their jobs. *lost* are vanished groups."""
     open_pages = alert_store.open(JOB_DOWN)
-    results = [result for record in open_pages.values() if (result := _follow(record, register, moment))]
+    results = [result for record in open_pages.values() if (result := _follow(record, register, moment, open_pages))]
     outages = [case for job in unhealthy for case in groups_of(job) if case.group.status.state.is_outage]
     outages = [case for case in outages if case.job.owner.has_alert(JOB_DOWN)]
     early = []
@@ -92,7 +93,7 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
     now = case.moment.now
     finding = case.found(
         case.unreadable_variable(),
-        *outage_sentences(case.timeline, group.status, cause, case.check_errors),
+        *outage_sentences(case.timeline, group.status, cause, case.check_errors, case.survey),
         case.room,
         missed_deadline(case.timeline, group.status.stopped_at),
         case.reverted,
@@ -126,9 +127,11 @@ def _outlasts_its_preemption(record: AlertRecord, case: GroupCase) -> bool:
     return is_later_outage and told_severity == _WARNING and not severity
 
 
-def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:
+def _follow(record: AlertRecord, register: Register, moment: Moment, paged: Container[Subject]) -> Result | None:
     """Evaluate a group with an open page. None leaves the page as it is."""
     case = register.case_or_ending(record, moment)
+    if isinstance(case, Clear) and case.ending in {Ending.REMOVED, Ending.SCALED_TO_ZERO}:
+        return _of_ended_group(record, case, register.jobs[record.subject[0], record.subject[1]], moment.now, paged)
     if not isinstance(case, GroupCase):
         return None if isinstance(case, JobCase) else case
     if moment.thresholds.is_enabled(JOB_DOWN):
@@ -145,6 +148,30 @@ def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result |
     if has_recovered and timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline):
         return Clear(record.subject, since=case.group.status.recovered_at)
     return None
+
+
+def _of_ended_group(
+    record: AlertRecord, end: Clear, job: JobState, now: float, paged: Container[Subject]
+) -> Clear | None:
+    """The page stays open until the groups that took the place of its group work, or one of them has its own page."""
+    began_at = record.brief.since or record.opened_at
+    heirs = {name: group for name, group in job.groups.items() if group.observed.took_over_at > began_at}
+    if not heirs:
+        return end
+    if any((*record.job, name) in paged for name in heirs):
+        return Clear(record.subject, Ending.REPLACED)
+    if not all(_works_in_its_place(record, group, now) for group in heirs.values()):
+        return None
+    if not record.brief.is_only_group:
+        return end  # The new groups may stand for another one of the old groups.
+    return Clear(record.subject, since=max(group.status.served_from for group in heirs.values()))
+
+
+def _works_in_its_place(record: AlertRecord, heir: Group, now: float) -> bool:
+    timeline = heir.situation(now).across_restarts().timeline
+    is_proven = recovered_from(timeline, down_since=record.opened_at, watched_from=0.0, now=now) is not None
+    is_checked = timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline)
+    return heir.status.state is GroupState.SERVING and is_proven and is_checked
 
 
 def _fails_under_another_name(record: AlertRecord, timeline: Timeline) -> bool:
@@ -171,7 +198,7 @@ def page_samples(
         else:
             yield Sampled(series.DOWN, 0.0, (*key, "", *jobs[key[:2]].owner.labels))
     for page in alert_store.ended(JOB_DOWN, now - ENDED_SECONDS):
-        if page.subject not in pages:
+        if page.subject not in pages and not page.is_of_missed_outage:
             yield Sampled(series.PAGED, 0.0, (*page.subject, page.together, *page.owner))
 
 

@@ -33,6 +33,13 @@ WARM_UP_SECONDS = 45.0
 ENDED_SECONDS = 200.0
 """A resolved page is exported this long. That exceeds the time Alertmanager keeps an alert while Prometheus is down."""
 
+# Outages that `serve` could not see.
+
+GATHER_MISSED_SECONDS = 60.0
+"""Their message waits at most this long for other jobs. By then, those have recovered or have their own page."""
+MISSED_SECONDS = 3_600.0
+"""A process offers them for this long, in case it takes over from a peer that has not reported them."""
+
 # Warnings.
 
 WELL_SECONDS = 300.0

@@ -5,6 +5,7 @@
 
 The status is stored, because Nomad forgets old allocations. Its times come from the timeline, so it catches up after a
 restart or a gap in the data. A group that a person stops, purges or scales to zero begins again in STARTING.
+A group that takes the place of one that had served goes from STARTING to REPLACING.
 """
 
 from collections.abc import Mapping
@@ -188,6 +189,8 @@ def _while_starting(status: GroupStatus, situation: Situation) -> GroupStatus:
             return replace(status, state=GroupState.SERVING, served_from=run.start)
     if timeline.has_served_unrecorded:
         return replace(status, state=GroupState.SERVING)
+    if timeline.took_over_at:
+        return replace(status, state=GroupState.REPLACING, since=timeline.took_over_at)
     return status
 
 
@@ -249,10 +252,10 @@ def _with_outage_times(status: GroupStatus, situation: Situation) -> GroupStatus
     """
     timeline = situation.timeline
     stopped_at = _end_of_service(status, timeline, situation.now)
-    if stopped_at is None:  # Nomad has forgotten the run that served.
+    if stopped_at is None:  # Nomad has forgotten the run that served, or it was another group's.
         if status.state is GroupState.SERVING:
             stopped_at = max(status.served_from, min(situation.now, timeline.began_at))
-        elif status.state is GroupState.REPLACING:
+        elif status.state is GroupState.REPLACING or status.stopped_at == timeline.took_over_at:
             stopped_at = status.stopped_at
         else:
             return status

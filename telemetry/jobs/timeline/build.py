@@ -49,6 +49,7 @@ def timeline_of(observed: Observations) -> Timeline:
         began_at=began_at,
         disconnected_at=disconnected_at,
         has_served_unrecorded=_has_served_unrecorded(observed, allocations),
+        took_over_at=observed.took_over_at,
         allocations=tuple(allocations),
         counts=counts,
         services=services,

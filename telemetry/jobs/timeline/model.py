@@ -195,6 +195,8 @@ class Timeline(NamedTuple):
     """Since when a wanted allocation is on a disconnected client; `OPEN` if none is."""
     has_served_unrecorded: bool
     """Whether Nomad shows that the group once served, although the timestamps are gone."""
+    took_over_at: float
+    """When the group took the place of one that had served, or 0."""
     allocations: tuple[ObservedAllocation, ...]
     counts: Counts
     services: Services

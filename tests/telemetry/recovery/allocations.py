@@ -30,8 +30,8 @@ class Allocation:
             "ID": self.id,
             "Namespace": job.key[0],
             "JobID": job.key[1],
-            "TaskGroup": "g",
-            "Name": f"{job.key[1]}.g[{0 if job.kind == 'system' else slot}]",
+            "TaskGroup": job.group,
+            "Name": f"{job.key[1]}.{job.group}[{0 if job.kind == 'system' else slot}]",
             "NodeID": client.id,
             "NodeName": client.name,
             "ClientStatus": "pending",
@@ -244,7 +244,7 @@ class Deployment:
             "CreateIndex": self.region.index + 1,
             "CreateTime": self.region.stamp(),
             "ModifyTime": 0,
-            "TaskGroups": {"g": self.state},
+            "TaskGroups": {job.group: self.state},
         }
         self.region.deployments[self.body["ID"]] = self
         self.write("running", "Deployment is running" + " but requires manual promotion" * bool(canaries))

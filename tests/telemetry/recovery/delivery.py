@@ -16,7 +16,7 @@ from compose.settings.file import parse_settings
 from telemetry.shared.whole_files import NotWritten
 from tests.telemetry.recovery.webhook import URL, Request
 
-SETTINGS = parse_settings("""\
+WITHOUT_RECEIVERS = """\
 cluster: prod
 delivery: direct
 serve: {address: "192.0.2.201:4650"}
@@ -24,8 +24,8 @@ servers:
   - {name: server-1, address: "192.0.2.1:4646"}
   - {name: server-2, address: "192.0.2.2:4646"}
   - {name: server-3, address: "192.0.2.3:4646"}
-receivers: [{name: operators, webhook: {url: "http://192.0.2.210/"}}]
-""")
+"""
+SETTINGS = parse_settings(WITHOUT_RECEIVERS + 'receivers: [{name: operators, webhook: {url: "http://192.0.2.210/"}}]')
 MESSAGES = Messages(SETTINGS.rules, "prod", "global", {})
 MESSAGES_PER_TICK = 20
 

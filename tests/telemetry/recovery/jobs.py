@@ -1,4 +1,4 @@
-"""The jobs of the simulated region. Each has one group `g`, and just enough of a scheduler to fill it."""
+"""The jobs of the simulated region. Each has one group, and just enough of a scheduler to fill it."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -30,6 +30,9 @@ class Job:
     _: KW_ONLY
     namespace: str = "shop"
     pool: str = "default"
+    group: str = "g"
+    other_groups: tuple[dict, ...] = ()
+    """The specifications of further groups, for which nothing is placed."""
     count: int = 1
     maximum: int = 0
     tasks: tuple[str, ...] = ("main",)
@@ -177,8 +180,8 @@ class Job:
                 Allocation(self, slot, clients[(self.first_client + slot) % len(clients)])
         if empty or queued:
             failure = {"NodesEvaluated": len(clients), "DimensionExhausted": {"memory": 1} if clients else None}
-            failed = {"g": failure} if self.queued else None
-            self._evaluate("job-register", QueuedAllocations={"g": self.queued}, FailedTGAllocs=failed)
+            failed = {self.group: failure} if self.queued else None
+            self._evaluate("job-register", QueuedAllocations={self.group: self.queued}, FailedTGAllocs=failed)
 
     def failed(self, allocation):
         """Reschedule a failed allocation after the delay, if the job allows that."""
@@ -230,7 +233,7 @@ class Job:
             "Periodic": bool(self.period),
             "ParameterizedJob": self.is_parameterized,
             "JobSummary": {
-                "Summary": {"g": {"Queued": self.queued, **summary}},
+                "Summary": {self.group: {"Queued": self.queued, **summary}},
                 "Children": {"Dead": self.dead_children},
                 "ModifyIndex": modified,
             },
@@ -282,7 +285,7 @@ class Job:
             "Meta": self.meta or None,
             "Periodic": schedule | {"TimeZone": "UTC"} if self.period else None,
             "ParameterizedJob": {"Payload": "optional"} if self.is_parameterized else None,
-            "TaskGroups": [self._group(canaries)],
+            "TaskGroups": [self._group(canaries), *self.other_groups],
         }
         self.deployment, self.versions = None, [self.body, *(self.versions if before else ())][:VERSIONS_KEPT]
         self.region.jobs[self.key] = self
@@ -307,7 +310,7 @@ class Job:
             templates = [{"EmbeddedTmpl": f'{{{{ range nomadService "{self.needs}" }}}}{{{{ .Port }}}}{{{{ end }}}}'}]
         sidecar = {"Hook": "prestart", "Sidecar": True}
         return {
-            "Name": "g",
+            "Name": self.group,
             "Count": self.count,
             "Scaling": {"Enabled": True, "Min": 0, "Max": self.maximum} if self.maximum else None,
             "Services": [service] if self.provider else None,

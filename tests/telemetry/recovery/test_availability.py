@@ -421,7 +421,7 @@ def test_a_restart_keeps_an_outage_and_notices_a_purge(past):
     past.run(200)
 
     found = past.of(job)
-    assert (near(300), near(100, SLACK)) == (found.down_seconds + found.unknown_seconds, found.unknown_seconds)
+    assert (near(300), 0) == (found.down_seconds, found.unknown_seconds)
     assert 1 == len(past.outages(job))
     assert (AvailabilityState.GONE, near(100, SLACK)) == (past.of(purged).state, past.of(purged).up_seconds)
 
@@ -489,7 +489,7 @@ def test_a_run_is_listed_while_it_runs_and_when_it_is_killed(past):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_down_time_matches_the_real_outages_in_the_observed_time(tmp_path, seed):
+def test_down_time_matches_the_real_outages_also_in_unseen_time(tmp_path, seed):
     with recording(tmp_path, seed) as past:
         random, world = past.world.random, past.world
         jobs = [past.job(f"web-{number}", restarts=1_000) for number in range(3)]
@@ -520,9 +520,10 @@ def test_down_time_matches_the_real_outages_in_the_observed_time(tmp_path, seed)
                 Interval(start, end - 30) for start, end in union(Interval(start, end + 30) for start, end in down)
             ]
             found = past.of(job, slices=7)
-            least, most = (sum(end - start for start, end in overlap(each, seen)) for each in (union(down), joined))
+            least = sum(each.seconds for each in union(down))
+            most = sum(each.seconds for each in union([*down, *overlap(joined, seen)]))
             assert least - 0.1 <= found.down_seconds <= most + 0.1
-            unseen = without([Interval(past.since, seen[-1].end)], seen)
+            unseen = without([Interval(past.since, seen[-1].end)], union([*seen, *down]))
             assert near(sum(end - start for start, end in unseen)) == found.unknown_seconds
             assert near(found.down_seconds) == sum(each.down_seconds for each in found.slices)
             assert near(found.down_seconds) == sum(each.down_seconds for each in past.outages(job))

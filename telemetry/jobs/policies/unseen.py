@@ -1,0 +1,66 @@
+"""What the task events show about a time in which `serve` could not see. The history and the message share it. Pure.
+
+Only a failure during which no allocation ran is proof. Checks have no history, and a missing allocation may be one that
+Nomad has collected.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from telemetry.jobs.intervals import OPEN, Interval, union, without
+from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
+from telemetry.jobs.policies.steadiness import is_steady
+from telemetry.jobs.timeline.model import Reason, Timeline
+
+
+class MissedOutage(NamedTuple):
+    """An outage that was long enough for a page, and was over at *found_at*."""
+
+    start: float
+    end: float
+    down_seconds: float
+    found_at: float
+
+
+def proven_down_time(timeline: Timeline, since: float) -> list[Interval]:
+    """Return the periods after *since* in which the group was surely down."""
+    failures = (each for each in timeline.intervals_from(since) if each.is_failure)
+    down = union(
+        Interval(max(since, each.start), each.end) for each in failures if each.reason is not Reason.NOT_PLACED
+    )
+    if not down or (timeline.is_system and timeline.placement.is_elastic):
+        return []
+    return without(down, union(run for allocation in timeline.allocations for run in allocation.ran))
+
+
+def missed_outages(since: float, resumed_at: float, situation: Situation) -> list[MissedOutage]:
+    """Return the outages of a group that works again, if they began between *since* and *resumed_at*."""
+    runs = situation.across_restarts().timeline.runs
+    down = without(proven_down_time(situation.timeline, since), runs)
+    outages = (
+        MissedOutage(gaps[0].start, gaps[-1].end, sum(gap.seconds for gap in gaps), situation.now)
+        for gaps in _by_outage(down)
+        if gaps[0].start < resumed_at and gaps[-1].end != OPEN
+    )
+    return [outage for outage in outages if outage.down_seconds >= situation.down_after_seconds]
+
+
+def settled_until(status: GroupStatus, timeline: Timeline) -> float:
+    """Return the time before which no later report can show an outage that is news.
+
+    It follows the allocations that have ended. When Nomad collects one, the timeline gets a gap that never existed.
+    """
+    if status.state is not GroupState.SERVING:
+        return status.stopped_at
+    ends = (each.ran[-1].end for each in timeline.allocations if each.ran and not each.is_wanted)
+    return max((status.served_from, *(end for end in ends if end != OPEN)))
+
+
+def _by_outage(gaps: Sequence[Interval]) -> list[list[Interval]]:
+    """Only a steady run separates two outages."""
+    outages: list[list[Interval]] = []
+    for gap in gaps:
+        if not outages or is_steady(gap.start - outages[-1][-1].end):
+            outages.append([])
+        outages[-1].append(gap)
+    return outages
