@@ -288,7 +288,10 @@ def task_fails_for_ever(region, network, name):
 
 @case("NomadBatchJobFailed", opens=30, ends=45)
 def one_off_job_fails(region, network, name):
-    job = Job(region, name, "batch", restarts=0, run_seconds=5.0, crashes=always)
+    """Only a page outlives the collection of such a job."""
+    job = Job(
+        region, name, "batch", restarts=0, run_seconds=5.0, crashes=always, meta={"outrider_severity": "critical"}
+    )
     yield job
     job.submit()
     yield
