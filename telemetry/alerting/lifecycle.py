@@ -264,7 +264,8 @@ def _timer(state: SubjectState, finding: Finding, situation: AlertSituation) -> 
         since = now - finding.age_seconds
         is_start_seen = situation.gap_seconds <= GAP_SECONDS
     last = situation.ended.get(finding.subject)
-    if last is not None and since < last.opened_at:
+    takes_over = last is not None and last.ending is Ending.REPLACED and situation.alert is JOB_DOWN
+    if last is not None and since < last.opened_at and not takes_over:
         since = now  # It reaches back into an outage that another process has already resolved.
     return Timer(since, is_start_seen)
 

@@ -71,7 +71,8 @@ class Present:
             return BAD
         if (latest := self._alerts.open.get(key)) is not None:
             return BAD if not latest.unknown_since and record.alert in self._alerts.current else UNKNOWN
-        if record.ended_at and record.ending not in {None, Ending.RECOVERED}:
+        may_go_on = record.ending is Ending.REPLACED and record.alert == JOB_DOWN.name
+        if record.ended_at and record.ending not in {None, Ending.RECOVERED} and not may_go_on:
             return Good(record.ended_at, record.ending or Ending.RECOVERED)
         health = UNKNOWN if key in self._doubted else self._without_open_record(record)
         if health is UNKNOWN and self._has_expired(record):

@@ -119,8 +119,9 @@ class Holdings:
         return post.holders.get(self.url) == self.started_at
 
     def _is_unseen(self, post: Post) -> bool:
-        """Return whether only a file tells of *post*. A peer may have ended it before Alertmanager restarted."""
-        return bool(self._posting.other_instances) and not post.is_owed and post.fingerprint not in self._seen
+        """Return whether only this process's file tells of *post*. A peer may have ended it before Alertmanager restarted."""
+        is_confirmed = post.fingerprint in self._seen or post.fingerprint in (self._posting.agreed or ())
+        return bool(self._posting.other_instances) and not post.is_owed and not is_confirmed
 
     def _note_held(self, post: Post, now: float) -> None:
         post.holders[self.url] = self.started_at

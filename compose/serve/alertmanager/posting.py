@@ -56,6 +56,8 @@ class Posting:
         self._peers = feed.region_state.peers
         self._decided_at = feed.clock.monotonic()
         self._copied = b""
+        self.agreed: set[Fingerprint] | None = None
+        """The alerts that fired both in the file of this process and in the first offer of its peer."""
         self._missing_at = defaultdict[Fingerprint, set[str]](set)
         self._index()
         self._peers.own_abilities = lambda: abilities_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
@@ -336,6 +338,9 @@ class Posting:
             log.warning("cannot copy the incidents of the other `serve` error=%r", str(error))
             theirs = []  # The stamps in Alertmanager are left.
         with self.feed.lock:
+            if self.agreed is None:
+                firing = {post.fingerprint for incident in theirs for post in incident.posts if post.is_firing}
+                self.agreed = firing & {fingerprint for fingerprint, (_, post) in self.posts.items() if post.is_firing}
             if not are_decided and _last_change(theirs) <= _last_change(self._table.incidents.values()):
                 return
             self._copied = content

@@ -41,14 +41,14 @@ class Describer:
         if incident.shared is None:
             return self.of_record(lead.record)
         message = self.writer(incident.shared).about(lead.record, [each.record for each in down], is_first=is_first)
-        return self._with_link(message, incident, lead)
+        return self.with_link(message, incident, lead)
 
     def of_end(self, incident: Incident, lead: Member, over: Sequence[Member]) -> Message:
         """Return the last message of *incident*."""
         if incident.shared is None:
             return self.of_record(lead.record)
         message = self.writer(incident.shared).end(lead.record, [member.record for member in over])
-        return self._with_link(message, incident, lead)
+        return self.with_link(message, incident, lead)
 
     def writer(self, shared: SharedIncident) -> SharedWriter:
         """Return the writer of a shared incident."""
@@ -59,7 +59,7 @@ class Describer:
         is_fresh = bool(record.cause) and abs(self.present.now - record.opened_at) < FRESH_SECONDS
         return record if is_fresh else self.present.restated(record)
 
-    def _with_link(self, message: Message, incident: Incident, lead: Member) -> Message:
+    def with_link(self, message: Message, incident: Incident, lead: Member) -> Message:
         """Link to *incident*, even if the alert store has given the record of *lead* another number."""
         if lead.record.incident == incident.group:
             return message

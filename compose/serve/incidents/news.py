@@ -85,7 +85,7 @@ def next_message(incident: Incident, told: Told, audience: Audience, present: Pr
     if told.down and _waits_to_see(told, standings, present):
         return None
     news = _news(incident, told, standings, present)
-    wait = _wait_seconds(incident, told, audience, standings, news) if news else None
+    wait = _wait_seconds(incident, told, audience, standings, news, present) if news else None
     if wait is None or abs(present.now - told.changed_at) < wait:
         return None
     joins = (*standings.new, *standings.missed)
@@ -249,7 +249,9 @@ def _waits_to_see(told: Told, standings: Standings, present: Present) -> bool:
     return any(map(is_unseen, (*standings.new, *standings.still, *standings.unknown)))
 
 
-def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings: Standings, news: News) -> float | None:
+def _wait_seconds(
+    incident: Incident, told: Told, audience: Audience, standings: Standings, news: News, present: Present
+) -> float | None:
     """Return the time from the last message to *news*, or None if it has nothing new."""
     if news.is_first or not news.down or news.is_page != told.is_page:
         return 0.0
@@ -259,12 +261,21 @@ def _wait_seconds(incident: Incident, told: Told, audience: Audience, standings:
     implied = _implied(incident, standings.still)
     if not (has_new_receivers or news.over or any(_name(member) not in implied for member in standings.new)):
         return None
+    if not standings.new and _awaits_the_end(news, incident, present):
+        return None
     if (seconds := audience.update_seconds(incident)) is not None:
         return 0.0 if news.is_loud else seconds
     is_early = has_new_receivers or _has_early_join(joins, incident, told)
     changed_at = told.changed_at
     is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
     return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
+
+
+def _awaits_the_end(news: News, incident: Incident, present: Present) -> bool:
+    """A client's return is no news while all its jobs are recovering. It would call them down just before their end."""
+    has_only_causes = not any(member.is_page or member.record.job for member in news.over)
+    is_recovering = (member.record.job and health_in(incident, member, present) is not BAD for member in news.down)
+    return has_only_causes and all(is_recovering)
 
 
 def _implied(incident: Incident, still: Iterable[Member]) -> set[tuple[str, ...]]:

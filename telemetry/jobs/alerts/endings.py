@@ -3,10 +3,9 @@
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
-from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.results import Clear, Gone
-from telemetry.alerting.thresholds import INFO, Thresholds
+from telemetry.alerting.thresholds import INFO
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.owner import Default, owner_of
@@ -40,7 +39,7 @@ class Register:
         job = self.jobs.get(key)
         if job is None:
             return self._of_absent_job(key, record, moment)
-        if ending := self._ending_of_job(job, record) or _ending_by_severity(job, record, moment.thresholds):
+        if ending := self._ending_of_job(job, record) or _ending_by_severity(job, record):
             return Clear(subject, ending)
         if len(subject) == len(key):
             return JobCase(key, job, moment)
@@ -87,8 +86,8 @@ class Register:
         return record.evidence.may_vanish or record.opened_at < self.lost_data_at
 
 
-def _ending_by_severity(job: JobState, record: AlertRecord, thresholds: Thresholds) -> Ending | None:
-    """The labels of a record never change, so a job that goes to or from `info`, or begins to page, needs a new one.
+def _ending_by_severity(job: JobState, record: AlertRecord) -> Ending | None:
+    """The labels of a record never change, so a job that goes to or from `info` needs a new one.
 
     A record that opened after the change stays. Otherwise two processes with different settings would take turns.
     """
@@ -97,12 +96,7 @@ def _ending_by_severity(job: JobState, record: AlertRecord, thresholds: Threshol
         return None
     if present == INFO:
         return Ending.TURNED_OFF
-    alert = record.definition
-    group = job.groups.get(record.subject[-1]) if alert is JOB_DOWN else None
-    if not present and before != INFO and group is not None and group.status.is_preempted:
-        return None  # The preemption may have chosen its severity.
-    begins_to_page = thresholds.is_page(alert, present) and not thresholds.is_page(alert, before)
-    return Ending.REPLACED if before == INFO or begins_to_page else None
+    return Ending.REPLACED if before == INFO else None
 
 
 def _ending_of_group(job: JobState, name: str, record: AlertRecord) -> Ending | None:

@@ -14,6 +14,7 @@ def group(state, served_from=0.0, steady_until=0.0):
         status=GroupStatus(state, served_from=served_from),
         is_failing=state.is_outage,
         steady_until=steady_until,
+        seems_steady=False,
     )
 
 

@@ -185,3 +185,14 @@ def test_a_follower_with_an_outdated_copy_does_not_end_the_next_outage():
     follower.senders = senders
 
     assert ["a/", "/a", "a/"] == world.wait(60).got()
+
+
+@pytest.mark.parametrize("restarted", [[0], [1], [0, 1]])
+def test_a_restart_of_all_monitoring_loses_no_end_while_the_other_jobs_are_recovering(restarted):
+    world = World(serves=2).wait(20).down("a", "b", "c", cause=LOST).wait(60).up("a").wait(100)
+    world.down("b", "c", cause=LOST, may_open=False).wait(5).alertmanager.restart()
+    for place in restarted:
+        world.serves[place].start()
+
+    assert ["a b c/", "b c/a"] == world.wait(400).got()
+    assert "/b c" == world.up("b", "c").wait(100).got()[-1]

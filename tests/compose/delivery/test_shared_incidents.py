@@ -1,11 +1,15 @@
 """When the members of a shared incident are posted and ended."""
 
+from dataclasses import replace
+
 import pytest
 
+from telemetry.alerting import alerts
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, World, name_of
+from tests.compose.notify import world as with_notify
 
 
 @pytest.mark.slow
@@ -135,3 +139,26 @@ def test_a_job_that_relapses_with_a_team_pages_that_team(world):
 
     assert ["b/"] == fail(world, "b", team="shop").wait(PAGE_SECONDS).got("shop")
     assert ["b/", "/b"] == world.wait(400).up("a", "b").wait(30).got("shop")
+
+
+def test_every_alert_of_an_incident_links_to_it(world):
+    """Alertmanager's templates take the link from whichever alert comes first."""
+    world.wait(20).down("a", "b", "c", cause=LOST).wait(100).up("c").wait(60).down("c").wait(100).up("a").wait(400)
+
+    links = {alert.annotations["incident_url"] for alert in world.alertmanager.firing()}
+    numbers = {alert.labels["incident"] for alert in world.alertmanager.firing()}
+    assert numbers == {link.partition("&incident=")[2].partition("&")[0] for link in links}
+
+
+def test_the_return_of_a_client_is_no_news_while_its_jobs_are_recovering():
+    world = with_notify.World()
+    world.findings[alerts.CLIENT_DOWN] = {}
+    world.wait(20).findings[alerts.CLIENT_DOWN]["c1"] = Finding(
+        ("c1",), "It is down.", cause=LOST, jobs=[("default", "a")]
+    )
+    world.down("a", "b", cause=LOST)
+    world.wait(150).findings[alerts.CLIENT_DOWN].clear()
+    world.findings[JOB_DOWN] = {job: replace(found, may_open=False) for job, found in world.findings[JOB_DOWN].items()}
+    world.wait(90).up("a", "b").wait(100)
+
+    assert ["CRITICAL", "resolved"] == world.phone.states

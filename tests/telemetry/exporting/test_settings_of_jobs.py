@@ -85,7 +85,7 @@ def test_a_warning_follows_the_thresholds_of_its_job(entry, warns):
         ("{}", "{severity: warning}", None, [""]),
         ("{}", "{team: shop, down_after: 1h}", None, [""]),
         ("{severity: info}", "{}", Ending.REPLACED, [""]),
-        ("{severity: warning}", "{}", Ending.REPLACED, [""]),
+        ("{severity: warning}", "{}", None, ["warning"]),
         ("{alerts: off}", "{}", None, [""]),
     ],
 )
