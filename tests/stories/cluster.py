@@ -41,6 +41,8 @@ class Cluster:
         self.faults = Counter()
         self.replaced = []
         """The job, the time and the grace period of each replacement on purpose."""
+        self.restarted = []
+        """Each job and time at which a template has restarted a task."""
         self.promoted = []
         """The job and the time of each promotion."""
         self.released = set()
@@ -252,6 +254,7 @@ class Cluster:
                 if allocation.runs and allocation.client.is_up:
                     self.replaced.append((job.name, self.region.now, 2.0))
                     allocation.restart(_TEMPLATE)
+                    self.restarted.append((event.target, self.region.now))
             yield 20.0
 
     def _preview(self, event):

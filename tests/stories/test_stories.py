@@ -13,7 +13,7 @@ from tests.stories.run import failure_of
 from tests.stories.situations import situations_of
 from tests.stories.story import tell
 
-SEEDS = (*range(3, 16), 20)
+SEEDS = (*range(3, 16), 20, 120_014)
 
 
 def test_a_story_with_two_serve_processes_has_only_known_faults():

@@ -22,6 +22,7 @@ RELAPSE_SECONDS = 120.0
 CATALOG_SECONDS = 40.0
 PROBED_SECONDS = 100.0
 """Limit 3: `serve` finds a dead client within this time, even if Nomad does not mark it."""
+PLANNED_GAP_SECONDS = 10.0
 
 
 def subject_of(job):
@@ -117,6 +118,7 @@ class _JobHistory:
     def __init__(self, name, cluster, observer, limits):
         self._name, self._observer, self._limits = name, observer, limits
         self._wanted, self._serving = self._when(Fact.WANTED), self._when(Fact.SERVES)
+        self._serving |= self._planned_gaps([at - observer.began for job, at in cluster.restarted if job == name])
         self._replaced = [(at - observer.began, grace) for job, at, grace in cluster.replaced if job == name]
         self._promoted = [at - observer.began for job, at in cluster.promoted if job == name]
         needed = cluster.services[name].needs
@@ -126,6 +128,13 @@ class _JobHistory:
 
     def _when(self, fact):
         return self._observer.when(fact, self._name)
+
+    def _planned_gaps(self, restarts):
+        """A run goes on across the short gap of a restart that the job file asks for."""
+        faults = self._when(Fact.HAS_FAULT)
+        gaps = ((start, end) for start, end in self._wanted - self._serving if end - start <= PLANNED_GAP_SECONDS)
+        planned = (gap for gap in gaps if any(abs(at - gap[0]) <= MARGIN for at in restarts))
+        return Spans(gap for gap in planned if not faults.within(*gap))
 
     def truth(self):
         certain = self._certain()

@@ -129,12 +129,18 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
         effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
         return AlertEnd(ending.word, effect, ending.explanation)
     start = min(map(began_at, records))
-    seconds = max(record.brief.recovered_at or record.ended_at for record in records) - start
+    seconds = max(map(_worked_again_at, records)) - start
     lasted = "It lasted"
     if first.definition is JOB_DOWN:
         lasted = "They were down for" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
     return AlertEnd(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
+
+
+def _worked_again_at(record: AlertRecord) -> float:
+    """Checks have no history, so after a restart of `serve` a task can seem to have served all along."""
+    recovered_at = record.brief.recovered_at
+    return recovered_at if recovered_at > began_at(record) else record.ended_at
 
 
 def minute(seconds: float) -> str:

@@ -7,11 +7,12 @@ from msgspec.structs import replace
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
 from alert_rules.rule_set import NOMAD_FILE, rule_files
+from compose.serve.messages.fields import end_of
 from compose.serve.messages.writer import Messages
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.alerts import WITH_PROMETHEUS
-from telemetry.alerting.records import AlertRecord, SharedIncident
+from telemetry.alerting.records import AlertRecord, Brief, Ending, SharedIncident
 from telemetry.catalogue.verdicts import ALERT
 from telemetry.relay.series import labels_of
 from telemetry.shared.commands import Place
@@ -124,3 +125,9 @@ def test_external_labels_are_added_as_prometheus_adds_them():
 def test_settings_that_direct_delivery_cannot_use_are_refused(text, remedy):
     with pytest.raises(SettingsError, match=remedy):
         parse_settings(text + "delivery: direct")
+
+
+def test_an_outage_whose_recovery_is_dated_before_its_start_lasts_until_its_end():
+    record = AlertRecord("NomadJobDown", ("default", "web", "g"), 130.0, 1, ended_at=220.0, ending=Ending.RECOVERED)
+
+    assert "down for 2m" in end_of([record.with_brief(Brief(since=100.0, recovered_at=40.0))], "web").detail
