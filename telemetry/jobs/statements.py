@@ -22,6 +22,14 @@ _STEPS = {
     Kind.ARTIFACT: "Check the artifact's source, and that the client can reach it.",
     Kind.CHECK: "Read the task's log. If the task needs longer to start, raise the grace of check_restart.",
 }
+_STEPS_AFTER_DOWNLOAD = {
+    "archive contains too many files": "Use an archive with fewer files, or raise decompression_file_count_limit on {}.",
+    "archive larger than limit": "Use a smaller archive, or raise decompression_size_limit on {}.",
+    "Checksums did not match": "Find out whether the artifact has changed before you change its checksum in the job.",
+}
+"""By the words of the error. The client has reached the source."""
+_REJECTED_CERTIFICATE = "Check the task's certificate, and the TLS settings of its check."
+_FINISHED_SIDECAR = "If the task should run only once, set sidecar = false. Otherwise, keep it in the foreground."
 _EXPLAINS_ITSELF = frozenset({Kind.OUT_OF_MEMORY, Kind.CHECK})
 _MEANINGS = {
     "exit code 0": "exit code 0, but the task must keep running in the foreground",
@@ -100,6 +108,8 @@ def failure_statement(
         text = f"out of memory: killed at the limit of {error.memory_limit}"
     elif error.kind is Kind.CHECK and error.ran_seconds:
         text = reason.replace("check_restart,", f"check_restart {short_duration(error.ran_seconds)} after its start,")
+    elif _is_finished_sidecar(reason, error):
+        text = f"{reason}, but the task is a sidecar, so it must keep running"
     else:
         text = error.quote or _MEANINGS.get(reason) or error.after(reason)
     shown_client = client if error.kind in _DEPENDS_ON_CLIENT else ""
@@ -119,7 +129,8 @@ def check_statement(text: str, services: Sequence[str], errors: Mapping[str, str
     if service is None:
         return Statement(text, text, FAILING_CHECK, is_vague=True)
     short = f"Service {service:.100} fails its check: {errors[service]}."
-    return Statement(f"{text} {short}", short, FAILING_CHECK, label=text)
+    step = _REJECTED_CERTIFICATE if "x509" in errors[service] else FAILING_CHECK
+    return Statement(f"{text} {short}", short, step, label=text)
 
 
 def placement_statement(intro: str, reason: str, miss: Miss, *, group: str = "") -> Statement:
@@ -144,7 +155,13 @@ def unless_only(task: str, spec: TaskGroup | None) -> str:
     return task if spec is not None and len(spec.Tasks or ()) > 1 else ""
 
 
+def _is_finished_sidecar(reason: str, error: TaskError) -> bool:
+    return error.is_of_sidecar and reason == "exit code 0"
+
+
 def _step(reason: str, error: TaskError, client: str) -> str:
+    if _is_finished_sidecar(reason, error):
+        return _FINISHED_SIDECAR
     if reason in SIGKILLED:
         return f"Look for a memory kill in the kernel log of {client}."
     if reason.endswith(ABOUT_IMAGE):
@@ -153,4 +170,7 @@ def _step(reason: str, error: TaskError, client: str) -> str:
         return f"Restore the volume on {client}."
     if error.kind is Kind.START:
         return f"The task could not start, so it has no log. Fix this error in the job file or on {client}."
+    for words, step in _STEPS_AFTER_DOWNLOAD.items():
+        if error.kind is Kind.ARTIFACT and words in error.quote:
+            return step.format(client)
     return _STEPS.get(error.kind, "")

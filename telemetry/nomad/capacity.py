@@ -1,5 +1,6 @@
 """Reads what each client has free, and what a task group asks for."""
 
+import re
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
@@ -78,6 +79,15 @@ class _Amounts(msgspec.Struct, frozen=True):
         return self.Cpu.counts + self.Memory.counts + self.Disk.counts
 
 
+class _ReservedPorts(msgspec.Struct, frozen=True):
+    ReservedHostPorts: str = ""
+    """Ports and ranges, such as "22,8000-8999"."""
+
+
+class _Reserved(_Amounts, frozen=True):
+    Networks: _ReservedPorts | None = None
+
+
 class _Lifecycle(msgspec.Struct, frozen=True):
     Hook: str = ""
     Sidecar: bool = False
@@ -85,6 +95,7 @@ class _Lifecycle(msgspec.Struct, frozen=True):
 
 class _HostVolume(msgspec.Struct, frozen=True):
     ID: str = ""
+    ReadOnly: bool = False
 
 
 class _Claim(msgspec.Struct, frozen=True):
@@ -109,9 +120,15 @@ class SizedNode(Node, frozen=True):
 
     NodeClass: str = ""
     NodeResources: _Amounts | None = None
-    ReservedResources: _Amounts | None = None
+    ReservedResources: _Reserved | None = None
     HostVolumes: dict[str, _HostVolume] | None = None
     """None if the list does not show them, as in older versions of Nomad."""
+
+    def reserves(self, port: int) -> bool:
+        """Return whether *port* is in the client's `reserved_ports`."""
+        networks = self.ReservedResources.Networks if self.ReservedResources else None
+        ranges = re.findall(r"(\d{1,5})(?: *- *(\d{1,5}))?", networks.ReservedHostPorts if networks else "")
+        return any(int(first) <= port <= int(last or first) for first, last in ranges)
 
 
 class _Allocated(msgspec.Struct, frozen=True):
@@ -154,6 +171,7 @@ class Volume(msgspec.Struct, frozen=True):
     Source: str = ""
     Sticky: bool = False
     PerAlloc: bool = False
+    ReadOnly: bool = False
 
 
 class _Task(msgspec.Struct, frozen=True):

@@ -108,12 +108,12 @@ def _without_room(failure: PlacementFailure, survey: PlacementSurvey | None, *, 
     closest = _closest_to_room(failure, survey, is_system=is_system) if survey else []
     if survey and (miss := _short_clients(survey, closest, resources, is_system=is_system)):
         return miss
-    if survey and is_about_ports and (miss := _held_port(survey, closest)):
+    if survey and is_about_ports and (miss := _held_port(survey, closest) or _reserved_port(survey, closest)):
         return miss
     where = "the clients where it is missing" if is_system else "a client that suits the job"
     step = _make_room(where, "" if is_system else "add one")
     if is_about_ports and not resources:
-        step = "Find the job that holds the port, and give one of the two another port."
+        step = "Use another port, or free this one. Another job holds it, or it is in the client's reserved_ports."
     needs = [f"{survey.demand.amounts[each]} {each.value}" for each in resources] if survey else []
     cause = _no_client_fits([f"{name} exhausted" for name in sorted(dimensions)])
     if is_system:
@@ -178,6 +178,17 @@ def _held_port(survey: PlacementSurvey, closest: Sequence[ClientRoom]) -> Miss |
             may_name = survey.names_any_job or namespace == survey.group[0]
             holder = f"Job {namespace}/{job:.60}" if may_name else "A job in another namespace"
             return Miss(f"{holder} holds {where}.", "Move that job, or give one of the two another port.")
+    return None
+
+
+def _reserved_port(survey: PlacementSurvey, closest: Sequence[ClientRoom]) -> Miss | None:
+    for port in survey.demand.ports:
+        if reserving := [room for room in closest if room.node.reserves(port)]:
+            cause = _has_but(reserving, "", f"port {port} in reserved_ports, so no job can use it")
+            return Miss(
+                cause,
+                "Give the job another port. Remove this one from reserved_ports only if the host does not need it.",
+            )
     return None
 
 
@@ -307,6 +318,11 @@ def _with_unusable_volume(survey: PlacementSurvey, equipped: Sequence[ClientRoom
                 first = _bring_back(node)
             step = f"{first} Delete the claim only if {survey.name} may start without the data on {node.Name:.45}."
             return Miss(_has_but(equipped, f"the volume {source:.60}", tie), step)
+    for source in (volume.Source for volume in volumes if not volume.ReadOnly):
+        if read_only := [room for room in equipped if (room.node.HostVolumes or {})[source].ReadOnly]:
+            cause = _has_but(read_only, f"the volume {source:.60}", f"it is read-only, and {survey.name} asks to write")
+            step = f"Set read_only = true in the job's volume block. If the job must write, allow that on {_names(read_only)}."
+            return Miss(cause, step)
     merit, them = (f"the volume {volumes[0].Source:.60}", "it") if len(volumes) == 1 else ("the volumes", "them")
     step = f"Check the volume's state and access mode on {_names(equipped)}, and the job's sticky claims."
     return Miss(_has_but(equipped, merit, f"Nomad cannot use {them} for {survey.name}"), step)

@@ -62,12 +62,16 @@ _SPACED_COMMAND = re.compile(r'exec: "([^"\s]+\s[^"]*)": (?:stat \1: )?')
 """The filter removes such a command, but its spaces are the likely fault: they belong in `args`."""
 _SPACED_FILE = re.compile(r"\b(?:file (?=/)\S+(?: \S+)+?(?= not found)|fork/exec \S*[^\s:](?: [^:]+)(?=: ))")
 """Such a command is one value. Its last word must not read as the file that is missing."""
-_AFTER_SYSTEM_ERROR = re.compile(
-    r"(?<=: )(no such file or directory|exec format error|no space left on device|read-only file system|is a directory"
-    r"|not a directory|too many open files|address already in use|operation not permitted|permission denied)(?=[^:,;]|$).*",
-    re.IGNORECASE | re.DOTALL,
+_SYSTEM_ERROR = re.compile(
+    r"no such file or directory|exec format error|no space left on device|read-only file system|is a directory"
+    r"|not a directory|too many open files|address already in use|operation not permitted|permission denied",
+    re.IGNORECASE,
 )
-"""Nothing follows such an error, except the rest of a value or of another message."""
+_AFTER_SYSTEM_ERROR = re.compile(
+    rf"(?<=: )({_SYSTEM_ERROR.pattern})(?!(?<=in use) port \d{{1,5}}$)(?=[^:,;]|$).*", re.IGNORECASE | re.DOTALL
+)
+"""Nothing follows such an error, except the port that is in use, or the rest of a value or of another message."""
+_TEMPLATE_LINE = re.compile(r"\b(parse|execute): template: :(\d{1,5})(?::\d+)?: ")
 _SEVERAL_ERRORS = re.compile(r"(?:[2-9]|\d\d+) errors occurred:\s+\* failed")
 _HOST_AND_PORT = r"(?:[\d.]{7,15}|\[[\da-f:]{2,39}\])?:(?P<port>\d{1,5})"
 _BIND_ERRORS = (
@@ -98,17 +102,27 @@ def quote(message: str, names: Collection[str] = ()) -> str:
     is_list = _SEVERAL_ERRORS.match(text) is not None
     text = _SPACED_COMMAND.sub("exec of a command with spaces in its name: ", _COMMAND_LINE.sub("", text))
     text = _SPACED_FILE.sub("command with spaces in its name", text)
+    text = _TEMPLATE_LINE.sub(r"\1: line \2: ", text)
     text = _without_values(_BOILERPLATE.sub("", text if is_list else _AFTER_SYSTEM_ERROR.sub(r"\1", text)))
     for bind_error in _BIND_ERRORS:
         text = bind_error.sub(rf"{_CANNOT_BIND} \g<port>", text)
     text = _REPEATED_GAPS.sub(GAP, _filtered(text, names))
     clauses = [clause.strip(" .,;:") for clause in text.split(": ")]
-    clauses = list(dict.fromkeys(clause for clause in clauses if re.search(r"\w", clause)))
+    if not _is_about_masked_file(clauses):
+        clauses = list(dict.fromkeys(clause for clause in clauses if re.search(r"\w", clause)))
     # The first error of a list names the subject of the others.
     text = ": ".join(clauses if is_list else _around_root(clauses))
     if len(text) > QUOTE_LETTERS_MAX:
         text = f"{text[: QUOTE_LETTERS_MAX - 1].rpartition(' ')[0]} {GAP}"
     return text
+
+
+def _is_about_masked_file(clauses: list[str]) -> bool:
+    """Return whether *clauses* read "PROGRAM: FILE: ERROR". Without its gap, the error would be about the program."""
+    match clauses:
+        case [program, file, error] if file == GAP and _SYSTEM_ERROR.fullmatch(error):
+            return " " not in program and re.search(r"\w", program) is not None
+    return False
 
 
 def _unescaped(nested: re.Match[str]) -> str:

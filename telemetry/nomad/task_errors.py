@@ -4,6 +4,7 @@ import re
 from typing import NamedTuple
 
 from telemetry.nomad.diagnosis import SIGKILLED, Fault, Kind
+from telemetry.nomad.group_bodies import Role
 from telemetry.nomad.host_stats import Shortage, suspected_in
 from telemetry.nomad.job_bodies import Allocation, Task, TaskGroup
 from telemetry.nomad.quoting import quote
@@ -24,6 +25,7 @@ class TaskError(NamedTuple):
     """How long the task had run, if `check_restart` killed it."""
     suspected: Shortage | None = None
     """The client's resource that the error points at."""
+    is_of_sidecar: bool = False
 
     @property
     def is_own_exit(self) -> bool:
@@ -41,7 +43,8 @@ NO_ERROR = TaskError()
 
 def error_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
     """Return the details of *fault*. *spec* is the group in the allocation's job version."""
-    return _details_of(fault, spec)._replace(suspected=suspected_in(fault))
+    is_of_sidecar = spec is not None and spec.roles.get(fault.task) is Role.SIDECAR
+    return _details_of(fault, spec)._replace(suspected=suspected_in(fault), is_of_sidecar=is_of_sidecar)
 
 
 def _details_of(fault: Fault, spec: TaskGroup | None) -> TaskError:

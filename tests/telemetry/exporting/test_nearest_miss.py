@@ -128,6 +128,37 @@ def test_claims_that_cannot_be_read_are_not_blamed(nomad):
     assert "Client c2 has the volume pgdata, but Nomad cannot use it for db." == nomad.miss("db").cause
 
 
+@pytest.mark.parametrize(
+    ("asks_read_only", "cause"),
+    [
+        (False, "Client c2 has the volume pgdata, but it is read-only, and db asks to write."),
+        (True, "Client c2 has the volume pgdata, but Nomad cannot use it for db."),
+    ],
+)
+def test_a_read_only_volume_is_blamed_if_the_job_asks_to_write(nomad, asks_read_only, cause):
+    nomad.clients["c2"]["HostVolumes"]["pgdata"] |= {"ID": "", "ReadOnly": True}
+    nomad.bodies["/v1/job/db"]["TaskGroups"][0]["Volumes"]["d"] |= {"Sticky": False, "ReadOnly": asks_read_only}
+
+    miss = nomad.miss("db")
+
+    assert (cause, not asks_read_only) == (miss.cause, "read_only = true" in miss.step)
+
+
+@pytest.mark.parametrize(
+    ("reserved", "is_blamed"),
+    [("5140", True), ("22, 5000 - 6000", True), ("22,514,5141-6000", False), ("", False), ("a-b", False)],
+)
+def test_a_port_that_the_client_reserves_is_not_blamed_on_a_job(nomad, reserved, is_blamed):
+    nomad.clients["c2"]["ReservedResources"] = {"Networks": {"ReservedHostPorts": reserved}}
+    nomad.bodies["/v1/job/big"]["TaskGroups"][0]["Networks"] = [{"ReservedPorts": [{"Value": 5140}]}]
+    nomad.bodies["failure of big"]["DimensionExhausted"] = {"network: reserved port collision in=5140": 1}
+
+    miss = nomad.miss("big")
+
+    assert is_blamed == ("Client c2 has port 5140 in reserved_ports, so no job can use it." == miss.cause)
+    assert "reserved_ports" in miss.step
+
+
 def test_a_volume_on_a_lost_client_is_not_to_be_created_again(nomad):
     nomad.clients["c1"] |= {"Status": "down", "NodeClass": "store", "HostVolumes": {"absent": {}}}
 

@@ -13,7 +13,7 @@ import pytest
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.evidence import BadVersion, ClusterEvidence, RequiredVariables, Variable
 from telemetry.jobs.alerts.briefs import brief_of
-from telemetry.jobs.statements import Statement
+from telemetry.jobs.statements import Statement, check_statement
 from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
 from tests.telemetry.exporting.workload_life import START, Life, moment
@@ -26,13 +26,14 @@ TASK = {
     "Resources": {"MemoryMB": 32},
     "Templates": [{"EmbeddedTmpl": TEMPLATE}],
 }
+LIFECYCLES = {"init": {"Hook": "prestart", "Sidecar": True}}
 PULL_DENIED = "Failed to pull `acme/shop:2`: pull access denied for acme/shop, repository does not exist"
 
 
 def groups(*tasks, **more):
     group = {
         "Name": "g",
-        "Tasks": [{"Name": name, **TASK, **more} for name in tasks or ("app",)],
+        "Tasks": [{"Name": name, **TASK, "Lifecycle": LIFECYCLES.get(name), **more} for name in tasks or ("app",)],
         "Volumes": {"data": {"Source": "pgdata"}},
         "Networks": [{"DynamicPorts": [{"Label": "http"}]}],
     }
@@ -56,9 +57,10 @@ def broken(*events, kind="service", tasks=("app",), status="failed", evidence=No
         state = bodies.TaskState("dead", moment(0), moment(100), list(events))
         if status == "pending":
             state = bodies.TaskState("pending", Events=list(events))
+        states = dict.fromkeys(tasks, bodies.TaskState("dead", moment(0), moment(100))) | {tasks[0]: state}
         allocation = bodies.Allocation(
             name, "default", name, "g", f"{name}.g[0]", status, "run", NodeName="c1", ModifyIndex=9,
-            CreateTime=int(START * 1e9), ModifyTime=int((START + 100) * 1e9), TaskStates={tasks[0]: state},
+            CreateTime=int(START * 1e9), ModifyTime=int((START + 100) * 1e9), TaskStates=states,
         )  # fmt: skip
         life.workload.take([allocation], START + 100)
     for now in (101, until - 4, until):
@@ -352,3 +354,38 @@ def test_a_variable_that_was_listed_during_the_wait_is_not_called_missing(path, 
     life = broken(waits, status="pending", until=700, evidence=ClusterEvidence(required_variables=variables))
 
     assert record_of(life).brief.cause.startswith(first_words)
+
+
+@pytest.mark.parametrize("kind", ["service", "batch"])
+def test_a_sidecar_that_finishes_is_named_as_a_sidecar(kind):
+    brief = record_of(broken(*crash(ExitCode=0), tasks=("init", "app"), kind=kind)).brief
+
+    assert "Exit code 0, but the task is a sidecar, so it must keep running (task init)." == brief.cause
+    assert "sidecar = false" in brief.step
+
+
+@pytest.mark.parametrize(
+    ("error", "advice"),
+    [
+        ("tar archive contains too many files: 4097 > 4096", "decompression_file_count_limit on c1"),
+        ("zip archive larger than limit: 1000", "decompression_size_limit on c1"),
+        ("Checksums did not match for /tmp/archive.", "checksum"),
+        ("dial tcp 10.0.0.5:80: i/o timeout", "can reach it"),
+    ],
+)
+def test_only_a_download_that_did_not_arrive_blames_the_way_to_the_source(error, advice):
+    message = f'failed to download artifact "https://files.example/a": getter subprocess failed: exit status 1: {error}'
+
+    assert advice in record_of(broken(event("Failed Artifact Download", message, FailsTask=True))).brief.step
+
+
+@pytest.mark.parametrize(
+    ("error", "advice"),
+    [
+        ("tls: x509: certificate signed by unknown authority", "certificate"),
+        ("x509: certificate has expired or is not yet valid", "certificate"),
+        ("connection refused", "port and path"),
+    ],
+)
+def test_a_check_that_rejects_the_certificate_does_not_blame_the_port(error, advice):
+    assert advice in check_statement("", ["web"], {"web": error}).step

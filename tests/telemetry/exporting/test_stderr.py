@@ -98,6 +98,10 @@ def test_the_error_of_a_real_trace_is_chosen(line, tail):
         ('{"level":"error","msg":"cannot connect","error":"timeout"}', "cannot connect: timeout"),
         ('level=error msg="cannot open the storage" err="locked"', "cannot open the storage: locked"),
         ('{"a":' * 900, ""),
+        ("bash: ./run.sh: No such file or directory\n", "bash: …: No such file or directory"),
+        ("cat: /etc/shop.conf: Permission denied\n", "cat: …: Permission denied"),
+        ("listen EADDRINUSE: address already in use :::8080\n", "listen EADDRINUSE: address already in use port 8080"),
+        ("listen: address already in use port 8080 hunter\n", "listen: address already in use"),
     ],
 )
 def test_logs_without_a_trace(tail, line):
