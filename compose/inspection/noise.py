@@ -69,8 +69,8 @@ _THROWAWAY_WORDS = frozenset(
 _ELASTIC_WORDS = frozenset({"spot", "preemptible", "elastic", "burst", "autoscaled"})
 _LEFT = frozenset({Ending.PURGED, Ending.STOPPED, Ending.REMOVED, Ending.REPLACED})
 
-_ALREADY_SET = "None: the settings already have what would help."
-_REAL = "None: these may be real faults."
+_ALREADY_SET = "No advice: the settings already have what would help."
+_REAL = "No advice: these may be real faults."
 
 
 class SourceKind(Enum):
@@ -273,7 +273,7 @@ def _verdict(source: _Source, records: Sequence[AlertRecord], evidence: NoiseEvi
     if not owner.notifies:
         return _ALREADY_SET
     if any(record.owner[1] == "critical" for record in records):
-        return "None: its owner has made its alerts critical."
+        return "No advice: its owner has made its alerts critical."
     if any(record.alert == alerts.RUN_FAILED.name for record in records):
         return _of_runs(source, records, evidence, jobs, owner)
     if source.kind is SourceKind.JOB:
@@ -296,7 +296,7 @@ def _of_pool(pool: str, records: Sequence[AlertRecord], evidence: NoiseEvidence)
     if not evidence.is_recurring(_occasions(left), least) or len(left) < _MOST * len(ended):
         return _REAL
     if pool == "default":
-        return "None: move the clients that come and go to a node pool of their own."
+        return "No advice: move the clients that come and go to a node pool of their own."
     hides = (
         "Hides the loss of a single client of the pool, even one that nothing replaces, and a system job that has no"
         " client left there. Other jobs that go down and the loss of many clients still page."
@@ -391,7 +391,7 @@ def _of_runs(
     else:
         interval = None
     if interval is None or interval * thresholds.number(alerts.RUN_FAILED, "frequent") > 3_600:
-        return "None: it runs rarely, so each failed run can matter."
+        return "No advice: it runs rarely, so each failed run can matter."
     names = (source.name, *(job.job for job in members))
     failures = {at for name in names for at in evidence.failures.get((source.namespace, name), ())}
     strays = sum(size for size in _bursts(list(failures), 1.5 * interval) if size <= _STRAY_RUNS_MAX)
@@ -403,7 +403,7 @@ def _of_runs(
         return _ALREADY_SET
     pattern = source.pattern()
     if strangers := jobs.strangers(source, pattern, is_serving=False):
-        return f"None: the pattern also matches the job {strangers[0]}."
+        return f"No advice: the pattern also matches the job {strangers[0]}."
     hides = (
         f"Hides failed runs between successful ones ({strays} in this period). A streak of failed runs, or a jump in the"
         " failure rate, still warns."
@@ -419,7 +419,7 @@ def _of_previews(source: _Source, records: Sequence[AlertRecord], jobs: _Jobs) -
     if len(removed) < max(2, len(alerted) / 2):
         return _REAL
     if not _words(source.namespace, source.name) & _THROWAWAY_WORDS:
-        return "None: these jobs may be releases of a service. If nobody depends on them, set severity: info."
+        return "No advice: these jobs may be releases of a service. If nobody depends on them, set severity: info."
     widest = source.pattern()
     for pattern in (widest, source.pattern("[0-9]*"), source.pattern("[0-9a-f][0-9a-f][0-9a-f]*")):
         has_members = all(fnmatchcase(job.job, pattern) for job in members)
@@ -429,7 +429,7 @@ def _of_previews(source: _Source, records: Sequence[AlertRecord], jobs: _Jobs) -
                 " the report. Use it only if nobody depends on these jobs."
             )
             return Quieting(_entry(source, pattern, "severity: info"), hides)
-    return f"None: the pattern also matches the job {jobs.strangers(source, widest, is_serving=True)[0]}."
+    return f"No advice: the pattern also matches the job {jobs.strangers(source, widest, is_serving=True)[0]}."
 
 
 def _entry(source: _Source, pattern: str, settings: str) -> JobEntry:

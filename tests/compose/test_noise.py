@@ -169,7 +169,7 @@ def test_a_pattern_never_covers_a_job_outside_the_family():
     builds["past_alerts"] = repeated("NomadBatchJobFailed", ("ci", "build-*"), 20)
 
     assert '- {namespace: "preview", job: "pr-[0-9]*", severity: info}' in lines(**preview)
-    assert ["None: the pattern also matches the job build-release."] == [
+    assert ["No advice: the pattern also matches the job build-release."] == [
         each.advice for each in noise(**builds).sources
     ]
 

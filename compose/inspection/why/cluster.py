@@ -11,6 +11,7 @@ from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.firing import AlertSources, Firing
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.why.answer import Answer, moment
+from compose.inspection.why.families import families_in, job_to_explain
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
@@ -339,7 +340,18 @@ def _worst_first(alerts: Sequence[Firing]) -> list[Firing]:
 def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
     """Yield the jobs whose summary shows trouble. Services with nothing running come first, the last changed first."""
     found = []
-    for stub in stubs:
+    names = {}
+    outdated = set()
+    for (namespace, family), members in families_in(stubs).items():
+        chosen, later_successes = job_to_explain(members)
+        names[namespace, chosen.ID] = family if len(members) > 1 else chosen.ID
+        # A family's finished jobs never run again, so only its last one says how it is.
+        outdated |= {
+            (namespace, each.ID)
+            for each in members
+            if each.Status == "dead" and (each is not chosen or later_successes)
+        }
+    for stub in (stub for stub in stubs if (stub.Namespace, stub.ID) not in outdated):
         groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
         is_batch = stub.Type.endswith("batch")
         if is_batch:
@@ -351,7 +363,8 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
             )
         if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
             changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
-            found.append(((not is_down, is_batch), changed, stub.Namespace, stub.ParentID or stub.ID))
+            name = stub.ParentID or names.get((stub.Namespace, stub.ID), stub.ID)
+            found.append(((not is_down, is_batch), changed, stub.Namespace, name))
     yield from (each[2:] for each in sorted(found))
 
 

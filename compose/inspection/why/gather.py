@@ -13,12 +13,13 @@ from urllib.parse import quote
 
 from compose.inspection.consul import ConsulHealth, no_consul
 from compose.inspection.why.answer import moment
+from compose.inspection.why.families import families_in, has_failed, job_to_explain
 from compose.inspection.why.history import HistorySource, noted
 from compose.inspection.why.open_alerts import OpenAlerts
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.history.records import History, merged
-from telemetry.jobs.families import WILDCARD, pattern_of
+from telemetry.jobs.families import WILDCARD
 from telemetry.nomad.bodies import BodyError, Node, typed
 from telemetry.nomad.capacity import PlacementSurvey, read_rooms, read_surveys
 from telemetry.nomad.check_results import CheckResult, passes_of
@@ -112,8 +113,11 @@ class Gatherer:
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> JobEvidence:
         # Query Nomad first, so that a token that it rejects is not sent anywhere else.
         found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
-        if not found.Versions and WILDCARD in name and (member := self._member_of(namespace, name)):
-            return self._evidence(namespace, member, threads)
+        if not found.Versions and WILDCARD in name and (members := self._family(namespace, name)):
+            member, later_runs = job_to_explain(members)
+            return replace(
+                self._evidence(namespace, member.ID, threads), name=name, run=member.ID, later_runs=later_runs
+            )
         history = threads.submit(self._kept, namespace, name)
         staleness = threads.submit(self._staleness)
         versions = tuple(found.Versions or ())
@@ -147,14 +151,11 @@ class Gatherer:
         evidence = replace(evidence, nodes=nodes.result(), catalog=self._catalog(evidence, notes))
         return replace(evidence, notes=tuple(dict.fromkeys((*staleness.result(), *notes, *history.result().notes))))
 
-    def _member_of(self, namespace: str, family: str) -> str:
-        """Return the job of a family that failed last, or else its newest one. "" if Nomad has none."""
+    def _family(self, namespace: str, family: str) -> list[JobStub]:
+        """Return the jobs of a family that Nomad still has."""
         pattern = family.partition(" (")[0]
         params = {"namespace": namespace, "prefix": pattern.partition(WILDCARD)[0]}
-        stubs = self.nomad.find("/v1/jobs", list[JobStub], params) or ()
-        members = (stub for stub in stubs if WILDCARD not in stub.ID and pattern_of(stub.ID) == pattern)
-        chosen = max(members, key=lambda stub: (_has_failed(stub), stub.SubmitTime), default=None)
-        return chosen.ID if chosen else ""
+        return families_in(self.nomad.find("/v1/jobs", list[JobStub], params) or ()).get((namespace, pattern), [])
 
     def _with_present_state(self, evidence: JobEvidence, threads: ThreadPoolExecutor) -> tuple[JobEvidence, Summaries]:
         """Add what Nomad has about the job, or about its chosen run."""
@@ -261,7 +262,7 @@ class Gatherer:
         stubs = optional("the runs", "list-jobs", notes, lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
         runs = {each.ID: each for each in stubs or () if each.ParentID == parent}
         began = {each.ID: each.SubmitTime for each in runs.values()}
-        failed = {name for name, stub in runs.items() if _has_failed(stub)}
+        failed = {name for name, stub in runs.items() if has_failed(stub)}
         for each in history.allocations:
             is_final = each.ClientStatus == "failed" and not each.NextAllocation and not each.FollowupEvalID
             if is_final and each.JobID != parent and each.JobID not in runs:
@@ -387,11 +388,6 @@ def _has_failing_service(of_allocations: Iterable[Iterable[CheckResult]]) -> boo
     results = [result for checks in of_allocations for result in passes_of(checks).items()]
     passing = {service for service, is_passing in results if is_passing}
     return any(service not in passing for service, _ in results)
-
-
-def _has_failed(run: JobStub) -> bool:
-    groups = ((run.JobSummary and run.JobSummary.Summary) or {}).values()
-    return not run.Stop and any(each.Queued or ((each.Failed or each.Lost) and not each.Complete) for each in groups)
 
 
 def _has_lost_evidence(summary: Summaries, evidence: JobEvidence) -> bool:

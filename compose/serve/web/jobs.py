@@ -192,7 +192,8 @@ class JobView:
     @property
     def in_nomad(self) -> str:
         """The address of the job in Nomad's UI, on a server that answers."""
-        name = f"{quote(self._evidence.name if self._evidence else self.job[1], safe='')}@{quote(self.job[0], safe='')}"
+        job = self._evidence.job if self._evidence else None  # For a family, it is one of its jobs.
+        name = f"{quote(job.ID if job else self.job[1], safe='')}@{quote(self.job[0], safe='')}"
         # Without a region, Nomad's UI opens the region that the browser has used last.
         region = urlencode({"region": self._view.place.region})
         return f"{self._view.rights.nomad.api.address}/ui/jobs/{name}?{region}"

@@ -78,8 +78,9 @@ def _explaining(record: AlertRecord, index: _Index) -> Iterator[OutageRow]:
 
 
 def _cause_of(record: AlertRecord) -> str:
-    """Return the key of a known shared cause. An incident without one has its alert's name as the key."""
-    return record.shared_incident.key if record.shared_incident and record.shared_incident.key not in BY_NAME else ""
+    """Return the key of a known shared cause. An incident without one has a key that begins with its alert's name."""
+    key = record.shared_incident.key if record.shared_incident else ""
+    return "" if key.partition(" ")[0] in BY_NAME else key
 
 
 def _belongs(record: AlertRecord, cause: AlertRecord) -> bool:

@@ -26,6 +26,7 @@ from compose.serve.web.visitors import Rights
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
+from telemetry.alerting.thresholds import INFO
 from telemetry.cluster.quorum_texts import LastSeen, need, state
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.exporting.present import Present
@@ -231,6 +232,8 @@ class RegionView:
         records = [record for record in incident.records if not record.ended_at]
         if self.answers is None or not records:
             return ""
+        if all(record.owner[1] == INFO for record in records):
+            return "severity info, so nobody is notified"
         if all(map(self.answers.quiet_until, records)):
             return "silenced"
         state = self.notified(incident)
@@ -299,7 +302,9 @@ class RegionView:
         pages = [self.is_page(record) for record in incident.records if not record.ended_at]
         if pages:
             return "critical" if any(pages) else "warning"
-        endings = (record.ending for record in incident.records if record.ending is not Ending.RECOVERED)
+        last = {record.key: record for record in sorted(incident.records, key=lambda record: record.opened_at)}
+        outcomes = (each for each in incident.records if each.ending is not Ending.REPLACED or last[each.key] is each)
+        endings = (record.ending for record in outcomes if record.ending is not Ending.RECOVERED)
         return next(filter(None, endings), Ending.RECOVERED).word.lower()
 
     def is_page(self, record: AlertRecord) -> bool:

@@ -3,14 +3,16 @@
 import json
 import shlex
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
-from compose.inspection.why.cluster import Problem, likeliest_first
+from compose.inspection.why.cluster import Problem, _suspects, likeliest_first
 from compose.inspection.why.history import HistorySource
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.diagnosis import Kind
+from telemetry.nomad.job_bodies import JobStub
 from tests.compose.why.bodies import recorded, show
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
@@ -169,6 +171,25 @@ def test_a_periodic_job_is_explained_by_its_last_failed_run(nomad, why):
         done = why("art")
         assert (code, True) == (done.exit_code, f"{line}Failed download" in done.output), done.output
         assert '"art/periodic-1"' in done.output
+
+
+def test_a_family_is_explained_by_its_last_failed_job_and_is_healthy_after_a_success(nomad, why):
+    show(nomad, "art", "build-101")
+    [job] = recorded()["art"]["versions"]["Versions"]
+    versions = {"Versions": [job | {"ID": "build-101", "Type": "batch"}]}
+    nomad.answers["/v1/job/build-101/versions"] = 200, json.dumps(versions).encode()
+    nomad.answers["/v1/job/build-%2A/versions"] = 404, b"job versions not found"
+    older, failed, good = (
+        {"ID": f"build-{at}", "Type": "batch", "Status": "dead", "SubmitTime": at}
+        | {"JobSummary": {"Summary": {"g": {end: 1}}}}
+        for at, end in ((100, "Failed"), (101, "Failed"), (102, "Complete"))
+    )
+
+    for runs, code, suspects in (([older, failed], 1, [("default", "build-*")]), ([older, failed, good], 0, [])):
+        nomad.lists["/v1/jobs"] = runs
+        done = why("build-*")
+        assert (code, True) == (done.exit_code, '"build-101"' in done.output), done.output
+        assert suspects == list(_suspects(msgspec.convert(runs, list[JobStub])))
 
 
 def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, why, tmp_path):
