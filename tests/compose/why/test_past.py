@@ -52,6 +52,8 @@ def test_each_second_counts_once(store, seed):
 
     def kind_at(second):
         own = [kind for _, kind, first, last in intervals if first <= second < last]
+        if IntervalKind.PROVEN_DOWN in own:
+            return IntervalKind.DOWN
         return min(own, default=0) if any(first <= second < last for first, last in seen) else IntervalKind.UNKNOWN
 
     def counts(first, last):
