@@ -125,8 +125,14 @@ def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
     alike = [record for record in records if (record.alert, record.ending) == (first.alert, first.ending)]
     jobs = sorted({record.job for record in alike if record.job}, key=job_name)
     if len(jobs) > 1:
-        return end_of(alike, _names(jobs), is_plural=True)
-    return end_of(alike if jobs else [first], name_of(first))
+        end = end_of(alike, _names(jobs), is_plural=True)
+    else:
+        end = end_of(alike if jobs else [first], name_of(first))
+    paged = {record.job for record in records if record.alert == JOB_DOWN.name}
+    recovered = sorted(paged - {record.job for record in unrecovered}, key=job_name)
+    if not (unrecovered and recovered):
+        return end
+    return end._replace(detail=f"{end.detail} {_names(recovered)} {'works' if len(recovered) == 1 else 'work'} again.")
 
 
 def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, has_job_in_title: bool) -> list[str]:
@@ -139,8 +145,10 @@ def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, h
 
 
 def _names(jobs: Sequence[Subject], *, is_open_ended: bool = False) -> str:
-    """Return "a and b", "a, b and c", or "a, b and 5 more"."""
+    """Return "a", "a and b", "a, b and c", or "a, b and 5 more"."""
     *others, last = map(job_name, jobs)
+    if not others:
+        return last
     if len(jobs) > NAMES_IN_TITLE:
         others = others[: NAMES_IN_TITLE - 1]
         last = f"{'at least ' if is_open_ended else ''}{len(jobs) - len(others)} more"

@@ -335,3 +335,4 @@ def test_an_end_without_a_recovery_still_names_the_other_jobs():
 
     assert "PURGED: b was purged, not fixed" == world.phone.got[-1].title
     assert "Affected: a, b" in world.phone.got[-1].lines
+    assert world.phone.got[-1].lines[0].endswith("so its alert has ended. a works again.")
