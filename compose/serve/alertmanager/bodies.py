@@ -11,11 +11,11 @@ from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.incident import Fingerprint
-from compose.serve.messages.fields import DOWN_AGAIN, Message, minute
+from compose.serve.messages.fields import DOWN_AGAIN, Message, end_of, minute
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.durations import go_duration
 
@@ -112,6 +112,9 @@ class AlertWriter:
             message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
         else:
             message = describer.of_end(outgoing.incident, member, outgoing.speaks_for)
+        if not outgoing.post.is_firing and message.end is None:
+            # An alert with other labels has taken its place. Without an end, it would read as expired.
+            return replace(message, end=end_of([msgspec.structs.replace(record, ending=Ending.REPLACED)], message.name))
         named = () if outgoing.post.is_firing else outgoing.speaks_for or [member]
         if message.end and any(describer.present.health(each.record) is BAD for each in named):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))

@@ -78,6 +78,9 @@ def test_a_streak_is_news_while_the_warning_about_a_failed_run_is_open(world):
     world.wait(1).findings[RUN_FAILED][""] = Finding(BUILDS, "Five runs failed.", **streak)
     world.wait(100)
     assert 2 == got(world).count("fires")
+    if not isinstance(world, with_notify.World):
+        [replaced] = (alert for each in world.alertmanager.notifications for alert in each.flush.resolved)
+        assert "REPLACED" == replaced.annotations.get("ending")
 
     before = len(got(world))
     end(world, RUN_FAILED, BUILDS, Ending.RECOVERED).wait(400)
