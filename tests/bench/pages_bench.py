@@ -25,7 +25,7 @@ from telemetry.history.availability import IntervalKind
 from telemetry.history.store import HistoryStore
 from telemetry.jobs.intervals import OPEN
 from tests.bench.figures import figure, progress, sized, spread
-from tests.bench.large_cluster import serve
+from tests.bench.large_cluster import NUMBERS, serve
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 
@@ -104,7 +104,7 @@ def main() -> None:
         progress("writing the history")
         write_history(RegionFiles(folder, "c", "global").history_file)
         context = multiprocessing.get_context("spawn")
-        addresses, counts = context.Queue(), context.Array("q", 4)
+        addresses, counts = context.Queue(), context.Array("q", NUMBERS)
         nomad = context.Process(target=serve, args=("nomad", JOBS, addresses, counts), daemon=True)
         nomad.start()
         stack.callback(nomad.kill)

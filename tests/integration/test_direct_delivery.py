@@ -125,7 +125,7 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
         assert chain.message(1).startswith("CRITICAL: ns/a and ns/b are down\n")
         chain.down("bc")
         assert chain.message(2).startswith("CRITICAL: ns/b and ns/c are down\n")
-        assert "*New:* ns/c (group g)\n*Over:* ns/a (group g)\n" in chain.message(2)
+        assert "*New:* ns/c (group g)\n*Over:* ns/a\n" in chain.message(2)
         time.sleep(1)  # Alertmanager logs a notification after the receiver's answer.
     with chain.alertmanager():
         wait_until(lambda: len(get(chain.port, "alerts")) == 3, 60, "the alerts are back")

@@ -104,10 +104,8 @@ class AlertWriter:
         describer, member = self.describer, outgoing.member
         if not outgoing.speaks_for:
             message = describer.messages.message(record, describer.place, describer.instance)
-            if outgoing.incident.shared:
-                message = describer.with_link(
-                    message, outgoing.incident, member
-                )  # A template may take any alert's link.
+            if outgoing.incident.shared:  # A template may take any alert's link.
+                message = describer.with_link(message, outgoing.incident, member)
         elif outgoing.post.is_firing:
             message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
         else:
