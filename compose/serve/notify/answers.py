@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
+from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import KEY_PREFIX, Membership
 from compose.serve.notify import links
 from compose.serve.notify.audience import is_told
@@ -81,6 +82,8 @@ class Answers:
             state = self._open(key)
             given = state.acknowledgement or Acknowledgement(self._feed.clock.wall(), person)
             self._memory.incidents[key].acknowledgement = given
+            if state.acknowledgement is None:
+                self._feed.sent.add_answer(state.records, AnswerKind.ACKNOWLEDGED, person, given.at)
         log.info("acknowledged title=%r by=%r", state.notified.told.title, person)
         self._store()
 
@@ -89,6 +92,8 @@ class Answers:
         with self._feed.lock:
             state = self._open(key)
             self._memory.incidents[key].acknowledgement = None
+            if state.acknowledgement is not None:
+                self._feed.sent.add_answer(state.records, AnswerKind.UNDONE, person, self._feed.clock.wall())
         log.info("undid the acknowledgement title=%r by=%r", state.notified.told.title, person)
         self._store()
 
@@ -108,6 +113,7 @@ class Answers:
                 covers_pages=told.state is NotificationState.CRITICAL,
             )
         )
+        self._feed.sent.add_answer(state.records, AnswerKind.QUIET, person, self._feed.clock.wall())
 
     def new_silence(self, kind: SilenceKind, subject: Subject, seconds: float, person: str) -> LocalSilence:
         """Return a silence that begins now. It has no effect until it is added."""
