@@ -14,6 +14,10 @@ _TOKEN = re.compile(r"\[(!?+)(.[^\]]*)\]|.", re.DOTALL)
 _RANGE = re.compile(r"(.)(?:-(.))?", re.DOTALL)
 _ANY = r"[\s\S]"
 _NOTHING = r"[^\s\S]"
+_ESCAPED = re.compile(r"\\(.)", re.DOTALL)
+_OR_OWN_NAME = re.compile(r"\(\?:(?:\\.|[^\\|])*\|(.*)\)", re.DOTALL)
+_REGEX_TOKEN = re.compile(r"\\.|\.\*|\[\^|.", re.DOTALL)
+_WILDCARDS = {".*": "*", ".": "?", "[^": "[!"}
 
 
 def is_pattern(job: str) -> bool:
@@ -30,6 +34,24 @@ def job_regex(pattern: str) -> str:
     """Return `matches_job` as an RE2 expression, for Alertmanager and Prometheus."""
     regex = "".join(map(_translated, _TOKEN.finditer(pattern)))
     return regex if fnmatchcase(pattern, pattern) else f"(?:{regex}|{escape_regex(pattern)})"
+
+
+def pattern_in(regex: str) -> str:
+    """Return the pattern whose `job_regex` is *regex*; empty if there is none."""
+    if with_own_name := _OR_OWN_NAME.fullmatch(regex):
+        pattern = unescaped(with_own_name[1])
+    else:
+        pattern = "".join(map(_untranslated, _REGEX_TOKEN.findall(regex)))
+    return pattern if is_pattern(pattern) and job_regex(pattern) == regex else ""
+
+
+def unescaped(regex: str) -> str:
+    """Return *regex* without the backslashes that `escape_regex` adds."""
+    return _ESCAPED.sub(r"\1", regex)
+
+
+def _untranslated(token: str) -> str:
+    return _WILDCARDS.get(token) or unescaped(token)
 
 
 def _translated(token: re.Match[str]) -> str:
