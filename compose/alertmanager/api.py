@@ -80,6 +80,33 @@ class ProcessStatus(msgspec.Struct, frozen=True):
     config: _Configuration = _Configuration()
 
 
+class _ListedMatcher(msgspec.Struct, frozen=True, rename="camel"):
+    name: str
+    value: str
+    is_regex: bool
+    is_equal: bool = True
+
+
+class _SilenceStatus(msgspec.Struct, frozen=True):
+    state: str
+
+
+class _ListedSilence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    id: str
+    status: _SilenceStatus
+    matchers: list[_ListedMatcher] | None = None
+    starts_at: datetime
+    ends_at: datetime
+    created_by: str
+    comment: str
+
+
+class _AddedSilence(msgspec.Struct, frozen=True):
+    id: str = msgspec.field(name="silenceID")
+
+
+_SILENCES = msgspec.json.Decoder(list[_ListedSilence])
+_ADDED = msgspec.json.Decoder(_AddedSilence)
 _ALERTS = msgspec.json.Decoder(list[ListedAlert])
 _PROCESS = msgspec.json.Decoder(ProcessStatus)
 T = TypeVar("T")
@@ -158,8 +185,8 @@ class Alertmanagers:
         return self._read("/api/v2/status", _PROCESS)
 
     def add_silence(self, silence: Silence) -> str:
-        """Post a silence and return its id."""
-        body = {
+        """Post a silence and return its id. With an id, it replaces that silence, which may give it another id."""
+        body: dict[str, Any] = {
             "matchers": [
                 {"name": each.name, "value": each.value, "isRegex": each.is_regex, "isEqual": each.is_equal}
                 for each in silence.matchers
@@ -169,12 +196,15 @@ class Alertmanagers:
             "createdBy": silence.created_by,
             "comment": silence.comment,
         }
-        return str(json.loads(self._ask("POST", "/api/v2/silences", body))["silenceID"])
+        if silence.id:
+            body["id"] = silence.id
+        return self._decoded(self._ask("POST", "/api/v2/silences", body), _ADDED).id
 
     def silences(self) -> list[Silence]:
         """Return the active and pending silences, sorted by end time."""
-        found = [_silence(each) for each in json.loads(self._ask("GET", "/api/v2/silences"))]
-        return sorted((each for each in found if each.state != "expired"), key=lambda each: (each.ends_at, each.id))
+        listed = self._read("/api/v2/silences", _SILENCES)
+        found = (_silence(each) for each in listed if each.status.state != "expired")
+        return sorted(found, key=lambda each: (each.ends_at, each.id))
 
     def alerts(self) -> Any:
         """Return the firing alerts as the API gives them, the silenced and inhibited ones included."""
@@ -204,8 +234,11 @@ class Alertmanagers:
         return self._json("/api/v2/status")
 
     def _read(self, path: str, decoder: msgspec.json.Decoder[T]) -> T:
+        return self._decoded(self._ask("GET", path), decoder)
+
+    def _decoded(self, answer: bytes, decoder: msgspec.json.Decoder[T]) -> T:
         try:
-            return decoder.decode(self._ask("GET", path))
+            return decoder.decode(answer)
         except (msgspec.MsgspecError, RecursionError) as error:
             raise AlertmanagerRefused(
                 f"{self.last} does not answer like an Alertmanager ({error}); is this its address?"
@@ -260,18 +293,15 @@ class Alertmanagers:
         raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): {remedy}")
 
 
-def _silence(found: dict[str, Any]) -> Silence:
+def _silence(listed: _ListedSilence) -> Silence:
     return Silence(
-        id=found["id"],
-        state=found["status"]["state"],
-        matchers=tuple(
-            Matcher(each["name"], each["value"], each["isRegex"], each.get("isEqual", True))
-            for each in found["matchers"] or []
-        ),
-        starts_at=_moment(found["startsAt"]),
-        ends_at=_moment(found["endsAt"]),
-        created_by=found["createdBy"],
-        comment=found["comment"],
+        id=listed.id,
+        state=listed.status.state,
+        matchers=tuple(Matcher(each.name, each.value, each.is_regex, each.is_equal) for each in listed.matchers or ()),
+        starts_at=listed.starts_at.astimezone(UTC),
+        ends_at=listed.ends_at.astimezone(UTC),
+        created_by=listed.created_by,
+        comment=listed.comment,
     )
 
 

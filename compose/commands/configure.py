@@ -52,17 +52,14 @@ def configure_command(asked: Asked, file: Path) -> None:
         found = _identified(asked, before)
         asked = _completed(asked, found, before)
         found = _with_watchers(asked, found, before)
-        # An existing installation gets no password, because its Prometheus would be locked out.
-        is_guarded = found.cluster.has_acl and not old.strip()
-        kept = before.description.serve_password_file if before else ""
-        found = replace(found, password_file=str(file.absolute().with_name(PASSWORD_FILE)) if is_guarded else kept)
+        found = _with_access(found, before, file, is_new=not old.strip())
         new = rewritten(old, before, found, asked.command, replaces=asked.replaces)
         settings = parse_settings(new.text, str(file))
         if before is not None:
             _keep_regions(file, before, settings, found)
             refuse_losses(before, settings, found)
         created = [_token(asked, found, before, settings)] if found.token_file else []
-        created += [create_password(Path(found.password_file))] if is_guarded else []
+        created += [create_password(Path(found.password_file))] if found.password_file and not old.strip() else []
         write_if_changed(file, new.text)
     except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")
@@ -202,6 +199,17 @@ def _keep_regions(file: Path, before: Settings, after: Settings, found: Found) -
             raise ConfigureError(
                 f"{file} was not changed, because region {region.name} refused your ACL token; use a global token"
             )
+
+
+def _with_access(found: Found, before: Settings | None, file: Path, *, is_new: bool) -> Found:
+    """An existing installation keeps its access. A password would lock Prometheus out, and signed links grant a right."""
+    if is_new:
+        password_file = str(file.absolute().with_name(PASSWORD_FILE)) if found.cluster.has_acl else ""
+        return replace(found, password_file=password_file, has_signed_links=True)
+    if before is None:
+        return found
+    has_signed_links = before.serve is not None and bool(before.serve.signed_links)
+    return replace(found, password_file=before.description.serve_password_file, has_signed_links=has_signed_links)
 
 
 def _old(file: Path) -> str:

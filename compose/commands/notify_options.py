@@ -12,8 +12,8 @@ import click
 from msgspec.structs import replace
 
 from compose.commands.shared import DEFAULT_FILE, note
-from compose.serve.notify.links import TEST_QUERY
-from compose.serve.notify.notifications import Notification, NotificationState
+from compose.serve.answering.links import TEST_QUERY
+from compose.serve.incidents.notifications import Notification, NotificationState
 from compose.serve.notify.service import NotifyService, NotSent, SendOutcome, deliver
 from compose.serve.notify.urls import VARIABLE, GivenUrl, services_of
 from compose.settings.serve import ServeSettings, read_serve

@@ -48,8 +48,8 @@ class ServeSettings:
     """Whether `jobs` lets the messages about any job quote its stderr."""
     tls: tuple[str, str] | None = None
     """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
-    signed_links: bool = True
-    """Whether the link in a message of `--notify` lets its reader see and answer that incident."""
+    signed_links: bool | None = None
+    """Whether the link in a message lets its reader see and answer that incident. If unset, only that of `--notify` does."""
 
     @property
     def home(self) -> str:
@@ -130,7 +130,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         test_job=_test_job(section),
         elastic_node_pools=section.texts("elastic_node_pools", ()),
         tls=_tls(section),
-        signed_links=section.boolean("signed_links", default=True),
+        signed_links=section.optional_boolean("signed_links"),
     )
     if serve.tls and not serve.home.lower().startswith("https:"):
         raise section.error("url", f"is {serve.url!r}, but `serve.tls` is set; begin the URL with https://")

@@ -122,9 +122,14 @@ class Section:
 
     def boolean(self, name: str, *, default: bool) -> bool:
         """Return true or false, or *default* when it is not given."""
+        value = self.optional_boolean(name)
+        return default if value is None else value
+
+    def optional_boolean(self, name: str) -> bool | None:
+        """Return true or false, or None when it is not given."""
         value = self.optional_text(name)
         if value is None:
-            return default
+            return None
         if value.lower() not in _BOOLEANS:
             raise self.error(name, f"is {value!r}; write true or false")
         return _BOOLEANS[value.lower()]

@@ -1,21 +1,24 @@
 """An Alertmanager on a simulated clock, which follows the routes and inhibit rules that Outrider generates.
 
-Source: dispatch/dispatch.go, inhibit/inhibit.go and the DedupStage in notify/notify.go. Unlike the real one, it also lets
+Source: dispatch/dispatch.go, inhibit/inhibit.go, silence/silence.go, nflog/nflog.go and the DedupStage in notify/notify.go. Unlike the real one, it also lets
 an alert that is older than `group_wait` wait.
 """
 
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from functools import cache
+from itertools import count
 from types import SimpleNamespace
 from typing import NamedTuple
 
 from alert_rules.alertmanager.configuration import alertmanager_config
 from alert_rules.choices.settings import NOBODY
-from compose.alertmanager.api import AlertmanagerError, AlertStatus, ListedAlert
-from compose.alertmanager.conditions import Condition, conditions_in
+from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, AlertStatus, ListedAlert, Silence
+from compose.alertmanager.conditions import conditions_in
 from telemetry.scrape.duration import parse_duration
 
+COLLECTION_SECONDS = 900.0
 _INHERITED = ("receiver", "group_by", "group_wait", "group_interval", "repeat_interval")
 
 
@@ -28,6 +31,13 @@ class Flush(NamedTuple):
     firing: list
     resolved: list
     group_labels: dict
+
+
+class _Logged(NamedTuple):
+    firing: set
+    resolved: set
+    at: float
+    expires_at: float
 
 
 @dataclass
@@ -52,7 +62,8 @@ class Alertmanager:
         # Matching takes most of the time of a large outage.
         self._inhibit_rules_for = cache(self._match_inhibit_rules)
         self._log = {}
-        self._silences = []
+        self._silences = {}
+        self._silence_ids = map(str, count(1))
         self.is_reachable = True
         self.served_at = None
         self.start()
@@ -62,7 +73,8 @@ class Alertmanager:
         return bool(self._started_at)
 
     def start(self):
-        self._started_at = str(self._clock.wall())
+        self._started_at = self._now().isoformat()
+        self._collects_at = self._clock.wall()
         self._alerts, self._groups = {}, {}
 
     def stop(self):
@@ -93,7 +105,7 @@ class Alertmanager:
                 starts_at=alert.starts_at,
                 status=AlertStatus(
                     inhibited_by=["1"] if self._is_inhibited(alert) else None,
-                    silenced_by=["1"] if self._is_silenced(alert) else None,
+                    silenced_by=self._silenced_by(alert) or None,
                 ),
             )
             for alert in self.firing()
@@ -112,8 +124,45 @@ class Alertmanager:
                 self._groups.setdefault(key, _Group(options, shared, due_at)).alerts[labels] = alert
 
     def silence(self, matchers, seconds):
-        conditions = [Condition(matcher.name, matcher.sign, matcher.value) for matcher in matchers]
-        self._silences.append((conditions, self._clock.wall() + seconds))
+        """Add a silence as a person would, even while no API is reachable."""
+        ends_at = datetime.fromtimestamp(self._clock.wall() + min(seconds, 1e9), UTC)
+        return self._added(
+            Silence(matchers=tuple(matchers), starts_at=self._now(), ends_at=ends_at, created_by="ada", comment="work")
+        )
+
+    def silences(self):
+        self._answer()
+        now = self._now()
+        self._silences = {number: each for number, each in self._silences.items() if now < each.ends_at}
+        return [
+            replace(each, state="pending" if now < each.starts_at else "active") for each in self._silences.values()
+        ]
+
+    def add_silence(self, silence):
+        self._answer()
+        now = self._now()
+        if silence.ends_at <= max(now, silence.starts_at):
+            raise AlertmanagerRefused("400: the silence has ended")
+        assert not silence.covers({}), "at least one matcher must not match the empty string"
+        old = self._silences.pop(silence.id, None)
+        if old and old.matchers == silence.matchers and now < old.ends_at:
+            has_same_start = int(old.starts_at.timestamp()) == int(silence.starts_at.timestamp())
+            if has_same_start if old.starts_at <= now else silence.starts_at >= now:
+                self._silences[silence.id] = silence
+                return silence.id
+        return self._added(silence)
+
+    def end_silence(self, silence_id):
+        self._answer()
+        self._silences.pop(silence_id, None)
+
+    def _added(self, silence):
+        number = next(self._silence_ids)
+        self._silences[number] = replace(silence, id=number, starts_at=max(silence.starts_at, self._now()))
+        return number
+
+    def _now(self):
+        return datetime.fromtimestamp(self._clock.wall(), UTC)
 
     def _answer(self):
         if not (self.is_running and self.is_reachable):
@@ -125,6 +174,9 @@ class Alertmanager:
     def step(self):
         now = self._clock.wall()
         self._alerts = {labels: alert for labels, alert in self._alerts.items() if self._fires(alert)}
+        if now >= self._collects_at:
+            self._collects_at += COLLECTION_SECONDS
+            self._log = {key: entry for key, entry in self._log.items() if now < entry.expires_at}
         for key, group in list(self._groups.items()):
             if group.due_at <= now and self._flush(key, group):
                 group.due_at = max(now, group.due_at + parse_duration(group.options["group_interval"]))
@@ -138,8 +190,9 @@ class Alertmanager:
         shown = {labels: alert for labels, alert in group.alerts.items() if not self._is_muted(alert)}
         firing = {labels for labels, alert in shown.items() if self._fires(alert)}
         resolved = shown.keys() - firing
-        had_firing, had_resolved, at = self._log.get(key, (set(), set(), now))
-        is_repeat = now - at >= parse_duration(group.options["repeat_interval"])
+        had_firing, had_resolved, at, _ = self._log.get(key, _Logged(set(), set(), now, now))
+        repeat_seconds = parse_duration(group.options["repeat_interval"])
+        is_repeat = now - at >= repeat_seconds
         has_news = firing - had_firing or resolved - had_resolved or is_repeat if firing else had_firing
         if not shown or not has_news or group.options["receiver"] == NOBODY:
             return True
@@ -154,18 +207,19 @@ class Alertmanager:
         )
         is_accepted = self._notify(flush)
         if is_accepted:
-            self._log[key] = firing, resolved, now
+            self._log[key] = _Logged(firing, resolved, now, now + 2 * repeat_seconds)
         return is_accepted
 
     def _fires(self, alert):
         return alert.ends_at.timestamp() > self._clock.wall()
 
     def _is_muted(self, alert):
-        return self._is_silenced(alert) or self._is_inhibited(alert)
+        return self._silenced_by(alert) or self._is_inhibited(alert)
 
-    def _is_silenced(self, alert):
-        active = (conditions for conditions, ends_at in self._silences if self._clock.wall() < ends_at)
-        return any(all(each.holds(alert.labels.get(each.name, "")) for each in conditions) for conditions in active)
+    def _silenced_by(self, alert):
+        now = self._now()
+        active = (each for each in self._silences.values() if each.starts_at <= now < each.ends_at)
+        return [each.id for each in active if each.covers(alert.labels)]
 
     def _match_inhibit_rules(self, labels):
         return [rule for rule in self._config["inhibit_rules"] if _matches(rule["target_matchers"], dict(labels))]

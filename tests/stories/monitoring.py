@@ -8,8 +8,9 @@ from random import Random
 from msgspec.structs import replace
 
 from compose.alertmanager.maintenance import Where, plan_agent, plan_job
-from compose.serve.notify.answers import Answers, NotAnswered
-from compose.serve.notify.silences import SilenceKind
+from compose.serve.answering.answers import NotAnswered
+from compose.serve.answering.links import query_in
+from compose.serve.answering.silences import SilenceKind, new_silence
 from telemetry.exporting.polling.evaluators import ClusterEvaluation
 from telemetry.exporting.polling.peers import PeerReader
 from tests.stories.cluster import NAMESPACE
@@ -144,9 +145,9 @@ class Monitoring:
             return False
         answers = self.world.first.delivery.notifier.answers
         if event.kind is Kind.SILENCE_JOB:
-            silence = answers.new_silence(SilenceKind.JOB, (NAMESPACE, event.target), event.seconds, _PERSON)
+            silence = new_silence(SilenceKind.JOB, (NAMESPACE, event.target), answers.now(), event.seconds, _PERSON)
         else:
-            silence = answers.new_silence(SilenceKind.AGENT, (event.target,), event.seconds, _PERSON)
+            silence = new_silence(SilenceKind.AGENT, (event.target,), answers.now(), event.seconds, _PERSON)
             silence = replace(silence, with_risk=True)
         with suppress(NotAnswered):  # With a full disk, it applies all the same.
             answers.add(silence)
@@ -165,18 +166,22 @@ class Monitoring:
 
     def _acknowledge(self, event):
         """That excuses nothing. If the event has a duration, the person then undoes it."""
-        keys = sorted(self.world.person.open)
-        self.answers[event.kind] += self._answer(Answers.acknowledge, keys)
+        person = self.world.person
+        links = {message.key: message.link for message in person.received}
+        queries = [query_in(links[key]) for key in sorted(person.open)]
+        process = Random(event.at).choice(list(self.processes.values()))
+        self.answers[event.kind] += self._answer(process, "acknowledge", queries)
         yield event.seconds
         if event.seconds:
-            self.answers[UNDONE] += self._answer(Answers.undo_acknowledgement, keys)
+            self.answers[UNDONE] += self._answer(process, "undo_acknowledgement", queries)
 
-    def _answer(self, answer, keys):
-        """Give *answer* to each of these incidents. Return how often that has worked."""
-        delivery = self.world.first.delivery
+    def _answer(self, process, button, queries):
+        """Open each link at *process*, and press *button*. Return how often that has worked."""
         count = 0
-        for key in keys if delivery else ():
-            with suppress(NotAnswered):
-                answer(delivery.notifier.answers, key, _PERSON)
-                count += 1
+        for query in queries if process.delivery else ():
+            answers = process.delivery.answers
+            if state := answers.of_link(query):
+                with suppress(NotAnswered):
+                    getattr(answers, button)(state.key, _PERSON)
+                    count += 1
         return count

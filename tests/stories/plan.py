@@ -193,9 +193,10 @@ class _Planner:
     def _answers(self, at, job):
         if self._is_lucky(0.3):
             self._add(at + self._between((-20, 20), (20, 200)), Kind.SILENCE_JOB, job, self._between((60, 400)))
-        if self._setup is Setup.NOTIFY and self._is_lucky(0.5):
-            acknowledged = at + self._random.uniform(30, 300)
-            # Another draw from the seed's dice would change all later events.
+        # Another draw from the seed's dice would change all later events.
+        dice = self._random if self._setup is Setup.NOTIFY else Random(at)
+        if dice.random() < 0.5:
+            acknowledged = at + dice.uniform(30, 300)
             undone_after = Random(acknowledged).choice((0, 20, 120))
             self._add(acknowledged, Kind.ACKNOWLEDGE, seconds=undone_after)
 

@@ -4,10 +4,10 @@ import math
 
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
+from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents import news
 from compose.serve.notify import attempt, memory, notifier, schedule
 from compose.serve.notify.schedule import RetrySchedule
-from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.health import BAD, UNKNOWN, Good
 from telemetry.alerting.read_times import ReadTimes
 from telemetry.exporting import present

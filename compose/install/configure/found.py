@@ -130,6 +130,7 @@ class Found:
     grafana: str = ""
     delivery: FoundDelivery | None = None
     password_file: str = ""
+    has_signed_links: bool = False
     token_file: str = ""
     """The file of --create-token; empty without that option."""
     name: str = ""

@@ -190,13 +190,19 @@ def _serve(found: Found, token_file: str) -> Block:
     parts = urlsplit(found.prometheus.url if found.prometheus else "")
     is_direct = parts.scheme == "http" and parts.port and parts.path in {"", "/"}
     address = join_host_port(parts.hostname or "", DEFAULT_PORT) if is_direct else DEFAULT_ADDRESS
-    token = {"token_file": token_file} if token_file else {}
-    return Block(
-        "serve",
-        {"address": address, **token, **({"password_file": found.password_file} if found.password_file else {})},
+    keys = {
+        "address": address,
+        "token_file": token_file,
+        "password_file": found.password_file,
+        "signed_links": found.has_signed_links,
+    }
+    comment = (
         "`outrider serve` watches your Nomad jobs and serves the runbooks. Prometheus connects to `outrider serve` at"
-        " `address`. If your browser needs a different address to open the runbooks, also set `url`.",
+        " `address`. If your browser needs a different address to open the runbooks, also set `url`."
     )
+    if found.has_signed_links:
+        comment += " With `signed_links` and direct delivery, every reader of a notification can acknowledge it."
+    return Block("serve", {key: value for key, value in keys.items() if value}, comment)
 
 
 def _discovery(scraping: Scraping | None) -> Block:

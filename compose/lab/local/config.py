@@ -145,6 +145,7 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
         return {}
     addresses = [f"{LOOPBACK}:{port}" for port in settings.exporters.values()]
     serve: dict[str, Any] = {"name": LocalRole.EXPORTER.value, "address": addresses if addresses[1:] else addresses[0]}
+    serve["signed_links"] = True
     if settings.has_test_job:
         serve["test_job"] = {"namespace": "default", "driver": "raw_exec", "datacenters": list(settings.zones)}
     keys = {"serve": serve, "delivery": settings.delivery.value}

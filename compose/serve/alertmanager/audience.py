@@ -14,6 +14,8 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertRecord
 
 AUDIENCE_ID = "alertmanager"
+FLUSH_SECONDS = 30.0
+"""How long `serve` may take to lift a silence, and Alertmanager to send a group that is due."""
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
 
@@ -69,6 +71,8 @@ class AlertmanagerAudience:
         if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
         wait = self._outlasting_seconds(alert)
+        if post is not None and post.is_forgotten and not (member.is_page or incident.shared):
+            wait += self._settings.times.group_interval_seconds + FLUSH_SECONDS
         if post is not None and self._others.fallbacks_of(post.labels):
             # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
             wait = max(FALLBACK_SECONDS, 2 * wait)

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from compose.alertmanager.api import ListedAlert, PostedAlert
+from compose.serve.alertmanager.answering.links import LINK, PostedLinks
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
@@ -27,6 +28,7 @@ class AlertWriter:
     """Writes alerts. *now* is the time on Alertmanager's clock, which decides whether an alert has ended."""
 
     describer: Describer
+    links: PostedLinks
     now: float
     host_time: float
     """The same moment on this host. A proxy can misreport *now*, so a firing alert outlasts both."""
@@ -78,7 +80,7 @@ class AlertWriter:
         if record.details and record.details.unmarked:
             record = describer.restated(record)  # It names a cause, which may be over.
         message = self._message(outgoing, record)
-        printed = _printed(message) | ({"incident_url": message.link} if message.link else {})
+        printed = _printed(message) | ({LINK: self._link(outgoing, message)} if message.link else {})
         if record.alert not in messages.rules:
             return printed | {"summary": f"{record.alert} has been turned off."}
         annotations = messages.annotations(record, describer.place, describer.instance) | printed
@@ -99,6 +101,12 @@ class AlertWriter:
             stamped = Stamped(incident.as_labelled(record), outgoing.announced_at, signature, outgoing.unposted)
             annotations[STAMP] = stamp_of(stamped, annotations["description"], (messages.cluster, messages.region))
         return annotations
+
+    def _link(self, outgoing: Outgoing, message: Message) -> str:
+        """A signed link shows the whole incident."""
+        if outgoing.is_private and outgoing.incident.shared:
+            return message.link
+        return self.links.signed(message.link, outgoing.incident)
 
     def _message(self, outgoing: Outgoing, record: AlertRecord) -> Message:
         describer, member = self.describer, outgoing.member

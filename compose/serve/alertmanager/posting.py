@@ -15,10 +15,12 @@ from alert_rules.queries.dialect import ABOUT, AUDIENCE, CAUSED_BY, DECIDED_BY, 
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
+from compose.serve.alertmanager.answering.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents import news
+from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post, fingerprint_of, member_id
 from compose.serve.incidents.news import News
@@ -44,8 +46,17 @@ HANDOVER_SECONDS = 30.0
 class Posting:
     """Call `learn` with an Alertmanager's alerts, `follow` to update the members, and then `decide`."""
 
-    def __init__(self, feed: IncidentFeed, *, reaches_alertmanager: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        feed: IncidentFeed,
+        *,
+        reaches_alertmanager: Callable[[], bool],
+        links: dict[str, IncidentLinks] | None = None,
+    ) -> None:
         self.feed = feed
+        self.links = PostedLinks(feed, {} if links is None else links)
+        self.copied_changes = 0
+        """How often the peer has begun or ended alerts."""
         self.others = OtherAlerts(feed.table)
         self.instance = ""
         """The label `instance` of this process."""
@@ -69,6 +80,10 @@ class Posting:
         now = self.feed.clock.wall()
         with self.feed.lock:
             return self.feed.present(() if self._peers.answering(now) else self.others.confirmed(now))
+
+    def describer(self) -> Describer:
+        """Return the writer of the present texts."""
+        return Describer(self._table.messages, self.present(), self.feed.region_state.place(), self.instance)
 
     def decides(self, incident: Incident) -> bool:
         """Return whether this process decides the messages of *incident*."""
@@ -147,6 +162,7 @@ class Posting:
                 self.feed.region_state.alert_store.restore([theirs.record], now)
         if follows_former_release and not self._peers.decides and self._is_former_peer_cut_off(now):
             self._peers.decides = True
+        self.links.learn(listed, self.posts)
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
             self._note_muted(incident, muted, now)
@@ -189,7 +205,14 @@ class Posting:
                     if not (told_of(incident).is_late and now - member.record.ended_at > LONG_OVER_SECONDS):
                         yield posted[name]
                 elif member.record.alert in alerts and member.is_open and incident.is_announced:
-                    yield self._labels(incident, member)
+                    yield self.labels(incident, member)
+
+    def labels(self, incident: Incident, member: Member) -> dict[str, str]:
+        """Return the labels that a new alert about *member* gets."""
+        labels = self._table.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+        if incident.is_for_team:
+            return labels | {AUDIENCE: FOR_TEAM}
+        return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._table, incident, member) else labels
 
     def has_member_like(self, labels: Mapping[str, str]) -> bool:
         """Return whether any alert about the same subject fires."""
@@ -247,24 +270,18 @@ class Posting:
         return any(AUDIENCE not in post.labels and not self._is_outdated(incident, post, member) for post in firing)
 
     def _is_outdated(self, incident: Incident, post: Post, member: Member) -> bool:
-        labels = self._labels(incident, member)
+        labels = self.labels(incident, member)
         names = _OWNER if member.record.evidence.usual_share is None else (*_OWNER, ABOUT)
         return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in names)
 
     def _new_post(self, incident: Incident, member: Member) -> Post:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
-        record, labels = member.record, self._labels(incident, member)
+        record, labels = member.record, self.labels(incident, member)
         earlier = None if record.ended_at else self.others.earlier(record, labels, self.instance)
         if earlier is None:
             return Post(labels=labels, member=member_id(record), starts_at=record.opened_at, is_owed=True)
         labels = {name: value for name, value in earlier.labels.items() if name != DECIDED_BY}
         return Post(labels=labels, member=member_id(record), starts_at=earlier.starts_at.timestamp())
-
-    def _labels(self, incident: Incident, member: Member) -> dict[str, str]:
-        labels = self._table.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
-        if incident.is_for_team:
-            return labels | {AUDIENCE: FOR_TEAM}
-        return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._table, incident, member) else labels
 
     def _keep(self, incident: Incident, post: Post) -> None:
         """Alertmanager has one alert for each set of labels, so *post* replaces an earlier one."""
@@ -340,12 +357,18 @@ class Posting:
         with self.feed.lock:
             if self.agreed is None:
                 firing = {post.fingerprint for incident in theirs for post in incident.posts if post.is_firing}
-                self.agreed = firing & {fingerprint for fingerprint, (_, post) in self.posts.items() if post.is_firing}
+                self.agreed = firing & self._firing()
             if not are_decided and _last_change(theirs) <= _last_change(self._table.incidents.values()):
                 return
             self._copied = content
+            before = self._firing()
             self._replace(theirs)
+            if self._firing() != before:
+                self.copied_changes += 1
             self.feed.restore_records()
+
+    def _firing(self) -> set[Fingerprint]:
+        return {fingerprint for fingerprint, (_, post) in self.posts.items() if post.is_firing}
 
     def _replace(self, theirs: Sequence[Incident]) -> None:
         own = [incident for incident in self._table.incidents.values() if _is_of_process(incident)]

@@ -8,12 +8,13 @@ from functools import partial
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.access.logins import in_this_process
+from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.audience import own_group
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import RETRY_SECONDS, AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
-from compose.serve.alertmanager.stored import decoded, encoded
+from compose.serve.alertmanager.stored import StoredDelivery, decoded_with_links, encoded
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Fingerprint
 from compose.serve.incidents.table import IncidentTable
@@ -52,12 +53,13 @@ class RegionDelivery:
         self._settings = settings
         self._host_clock = clock
         self._senders: dict[str, AlertmanagerSender] = {}
-        table = IncidentTable(
-            self._messages(), read_state(state.outbox_file, decoded, "the sent alerts") or (), own_group
-        )
+        stored = read_state(state.outbox_file, decoded_with_links, "the sent alerts") or StoredDelivery([], {})
+        table = IncidentTable(self._messages(), stored.incidents, own_group)
         self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
-        self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager)
-        self._saved = encoded(table.incidents.values())
+        self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager, links=stored.links)
+        self.answers: AlertmanagerAnswers | None = None
+        """None with the relay, because `serve` may then reach no Alertmanager."""
+        self._saved = encoded(table.incidents.values(), stored.links)
         self._is_unsaved = False
         self._is_stopped = False
         repeat_in_thread(state, self._save, lambda: not self._is_stopped)
@@ -71,6 +73,8 @@ class RegionDelivery:
         with feed.lock:
             feed.table.messages = messages
             self._posting.alertmanagers = list(apis)
+            self._posting.links.are_signed = settings.serve is not None and bool(settings.serve.signed_links)
+        self.answers = self._answers(list(apis)) if settings.rules.is_direct else None
         earlier = self._senders
         senders = {}
         for url, api in apis.items():
@@ -162,6 +166,16 @@ class RegionDelivery:
             messages.rules.pop(alert.name, None)
         return messages
 
+    def _answers(self, urls: list[str]) -> AlertmanagerAnswers:
+        settings = self._settings
+        api = Alertmanagers(urls, in_this_process(settings.alertmanager_login, settings).credentials())
+        return AlertmanagerAnswers(self._posting, settings, api, self._statuses.silences, self._upkeep_problem)
+
+    def _upkeep_problem(self) -> str:
+        """One Alertmanager is enough, because they replicate silences."""
+        problems = [sender.keeper.problem for sender in self._senders.values()]
+        return problems[0] if problems and all(problems) else ""
+
     def _reaches_alertmanager(self) -> bool:
         return any(not sender.failing_seconds for sender in self._senders.values())
 
@@ -182,7 +196,7 @@ class RegionDelivery:
 
     def _save(self) -> float:
         with self._feed.lock:
-            content = encoded(self._feed.table.incidents.values())
+            content = encoded(self._feed.table.incidents.values(), self._posting.links.stored)
             size = self._feed.size
         try:
             if content != self._saved or (size and is_missing(self._state.outbox_file)):

@@ -6,13 +6,13 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
+from compose.serve.alertmanager.answering.keeper import AnswerKeeper
 from compose.serve.alertmanager.bodies import AlertWriter
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.statuses import Status, Statuses
-from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS
 from telemetry.alerting.records import Ending
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
@@ -32,7 +32,7 @@ ALERTS_PER_SECOND = 100
 BATCH = 100
 """Alerts in one request. It stays below 1 MB, which is the default limit of nginx."""
 EVALUATED_SECONDS = 10.0
-"""A process that has not evaluated the cluster for this long counts as hung, and lets its inhibitors expire."""
+"""A process that has not evaluated the cluster for this long counts as hung, and lets inhibitors and silences expire."""
 
 
 class RefusedAlert(NamedTuple):
@@ -49,6 +49,7 @@ class AlertmanagerSender:
         self.api = api
         self.problem = ""
         """Why the last exchange failed, or ""."""
+        self.keeper = AnswerKeeper(posting)
         self._posting = posting
         self._feed = feed = posting.feed
         self._host_clock = host_clock
@@ -59,6 +60,7 @@ class AlertmanagerSender:
         self._worked_at = feed.clock.monotonic()
         self._compared_at = -math.inf
         self._looks_again = False
+        self._copied_changes = 0
 
     @property
     def failing_seconds(self) -> float:
@@ -75,7 +77,9 @@ class AlertmanagerSender:
             has_news = self._posting.has_news(present) or bool(self._holdings.lacking(present))
             size = feed.size
         elapsed = feed.clock.monotonic()
-        is_stale = elapsed - self._compared_at >= max(COMPARE_SECONDS, size / ALERTS_PER_SECOND)
+        # A follower learns the links of its peer's new alerts from Alertmanager.
+        compare_seconds = COMPARE_SECONDS if self._copied_changes == self._posting.copied_changes else RETRY_SECONDS
+        is_stale = elapsed - self._compared_at >= max(compare_seconds, size / ALERTS_PER_SECOND) or self.keeper.is_due
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
             if has_news or is_stale or self.problem or self._looks_again:
@@ -105,6 +109,8 @@ class AlertmanagerSender:
         # An end must not reach a group that lacks its firing alerts.
         firing = [each for each in posts if each.post.is_firing]
         ends = [each for each in posts if not each.post.is_firing]
+        self.keeper.keep(self.api, has_ends=bool(ends), is_hung=self._is_hung)
+        ends = [each for each in ends if not self.keeper.hides_end(each.incident, each.post)]
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
         with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
@@ -119,14 +125,16 @@ class AlertmanagerSender:
         if refused:
             raise refused[0].error
 
+    @property
+    def _is_hung(self) -> bool:
+        return self._feed.clock.monotonic() - self._feed.region_state.cluster_evaluated_at > EVALUATED_SECONDS
+
     def _writer(self) -> AlertWriter:
-        feed = self._feed
         now = host_time = self._host_clock.wall()
         if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
             now = self.api.served_at
         posting = self._posting
-        describer = Describer(feed.table.messages, posting.present(), feed.region_state.place(), posting.instance)
-        return AlertWriter(describer=describer, now=now, host_time=host_time)
+        return AlertWriter(describer=posting.describer(), links=posting.links, now=now, host_time=host_time)
 
     def _post_inhibitors(self, writer: AlertWriter, firing: list[Outgoing]) -> list[Outgoing]:
         """Post the due inhibitors with the first of the *firing* alerts, and return the others.
@@ -136,10 +144,9 @@ class AlertmanagerSender:
         """
         feed = self._feed
         now = feed.clock.monotonic()
-        is_hung = now - feed.region_state.cluster_evaluated_at > EVALUATED_SECONDS
         with feed.lock:
             due = self._inhibitors.lacking(self._posting, now)
-        if not due or is_hung or not self._knows_inhibitors:
+        if not due or self._is_hung or not self._knows_inhibitors:
             return firing
         batch = firing[:BATCH]
         inhibitors = [writer.inhibitor(inhibitor, is_firing=True) for inhibitor in due]
@@ -226,11 +233,14 @@ class AlertmanagerSender:
             self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
+            present = self._posting.follow()
+            self.keeper.repeat_forgotten(present, self._holdings.started_at)
             # A new alert of a shared incident may be silenced. Another one must speak for it before the group is sent.
-            self._looks_again = self._posting.decide(self._posting.follow())
+            self._looks_again = self._posting.decide(present)
         self.post()
         with feed.lock:
             self._holdings.confirm(feed.clock.wall())
+            self._posting.links.note_ends(self._posting.describer())
         if refusal is not None:
             raise refusal
         if self.problem:
@@ -241,10 +251,13 @@ class AlertmanagerSender:
     def _compare(self) -> None:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
+        copied_changes = self._posting.copied_changes
         listed = self.api.alerts_named("(Nomad|Outrider).*")
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
+        self.keeper.read_for(self.api, listed)
         with feed.lock:
-            self._posting.learn(listed)
+            self._posting.learn(self.keeper.without_answers(listed))
+            self._copied_changes = copied_changes
             self._holdings.compare(started_at, listed, feed.clock.wall())
 
     def _left_behind(self, outgoing: Outgoing) -> list[ListedAlert]:

@@ -1,9 +1,11 @@
-"""The last status of each Alertmanager, shared by all regions, because the answer holds its whole configuration."""
+"""What all regions share of the Alertmanagers, because the answers are large: their status, and their silences."""
 
 from typing import NamedTuple
 
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import Alertmanagers
+from compose.serve.alertmanager.answering.listing import SilenceReader
+from telemetry.shared.clock import SystemClock
 
 _STARTS_MAX = 64
 
@@ -22,6 +24,7 @@ class Statuses:
     """Thread-safe without a lock, so that a hung request delays no other region. Two regions may ask at once."""
 
     def __init__(self) -> None:
+        self.silences = SilenceReader(SystemClock())
         self._last: dict[str, Status] = {}
         self._starts: dict[str, tuple[str, ...]] = {}
 

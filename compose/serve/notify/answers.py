@@ -1,55 +1,42 @@
-"""How a person answers the notifications of one region: by acknowledging, or with a silence. Thread-safe."""
+"""The `Answers` of `serve --notify`, which stores them with the incidents. Thread-safe."""
 
 import logging
-import secrets
 from collections.abc import Callable, Mapping
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from compose.serve.answering import links
+from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered, in_force
+from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of, new_silence
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
+from compose.serve.incidents.notifications import NotificationState, NotifiedIncident
 from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import KEY_PREFIX, Membership
-from compose.serve.notify import links
 from compose.serve.notify.audience import is_told
 from compose.serve.notify.due import DueMessage
 from compose.serve.notify.memory import NotifyMemory
-from compose.serve.notify.notifications import NotificationState, NotifiedIncident
-from compose.serve.notify.reminders import acknowledgement_of
-from compose.serve.notify.silences import LocalSilence, SilenceKind, fault_of
-from telemetry.alerting.records import AlertRecord, Subject
+from telemetry.alerting.records import AlertRecord
 
 log = logging.getLogger("outrider.serve")
 
-QUIET_SECONDS = 3_600.0
 SILENCES_MAX = 200
 
 
-class NotAnswered(Exception):
-    """An answer has had no effect, or will not survive a restart. The message says why, and what to do."""
-
-
-class IncidentState(NamedTuple):
-    """A notified incident as it is now. *quiet_until* is 0 unless silences cover all its open *records*.
-
-    After its end, *records* are those of a relapse, which a silence may have kept from the person.
-    """
-
-    key: str
-    notified: NotifiedIncident
-    records: list[AlertRecord]
-    quiet_until: float
-    acknowledgement: Acknowledgement | None = None
-
-
-class Answers:
+class NotifyAnswers:
     """*save* writes the file, and returns whether that has worked."""
+
+    problem = ""
 
     def __init__(self, memory: NotifyMemory, save: Callable[[], bool]) -> None:
         self._memory = memory
         self._feed = memory.feed
         self._save = save
+
+    @property
+    def has_signed_links(self) -> bool:
+        """Whether the link in a message lets its reader answer."""
+        return self._memory.has_signed_links
 
     def of_link(self, query: Mapping[str, str]) -> IncidentState | None:
         """Return the incident for which *query* was signed; None if the link is forged or has expired."""
@@ -106,7 +93,7 @@ class Answers:
         number = (incident.group,) if incident.shared else ()
         self.add(
             replace(
-                self.new_silence(SilenceKind.INCIDENT, number, QUIET_SECONDS, person),
+                new_silence(SilenceKind.INCIDENT, number, self.now(), QUIET_SECONDS, person),
                 id=key.removeprefix(KEY_PREFIX)[:12],  # A second tap replaces the first silence.
                 comment=told.subject,
                 faults=tuple(sorted(set(map(fault_of, state.records)))),
@@ -115,12 +102,9 @@ class Answers:
         )
         self._feed.sent.add_answer(state.records, AnswerKind.QUIET, person, self._feed.clock.wall())
 
-    def new_silence(self, kind: SilenceKind, subject: Subject, seconds: float, person: str) -> LocalSilence:
-        """Return a silence that begins now. It has no effect until it is added."""
-        now = self._feed.clock.wall()
-        return LocalSilence(
-            id=secrets.token_hex(6), kind=kind, subject=subject, starts_at=now, ends_at=now + seconds, created_by=person
-        )
+    def now(self) -> float:
+        """Return the time on the clock of the incidents."""
+        return self._feed.clock.wall()
 
     def add(self, silence: LocalSilence) -> None:
         """Add *silence*, in place of one with the same ID. Raises NotAnswered."""
@@ -147,7 +131,7 @@ class Answers:
     def _open(self, key: str) -> IncidentState:
         state = self._state(key)
         if state is None or state.notified.end or key not in self._memory.incidents:
-            raise NotAnswered("the incident has ended, so nothing was changed")
+            raise NotAnswered(HAS_ENDED)
         return state
 
     def _state(self, key: str) -> IncidentState | None:
@@ -162,7 +146,7 @@ class Answers:
             (incident, each) for name, each in incident.members.items() if each.is_open and is_told(incident, name)
         ]
         state = self._with_members(key, self._as_of_now(incident, notified), members)
-        return state._replace(acknowledgement=acknowledgement_of(incident, self._feed.present()))
+        return state._replace(acknowledgement=in_force(incident.acknowledgement, incident, self._feed.present()))
 
     def _as_of_now(self, incident: Incident, notified: NotifiedIncident) -> NotifiedIncident:
         """An update may be minutes away, and the link must not call a job down that works."""

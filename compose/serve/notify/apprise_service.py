@@ -26,10 +26,10 @@ from apprise.plugins.pagerduty import NotifyPagerDuty
 from apprise.plugins.workflows import NotifyWorkflows
 from msgspec.structs import replace
 
+from compose.serve.incidents.notifications import Notification, NotificationState
 from compose.serve.notify import taps
 from compose.serve.notify.attempt import attempt
 from compose.serve.notify.fitting import Fitted, Markup, fitted, plainest
-from compose.serve.notify.notifications import Notification, NotificationState
 from compose.serve.notify.opsgenie import close_by_alias
 from compose.serve.notify.service import keep_urls_out_of_the_log
 

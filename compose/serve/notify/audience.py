@@ -4,10 +4,10 @@ from collections.abc import Collection, Hashable, Sequence
 
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
+from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents.incident import Incident, Member, MemberId
 from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.table import IncidentTable
-from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.thresholds import INFO

@@ -4,7 +4,7 @@ import re
 from enum import Enum, auto
 from typing import NamedTuple
 
-from compose.serve.notify.notifications import Notification
+from compose.serve.incidents.notifications import Notification
 
 BYTES_MAX = 2_500
 """ntfy refuses 4,096 bytes, and Apprise turns 8,000 bytes of JSON into an attachment. JSON can triple a letter's size."""

@@ -7,16 +7,17 @@ from dataclasses import replace
 
 import msgspec
 
-from compose.serve.incidents import news
+from compose.serve.answering import links
+from compose.serve.answering.answers import LINK_SECONDS, LINKS_MAX
+from compose.serve.answering.silences import LocalSilence, fault_of
+from compose.serve.incidents import news, texts
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Incident, Told
+from compose.serve.incidents.notifications import Notification, NotifiedIncident
 from compose.serve.messages.fields import began_at
-from compose.serve.notify import links, texts
 from compose.serve.notify.audience import ServiceAudience
 from compose.serve.notify.due import Deciding, DueMessage, keys_of, note_sent
-from compose.serve.notify.notifications import Notification, NotifiedIncident
-from compose.serve.notify.silences import LocalSilence, fault_of
 from compose.serve.notify.stored import StoredNotifications
 from telemetry.jobs.visibility import StaleReason
 
@@ -25,10 +26,6 @@ log = logging.getLogger("outrider.serve")
 STARTING_SECONDS = 300.0
 DOUBT_SECONDS = 30.0
 """A running process writes its file more often than this. After a longer gap, it may have been unable to."""
-LINK_SECONDS = 86_400.0
-"""How long after its end an incident's link still works."""
-LINKS_MAX = 500
-"""The file is written whole. Beyond this number, the oldest links of ended incidents expire early."""
 UNSENT_MAX = 1_000
 """The most incidents that are over, and of which a service still has to hear."""
 _NOBODY = ""

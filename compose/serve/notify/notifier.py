@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from compose.serve.incidents import texts
 from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS, IncidentFeed
 from compose.serve.incidents.incident import Incident
-from compose.serve.notify import texts
-from compose.serve.notify.answers import Answers
+from compose.serve.incidents.notifications import Notification
+from compose.serve.notify.answers import NotifyAnswers
 from compose.serve.notify.due import Deciding, DueMessage, note_sent
 from compose.serve.notify.memory import NotifyMemory
-from compose.serve.notify.notifications import Notification
 from compose.serve.notify.schedule import HUNG_SECONDS, Attempt, RetrySchedule, Waiting
 from compose.serve.notify.service import NotifyService, NotSent, SendOutcome, deliver
 from compose.serve.notify.stored import StoredNotifications, encoded
@@ -58,7 +58,7 @@ class Notifier:
     ) -> None:
         self.services: Sequence[NotifyService] = ()
         self.memory = NotifyMemory(feed, stored, instance)
-        self.answers = Answers(self.memory, self.save)
+        self.answers = NotifyAnswers(self.memory, self.save)
         self._feed = feed
         self._waiting = defaultdict[str, dict[str, Waiting]](dict)
         """For each service, the incidents that had a message at the last step."""

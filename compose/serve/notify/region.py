@@ -65,7 +65,7 @@ class RegionNotifications:
             self._feed.table.messages = messages
         self.notifier.memory.names_cluster = standalone.has_listed_servers
         self.notifier.follow(
-            standalone.services, has_signed_links=settings.serve is None or settings.serve.signed_links
+            standalone.services, has_signed_links=settings.serve is None or settings.serve.signed_links is not False
         )
         for service in standalone.services:
             if service.id not in self._senders:

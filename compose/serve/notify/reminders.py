@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from enum import Enum
 
 from alert_rules.choices.settings import Times
-from compose.serve.incidents.incident import Acknowledgement, Incident, Member, Told
+from compose.serve.answering.answers import in_force
+from compose.serve.incidents.incident import Incident, Member, Told
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertEvidence
 from telemetry.exporting.present import Present
@@ -28,18 +29,6 @@ class Reminder(Enum):
     MAY_BE_NEW = "It is still open, or has failed again. Outrider was interrupted, and cannot tell which."
 
 
-def acknowledgement_of(incident: Incident, present: Present) -> Acknowledgement | None:
-    """Return the acknowledgement if it covers the present outage of every member that is as severe as the incident."""
-    acknowledgement = incident.acknowledgement
-    if acknowledgement is None:
-        return None
-    named = {name for told in incident.told.values() for name in told.down}
-    down = [member for name, member in incident.members.items() if name in named and member.is_open]
-    worst = [member for member in down if member.is_page] or down
-    began_at = max((max(each.joined_at, present.outage_began_at(each.record)) for each in worst), default=0.0)
-    return acknowledgement if acknowledgement.covers(began_at, present.now) else None
-
-
 def urgent_reminder(incident: Incident, told: Told, audible: Sequence[Member], present: Present) -> Reminder | None:
     """Return why the *audible* members must be reported again, even just after a start."""
     if told.is_doubted and any(_is_surely_down(member, present) for member in audible):
@@ -52,7 +41,7 @@ def urgent_reminder(incident: Incident, told: Told, audible: Sequence[Member], p
     if latest.cause not in told.run_causes and len(told.run_causes) < RUN_CAUSES_MAX:
         return Reminder.FAILED_RUN
     has_waited = told.runs < 2 or abs(present.now - told.sent_at) >= RUNS_SECONDS
-    return Reminder.FAILED_RUN if has_waited and not acknowledgement_of(incident, present) else None
+    return Reminder.FAILED_RUN if has_waited and not in_force(incident.acknowledgement, incident, present) else None
 
 
 def repeat(
@@ -66,7 +55,7 @@ def repeat(
         is_due &= abs(present.now - told.reminded_at) >= _page_gap(told, times, is_pager=is_pager)
     else:
         is_due = not is_pager and abs(present.now - told.reminded_at) >= WARNING_SECONDS
-    if not is_due or acknowledgement_of(incident, present):
+    if not is_due or in_force(incident.acknowledgement, incident, present):
         return None
     return Reminder.NOT_ACKNOWLEDGED if told.is_page and not incident.acknowledgement else Reminder.STILL_OPEN
 

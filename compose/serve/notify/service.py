@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Protocol
 
-from compose.serve.notify.notifications import Notification
+from compose.serve.incidents.notifications import Notification
 
 FAILURES_BEFORE_SHORTENING = 3
 """With a retry every 5 s, a service that always fails on the full text gets the title after 15 s."""

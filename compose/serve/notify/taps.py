@@ -15,7 +15,7 @@ from apprise.plugins.pagerduty import NotifyPagerDuty
 from apprise.plugins.pushover import NotifyPushover
 from apprise.plugins.slack import NotifySlack
 
-from compose.serve.notify.notifications import Notification
+from compose.serve.incidents.notifications import Notification
 
 Options = dict[str, Any]
 """The keyword arguments of `requests.request`."""

@@ -11,12 +11,12 @@ from compose.serve.access.last_verified import LastVerified
 from compose.serve.access.local_key import LocalKey
 from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.alertmanager.statuses import Statuses
+from compose.serve.answering.answers import Answers
 from compose.serve.evidence.collector import SnapshotCollector
 from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
 from compose.serve.evidence.log_reader import ServerLogCollector
 from compose.serve.evidence.month import MonthReader
 from compose.serve.evidence.unreachable import Reachability
-from compose.serve.notify.answers import Answers
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
 from compose.serve.running.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
@@ -151,8 +151,10 @@ class WatchedRegion:
 
     @property
     def answers(self) -> Answers | None:
-        """The acknowledgements and silences; None if Alertmanager has them."""
-        return self.delivery.notifier.answers if isinstance(self.delivery, RegionNotifications) else None
+        """The acknowledgements and silences; None with the relay."""
+        if isinstance(self.delivery, RegionNotifications):
+            return self.delivery.notifier.answers
+        return self.delivery.answers
 
     @property
     def can_notify(self) -> bool:

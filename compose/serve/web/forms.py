@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from http import HTTPStatus
 
-from compose.serve.notify.answers import Answers, NotAnswered
+from compose.serve.answering.answers import Answers, NotAnswered
 from compose.serve.queries.callers import CallerRefused
 from compose.serve.web.silencing import Silencing
 

@@ -11,8 +11,8 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from alert_rules.alerts import BY_NAME
 from compose.inspection.report import Report
 from compose.inspection.report_formats import PASTE, tables_of
-from compose.serve.notify.answers import IncidentState
-from compose.serve.notify.links import SIGNATURE, TEST_QUERY
+from compose.serve.answering.answers import IncidentState
+from compose.serve.answering.links import SIGNATURE, TEST_QUERY
 from compose.serve.queries.callers import CallerRefused, in_parallel
 from compose.serve.running.plan import Key, chosen_by
 from compose.serve.running.service import WatchedRegions

@@ -15,7 +15,7 @@ from compose.inspection.silence_requests import (
     proof_of,
 )
 from compose.serve.access.local_key import LocalKey
-from compose.serve.notify.answers import NotAnswered
+from compose.serve.answering.answers import NotAnswered
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, unclear_region
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web.silencing import Silencing

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from compose.alertmanager.job_patterns import family_note, matches_note
 from compose.alertmanager.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
-from compose.serve.notify.answers import Answers, IncidentState
-from compose.serve.notify.silences import LocalSilence, SilenceKind
+from compose.serve.answering.answers import Answers, IncidentState
+from compose.serve.answering.silences import LocalSilence, SilenceKind, new_silence
 from compose.serve.queries.callers import CallerRefused
 from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
@@ -63,6 +63,7 @@ class Silencing:
             SilenceKind.AGENT: "".join(silence.subject) + (", and the risk to the quorum" if silence.with_risk else ""),
             SilenceKind.REGION: f"the warnings of region {self.view.region}",
             SilenceKind.INCIDENT: f'the incident "{silence.comment}"',
+            SilenceKind.OTHER: "".join(silence.subject),
         }
         return ListedSilence(
             id=silence.id,
@@ -81,6 +82,8 @@ class Silencing:
                 return self.may_silence_agent(silence.subject[0])
             case SilenceKind.INCIDENT:
                 return self._may_answer(silence.faults)
+            case SilenceKind.OTHER:
+                return False  # It can cover the alerts of other programs.
         return self._is_trusted or self.view.rights.changes_servers
 
     def may_silence_job(self, job: Subject) -> bool:
@@ -166,7 +169,7 @@ class Silencing:
             raise CallerRefused(
                 HTTPStatus.BAD_REQUEST, f"a name must have between 1 and {_NAME_LETTERS_MAX} characters"
             )
-        silence = self.answers.new_silence(kind, subject, seconds, self.person)
+        silence = new_silence(kind, subject, self.answers.now(), seconds, self.person)
         if not self.may_change(silence):
             raise CallerRefused(HTTPStatus.FORBIDDEN, _NEEDS_RIGHTS.format(needed))
         return silence
@@ -210,5 +213,5 @@ class Silencing:
         rights = self.view.rights
         if silence.kind is SilenceKind.JOB:
             return rights.reads_jobs(silence.subject[0])
-        # The title of an incident can name any job.
-        return rights.is_management() if silence.kind is SilenceKind.INCIDENT else rights.reads_agents
+        can_name_any_job = silence.kind in {SilenceKind.INCIDENT, SilenceKind.OTHER}
+        return rights.is_management() if can_name_any_job else rights.reads_agents

@@ -9,7 +9,7 @@ from http import HTTPStatus
 from importlib.resources import files
 from urllib.parse import urlencode
 
-from compose.serve.notify.links import SIGNATURE
+from compose.serve.answering.links import SIGNATURE
 from compose.serve.queries.callers import CallerRefused, cluster_of_caller, in_parallel
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions

@@ -10,10 +10,10 @@ from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
+from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.incidents.describing import Describer
-from compose.serve.notify.answers import Answers, IncidentState
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key

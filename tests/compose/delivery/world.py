@@ -11,6 +11,8 @@ import msgspec
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerRefused, Matcher, PostedAlert
 from compose.serve.alertmanager import stored
+from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
+from compose.serve.alertmanager.answering.listing import SilenceReader
 from compose.serve.alertmanager.audience import own_group
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
@@ -93,9 +95,10 @@ def template_data(flush):
 class RecordedAlertmanager:
     """The model behind a proxy that can refuse requests. It records the requests and the notifications."""
 
-    def __init__(self, clock):
+    def __init__(self, clock, rules=RULES):
         self._clock = clock
-        self.model = Alertmanager(RULES, clock, self._record)
+        self.model = Alertmanager(rules, clock, self._record)
+        self.allows_expiry = True
         self.allows_reads = True
         self.status_reads = 0
         self.notifications, self.posts = [], []
@@ -122,6 +125,18 @@ class RecordedAlertmanager:
     def alerts_named(self, names):
         self._admit(is_read=True)
         return self.model.alerts_named(names)
+
+    def silences(self):
+        self._admit(is_read=True)
+        return self.model.silences()
+
+    def add_silence(self, silence):
+        return self.model.add_silence(silence)
+
+    def end_silence(self, silence_id):
+        if not self.allows_expiry:
+            raise AlertmanagerRefused("405")
+        self.model.end_silence(silence_id)
 
     def post_alerts(self, alerts):
         self._admit(is_read=False)
@@ -155,10 +170,10 @@ class Serve:
         self.sees_no_fault = False
         self.start(keeps_state=False)
 
-    def start(self, *, keeps_state=True, text=SETTINGS, statuses=None, file=None, records=None):
+    def start(self, *, keeps_state=True, text=None, statuses=None, file=None, records=None):
         """Restart the process. *file* replaces its stored incidents, and *records* its stored records."""
         statuses = statuses or Statuses()
-        world, settings = self.world, parse_settings(text)
+        world, settings = self.world, parse_settings(text or self.world.text)
         file = file or (self.saved() if keeps_state else None)
         exporter = ExporterSettings(
             servers=settings.description.regions[0].servers,
@@ -170,10 +185,16 @@ class Serve:
         self.region_state = RegionState(exporter, world.now, world.now + world.starts / 1_000)
         self.workload = MadeUpWorkload(self.region_state)
         messages = Messages(settings.rules, "demo", "global", settings.description.external_labels)
-        self.table = IncidentTable(messages, stored.decoded(file) if file else (), own_group)
+        incidents, links = stored.decoded_with_links(file) if file else ((), {})
+        self.table = IncidentTable(messages, incidents, own_group)
         feed = IncidentFeed(table=self.table, region_state=self.region_state, clock=world)
         self.posting = Posting(
-            feed, reaches_alertmanager=lambda: not all(each.failing_seconds for each in self.senders)
+            feed, reaches_alertmanager=lambda: not all(each.failing_seconds for each in self.senders), links=links
+        )
+        self.posting.links.are_signed = bool(settings.serve.signed_links)
+        reader = SilenceReader(world, start=lambda read: read())
+        self.answers = AlertmanagerAnswers(
+            self.posting, settings, world.alertmanagers[0], reader, lambda: self.senders[0].keeper.problem
         )
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]
         self.posting.instance, self.posting.other_instances, self.posting.alertmanagers = self.name, self.others, urls
@@ -190,7 +211,7 @@ class Serve:
         return self.is_running and self.region_state.peers.decides
 
     def saved(self):
-        return stored.encoded(self.table.incidents.values())
+        return stored.encoded(self.table.incidents.values(), self.posting.links.stored)
 
     def tick(self):
         self.read_peers()
@@ -222,7 +243,8 @@ class Serve:
 class World:
     """It is also the clock."""
 
-    def __init__(self, serves=1, alertmanagers=1):
+    def __init__(self, serves=1, alertmanagers=1, text=SETTINGS):
+        self.text = text
         self.now = START
         self.is_split = False
         names = ["serve", "peer"][:serves]
@@ -230,7 +252,7 @@ class World:
         self.endings = {}
         self.groups = Groups()
         self.starts = 0
-        self.alertmanagers = [RecordedAlertmanager(self) for _ in range(alertmanagers)]
+        self.alertmanagers = [RecordedAlertmanager(self, parse_settings(text).rules) for _ in range(alertmanagers)]
         self.serves = [Serve(self, name, set(names) - {name}) for name in names]
         self.alertmanager, self.serve = self.alertmanagers[0], self.serves[0]
 

@@ -5,9 +5,10 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from msgspec.structs import replace
 
+from compose.serve.answering.answers import NotAnswered
+from compose.serve.answering.silences import SilenceKind, new_silence
 from compose.serve.messages.writer import Messages
-from compose.serve.notify.answers import SILENCES_MAX, NotAnswered
-from compose.serve.notify.silences import SilenceKind
+from compose.serve.notify.answers import SILENCES_MAX
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
@@ -28,7 +29,7 @@ def world():
 
 def silence(world, kind, *subject, seconds=HOUR, **more):
     answers = world.notifier.answers
-    added = replace(answers.new_silence(kind, subject, seconds, "ada"), **more)
+    added = replace(new_silence(kind, subject, answers.now(), seconds, "ada"), **more)
     answers.add(added)
     return added
 

@@ -13,8 +13,8 @@ import pytest
 from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerRefused, Alertmanagers
+from compose.serve.incidents.notifications import Notification, NotificationState
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import Notification, NotificationState
 from compose.serve.notify.service import NotSent, SendOutcome
 from compose.serve.notify.urls import given_urls, services_of
 from tests.certificates import Authority

@@ -7,13 +7,13 @@ from unittest.mock import patch
 import pytest
 import requests
 
+from compose.serve.answering.silences import SilenceKind
+from compose.serve.incidents.notifications import NotificationState
 from compose.serve.notify.due import Deciding
 from compose.serve.notify.failures import failure_of_answer
 from compose.serve.notify.memory import NotifyMemory
-from compose.serve.notify.notifications import NotificationState
 from compose.serve.notify.schedule import RetrySchedule, Waiting
 from compose.serve.notify.service import NotSent, SendOutcome
-from compose.serve.notify.silences import SilenceKind
 from telemetry.alerting import alerts
 from telemetry.jobs.visibility import StaleReason
 from tests.compose.delivery.world import LOST

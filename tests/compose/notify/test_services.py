@@ -18,9 +18,9 @@ from msgspec.structs import replace
 
 from compose.commands.alert import alert_group
 from compose.lab.drill.randomized.firewall import own_network
+from compose.serve.incidents.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
-from compose.serve.notify.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.notify.service import NotSent, SendOutcome, deliver
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 import pytest
 import requests
 
+from compose.serve.answering.links import TEST_QUERY
 from compose.serve.http.server import ServePort
-from compose.serve.notify.links import TEST_QUERY
 from compose.serve.notify.region import Standalone
 from compose.serve.running.plan import Options, plan_of
 from compose.serve.running.service import WatchedRegions

@@ -16,7 +16,8 @@ class Chat:
             return False
         is_past = bool(firing) and all(LATE in alert.text for alert in firing)
         text = text_of(flush.firing, flush.resolved)
-        self._person.receive(Message(at=flush.at, key=flush.key, alerts=alerts, is_past=is_past, text=text))
+        link = (flush.firing or flush.resolved)[0].annotations.get("incident_url", "")
+        self._person.receive(Message(at=flush.at, key=flush.key, alerts=alerts, is_past=is_past, text=text, link=link))
         return True
 
 

@@ -2,6 +2,8 @@
 
 from compose.alertmanager.api import AlertmanagerError
 from compose.serve.alertmanager import audience, stored
+from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
+from compose.serve.alertmanager.answering.listing import SilenceReader
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
@@ -46,17 +48,22 @@ class Direct:
     """Sends the alerts of *process* to *alertmanager*. *file* has the stored incidents."""
 
     def __init__(self, process, file, alertmanager):
-        self.table = IncidentTable(MESSAGES, stored.decoded(file) if file else (), audience.own_group)
+        incidents, self._links = stored.decoded_with_links(file) if file else ((), {})
+        self.table = IncidentTable(MESSAGES, incidents, audience.own_group)
         feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
-        posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds)
+        posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds, links=self._links)
+        posting.links.are_signed = True
         posting.instance, posting.other_instances, posting.alertmanagers = process.name, process.peers, ["only"]
-        self._sender = AlertmanagerSender(posting, "only", _Route(process, alertmanager), Statuses(), process.host)
+        route = _Route(process, alertmanager)
+        self._sender = AlertmanagerSender(posting, "only", route, Statuses(), process.host)
+        reader = SilenceReader(process.host, start=lambda read: read())
+        self.answers = AlertmanagerAnswers(posting, SETTINGS, route, reader, str)
 
     def step(self):
         self._sender.step()
 
     def saved(self):
-        return stored.encoded(self.table.incidents.values())
+        return stored.encoded(self.table.incidents.values(), self._links)
 
     def stop(self):
         pass
@@ -76,6 +83,7 @@ class Standalone:
             feed, content, self._store, lambda send: self._requests.append(Request(send)), process.name
         )
         self.notifier.follow([self.service])
+        self.answers = self.notifier.answers
 
     def step(self):
         for request in self._hanging():

@@ -40,6 +40,7 @@ class Message:
     is_past: bool = False
     """Whether it says that it is about an outage that is over."""
     text: str = ""
+    link: str = ""
 
     @property
     def is_firing(self):

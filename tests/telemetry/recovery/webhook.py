@@ -10,7 +10,7 @@ from unittest.mock import patch
 import requests
 from requests.adapters import HTTPAdapter
 
-from compose.serve.notify.texts import DOWN_AGAIN
+from compose.serve.incidents.texts import DOWN_AGAIN
 from tests.telemetry.recovery.person import Alert, Message, Mood
 
 URL = "json://192.0.2.210/hook"
@@ -112,7 +112,8 @@ class Webhook:
             for alert in body["alerts"]
         )
         is_past = "and the alert has ended" in text or DOWN_AGAIN in body["title"]
-        return Message(at=self._clock.wall(), key=body["key"], alerts=alerts, is_past=is_past, text=text)
+        link = text.partition("\nIncident: ")[2].partition("\n")[0]
+        return Message(at=self._clock.wall(), key=body["key"], alerts=alerts, is_past=is_past, text=text, link=link)
 
 
 def _response(request, status, **headers):

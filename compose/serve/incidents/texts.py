@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from compose.serve.incidents.describing import Describer, lead_among
 from compose.serve.incidents.incident import Incident, Member
 from compose.serve.incidents.news import News
+from compose.serve.incidents.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.messages.fields import DOWN_AGAIN, LATE_AND_OVER, Message, minute, name_of
 from compose.serve.messages.shared import shortened
-from compose.serve.notify.notifications import Notification, NotificationState, NotifiedAlert
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
 from telemetry.shared.durations import short_duration

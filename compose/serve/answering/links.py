@@ -1,6 +1,7 @@
 """Signs the link in a notification, so that its reader may see and answer that incident without a token. Pure."""
 
 import base64
+import hashlib
 import hmac
 import json
 from collections.abc import Mapping
@@ -18,7 +19,7 @@ _SIGNED = ("alert", "region", "namespace", "exported_job", "instance", "datacent
 def signed(link: str, key: str, secret: bytes) -> str:
     """Return *link* with a signature for the incident with this *key*."""
     number = key.removeprefix(KEY_PREFIX)
-    return f"{link}&{SIGNATURE}={number}.{_mac(number, dict(parse_qsl(urlsplit(link).query)), secret)}"
+    return f"{link}&{SIGNATURE}={number}.{_mac(number, query_in(link), secret)}"
 
 
 def key_in(query: Mapping[str, str], secret: bytes) -> str:
@@ -26,6 +27,17 @@ def key_in(query: Mapping[str, str], secret: bytes) -> str:
     number, _, mac = query.get(SIGNATURE, "").partition(".")
     is_valid = hmac.compare_digest(mac.encode(errors="replace"), _mac(number, query, secret).encode())
     return KEY_PREFIX + number if is_valid else ""
+
+
+def query_in(link: str) -> dict[str, str]:
+    """Return the parameters of *link*."""
+    return dict(parse_qsl(urlsplit(link).query))
+
+
+def digest_of(query: Mapping[str, str]) -> str:
+    """Return a short text that differs for links to different alerts. Alertmanager's templates add `fired` later."""
+    content = json.dumps([query.get(name, "") for name in _SIGNED if name != "fired"])
+    return hashlib.sha256(content.encode()).hexdigest()[:16]
 
 
 def _mac(number: str, query: Mapping[str, str], secret: bytes) -> str:

@@ -1,5 +1,6 @@
-"""The silences of `serve --notify`, and the alerts that each one covers. Pure. Times are Unix seconds."""
+"""A silence by its subject, as the web pages show it and `--notify` stores it. Pure. Times are Unix seconds."""
 
+import secrets
 from enum import Enum
 
 import msgspec
@@ -23,6 +24,8 @@ class SilenceKind(Enum):
     REGION = "region"
     """Only the warnings."""
     INCIDENT = "incident"
+    OTHER = "other"
+    """Any other silence in Alertmanager. Its subject is a description."""
 
 
 class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -72,6 +75,14 @@ class LocalSilence(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
                     record
                 ) in self.faults
                 return is_member and (self.covers_pages or not member.is_page)
+        return False
+
+
+def new_silence(kind: SilenceKind, subject: Subject, now: float, seconds: float, person: str) -> LocalSilence:
+    """Return a silence that begins *now*. It has no effect until it is added."""
+    return LocalSilence(
+        id=secrets.token_hex(6), kind=kind, subject=subject, starts_at=now, ends_at=now + seconds, created_by=person
+    )
 
 
 def fault_of(record: AlertRecord) -> Subject:

@@ -1,0 +1,295 @@
+"""The `Answers` of direct delivery. Thread-safe. No request to Alertmanager holds the lock of the incidents."""
+
+import logging
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Silence
+from compose.alertmanager.job_patterns import is_pattern
+from compose.alertmanager.maintenance import (
+    MaintenanceError,
+    NotListedError,
+    Plan,
+    Where,
+    plan_agent,
+    plan_job,
+    plan_region,
+    plan_unlisted,
+)
+from compose.alertmanager.silence_words import affects
+from compose.serve.alertmanager.answering import silenced
+from compose.serve.alertmanager.answering.links import notified_of
+from compose.serve.alertmanager.answering.listing import ShownSilence, SilenceList, SilenceReader, shown_silences
+from compose.serve.alertmanager.answering.silenced import SilencedAnswer, moment
+from compose.serve.alertmanager.answering.upkeep import Upkeep
+from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.posting import Posting
+from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered
+from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of
+from compose.serve.incidents import news
+from compose.serve.incidents.incident import Incident, Member, member_id
+from compose.serve.incidents.news import News
+from compose.serve.incidents.sent import AnswerKind
+from compose.serve.incidents.table import Membership
+from compose.settings.file import Settings
+from telemetry.alerting.records import AlertRecord
+
+log = logging.getLogger("outrider.serve")
+
+
+class _OfRegion(NamedTuple):
+    """The silences of one *source* that can affect the region."""
+
+    source: Sequence[Silence] = ()
+    answers: Sequence[SilencedAnswer] = ()
+    rows: Sequence[ShownSilence] = ()
+    ahead_seconds: float = 0.0
+
+
+class AlertmanagerAnswers:
+    """*api* asks the first Alertmanager that answers, because they replicate silences. *upkeep_problem* is the senders'."""
+
+    def __init__(
+        self,
+        posting: Posting,
+        settings: Settings,
+        api: Alertmanagers,
+        reader: SilenceReader,
+        upkeep_problem: Callable[[], str],
+    ) -> None:
+        self._posting = posting
+        self._feed = posting.feed
+        self._settings = settings
+        self._api = api
+        self._reader = reader
+        self._upkeep_problem = upkeep_problem
+        self._last = _OfRegion()
+
+    @property
+    def has_signed_links(self) -> bool:
+        """Whether the link in a message lets its reader answer."""
+        return self._posting.links.are_signed
+
+    @property
+    def problem(self) -> str:
+        """Why the silences and acknowledgements that it gives may be wrong, or ""."""
+        return self._reader.recent(self._api).problem or self._upkeep_problem()
+
+    def now(self) -> float:
+        """Return the time on the clock of the incidents."""
+        return self._feed.clock.wall()
+
+    def of_link(self, query: Mapping[str, str]) -> IncidentState | None:
+        """Return the incident for which *query* was signed; None if the link is forged or has expired."""
+        key = self._posting.links.key_in(query)
+        return self.of_key(key) if key else None
+
+    def of_key(self, key: str) -> IncidentState | None:
+        """Return the incident with this *key*."""
+        known = self._recent()
+        with self._feed.lock:
+            return self._state(key, known)
+
+    def of_record(self, record: AlertRecord) -> IncidentState | None:
+        """Return the incident in which the open *record* was posted, if it was."""
+        with self._feed.lock:
+            incident = None if record.ended_at else self._feed.table.incident_of(record)
+        state = self.of_key(incident.key) if incident else None
+        return state if state and not state.notified.end else None
+
+    def quiet_until(self, record: AlertRecord) -> float:
+        """Return until when *record* is silenced, or 0."""
+        known = self._recent()
+        with self._feed.lock:
+            incident = self._feed.table.incident_of(record)
+            return self._quiet_until([(incident, incident.members[member_id(record)])], known) if incident else 0.0
+
+    def acknowledge(self, key: str, person: str) -> None:
+        """Stop the repeats of an incident's present outage, for a day at most. Raises NotAnswered."""
+        known = self._fresh()
+        with self._feed.lock:
+            state, incident = self._open(key, known)
+            comment = silenced.acknowledged_comment(person, self.now())
+            silence = self._upkeep(known).new_acknowledgement(incident, person, comment)
+        if state.acknowledgement is None:
+            self._change(added=[silence])
+            self._note(state, AnswerKind.ACKNOWLEDGED, person)
+
+    def undo_acknowledgement(self, key: str, person: str) -> None:
+        """Let an incident repeat again. Raises NotAnswered."""
+        known = self._fresh()
+        with self._feed.lock:
+            state, incident = self._open(key, known)
+            given = [answer.silence for answer in _answers_to(incident, known) if not answer.is_quiet]
+        if given:
+            self._change(ended=given)
+            self._note(state, AnswerKind.UNDONE, person)
+
+    def quiet(self, key: str, person: str) -> None:
+        """Silence an incident for the next hour. Raises NotAnswered."""
+        known = self._fresh()
+        with self._feed.lock:
+            state, incident = self._open(key, known)
+            wanted = silenced.quiet_matchers(incident, self._feed.table.messages)
+            starts_at = moment(self._upkeep(known).earliest_start(incident))
+        ends_at = moment(self.now() + known.ahead_seconds + QUIET_SECONDS)
+        comment = silenced.quiet_comment(person, self.now(), state.notified.told.subject)
+        added = [
+            Silence(matchers=matchers, starts_at=starts_at, ends_at=ends_at, created_by=person, comment=comment)
+            for matchers in wanted
+        ]
+        earlier = [answer.silence for answer in known.answers if answer.is_quiet and answer.silence.matchers in wanted]
+        self._change(added=added, ended=earlier)
+        self._note(state, AnswerKind.QUIET, person)
+
+    def add(self, silence: LocalSilence) -> None:
+        """Add the silences that `outrider silence` adds for the same subject. Raises NotAnswered."""
+        try:
+            plan = self._plan(silence)
+        except MaintenanceError as error:
+            raise NotAnswered(str(error)) from None
+        ahead_seconds = self._fresh().ahead_seconds
+        self._change(
+            added=[
+                Silence(
+                    matchers=matchers,
+                    starts_at=moment(silence.starts_at + ahead_seconds),
+                    ends_at=moment(silence.ends_at + ahead_seconds),
+                    created_by=silence.created_by,
+                    comment=silence.comment or "maintenance",
+                )
+                for _, matchers in plan.silences
+            ]
+        )
+        log.info("silenced kind=%s subject=%r by=%r", silence.kind.value, silence.subject, silence.created_by)
+
+    def end(self, silence_id: str, person: str) -> None:
+        """End a silence now, with those that were added together with it. Raises NotAnswered."""
+        rows = (row for row in self._fresh().rows if any(part.id == silence_id for part in row.parts))
+        self._change(ended=[part for row in rows for part in row.parts])
+        log.info("ended a silence id=%s by=%r", silence_id, person)
+
+    def silences(self) -> list[LocalSilence]:
+        """Return the active silences, sorted by their end."""
+        now = self.now()
+        return [row.shown for row in self._recent().rows if now < row.shown.ends_at]
+
+    def _recent(self) -> _OfRegion:
+        return self._of_region(self._reader.recent(self._api))
+
+    def _fresh(self) -> _OfRegion:
+        found = self._reader.fresh(self._api)
+        if found.problem:
+            raise NotAnswered(f"nothing was changed, because Alertmanager's silences cannot be read: {found.problem}")
+        return self._of_region(found)
+
+    def _of_region(self, found: SilenceList) -> _OfRegion:
+        last = self._last
+        if found.silences is last.source:
+            return last
+        messages = self._feed.table.messages
+        own = [each for each in found.silences if affects(each, self._settings, messages.cluster, messages.region)]
+        asked_at = self.now() - (self._feed.clock.monotonic() - found.asked_at)
+        ahead_seconds = silenced.ahead_seconds(found.served_at, asked_at)
+        rows = shown_silences(own, self._settings, ahead_seconds)
+        self._last = known = _OfRegion(found.silences, silenced.answers_in(own), rows, ahead_seconds)
+        return known
+
+    def _change(self, *, added: Iterable[Silence] = (), ended: Iterable[Silence] = ()) -> None:
+        try:
+            for silence in added:
+                self._api.add_silence(silence)
+            for silence in ended:
+                self._api.end_silence(silence.id)
+        except AlertmanagerError as error:
+            raise NotAnswered(f"the silence could not be changed: {error}") from None
+        finally:
+            self._reader.fresh(self._api)
+
+    def _note(self, state: IncidentState, kind: AnswerKind, person: str) -> None:
+        log.info("answered how=%s title=%r by=%r", kind.value, state.notified.told.title, person)
+        self._feed.sent.add_answer(state.records, kind, person, self.now())
+
+    def _plan(self, silence: LocalSilence) -> Plan:
+        messages = self._feed.table.messages
+        where = Where(region=messages.region, cluster=messages.cluster)
+        if silence.kind is SilenceKind.JOB:
+            namespace, job = silence.subject
+            if is_pattern(job) and not silence.is_pattern:
+                raise NotAnswered("the job's ID reads as a pattern, which can match other jobs; use `outrider silence`")
+            return plan_job(self._settings, namespace, job, where)
+        if silence.kind is not SilenceKind.AGENT:
+            return plan_region(self._settings, messages.region, messages.cluster)
+        try:
+            return plan_agent(self._settings, silence.subject[0], where, with_risk=silence.with_risk)
+        except NotListedError:
+            return plan_unlisted(self._settings, silence.subject[0], where)
+
+    def _upkeep(self, known: _OfRegion) -> Upkeep:
+        times = self._settings.rules.times
+        return Upkeep(present=self._posting.present(), times=times, ahead_seconds=known.ahead_seconds)
+
+    def _open(self, key: str, known: _OfRegion) -> tuple[IncidentState, Incident]:
+        state, incident = self._state(key, known), self._feed.table.incidents.get(key)
+        if state is None or incident is None or state.notified.end or told_of(incident).is_late:
+            raise NotAnswered(HAS_ENDED)
+        return state, incident
+
+    def _state(self, key: str, known: _OfRegion) -> IncidentState | None:
+        incident = self._feed.table.incidents.get(key)
+        if incident is not None and any(post.is_firing for post in incident.posts):
+            return self._state_of_open(incident, known)
+        describer = self._posting.describer()
+        self._posting.links.note_ends(describer)
+        links = self._posting.links.stored.get(key)
+        if links is None or links.ended is None:
+            return None
+        incidents = (each for each in self._feed.table.incidents.values() if not each.is_for_team)
+        members = ((each, member) for each in incidents for member in each.members.values() if member.is_open)
+        relapses = [(each, member) for each, member in members if fault_of(member.record) in links.ended.faults]
+        records = [member.record for _, member in relapses]
+        return IncidentState(key, replace(links.ended), records, self._quiet_until(relapses, known))
+
+    def _state_of_open(self, incident: Incident, known: _OfRegion) -> IncidentState:
+        """An update may be minutes away, and the link must not call a job down that works."""
+        told, describer = told_of(incident), self._posting.describer()
+        posted = news.members_of(incident, sorted({post.member for post in incident.posts if post.is_firing}))
+        message = news.present_message(incident, told, self._posting.audience(), describer.present)
+        if message is None or not message.down or told.is_late:
+            message = News(down=[member for member in posted if member.is_open] or posted, is_late=told.is_late)
+        members = [member for member in incident.members.values() if member.is_open and not member.has_left]
+        upkeep = self._upkeep(known)
+        now = self.now() + known.ahead_seconds
+        given = [
+            answer.acknowledgement
+            for answer in _answers_to(incident, known)
+            if not answer.is_quiet and now < answer.silence.ends_at.timestamp() and upkeep.applies(answer, incident)
+        ]
+        return IncidentState(
+            key=incident.key,
+            notified=notified_of(incident, message, describer),
+            records=[member.record for member in members],
+            quiet_until=self._quiet_until([(incident, member) for member in members], known),
+            acknowledgement=given[0] if given else None,
+        )
+
+    def _quiet_until(self, members: Iterable[Membership], known: _OfRegion) -> float:
+        """Return until when all *members* are silenced, or 0."""
+        ends = []
+        for incident, member in members if known.rows else ():
+            end = self._silenced_until(incident, member, known)
+            if end <= self.now():
+                return 0.0
+            ends.append(end)
+        return min(ends, default=0.0)
+
+    def _silenced_until(self, incident: Incident, member: Member, known: _OfRegion) -> float:
+        labels = self._posting.labels(incident, member)
+        covering = (row for row in known.rows if any(part.covers(labels) for part in row.parts))
+        return max((row.shown.ends_at for row in covering), default=0.0)
+
+
+def _answers_to(incident: Incident, known: _OfRegion) -> list[SilencedAnswer]:
+    return [answer for answer in known.answers if any(answer.silence.covers(post.labels) for post in incident.posts)]

@@ -1,0 +1,132 @@
+"""Writes a person's answer as silences, and reads it back. Pure."""
+
+import math
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from alert_rules.choices.settings import Severity
+from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, CLUSTER, DECIDED_BY, FOR_TEAM, INCIDENT, REGION
+from alert_rules.queries.matchers import alternatives
+from compose.alertmanager.api import Matcher, Silence
+from compose.alertmanager.silence_words import ACKNOWLEDGED_BY
+from compose.serve.alertmanager.audience import told_of
+from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, fingerprint_of
+from compose.serve.messages.writer import Messages
+from telemetry.exporting.state.region_clock import SKEW_SECONDS
+
+_EXTENDED = "Outrider extends this silence while the outage goes on. Expire it to get the repeats again."
+_QUIET_BY = "Quiet for 1 hour, by "
+_TIME = "%Y-%m-%d %H:%M:%S UTC"
+_PERSON_AND_TIME = r"(?P<person>.*?) at (?P<time>\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC"
+_ACKNOWLEDGED = re.compile(rf"{ACKNOWLEDGED_BY}{_PERSON_AND_TIME}\. {re.escape(_EXTENDED)}", re.DOTALL)
+_QUIET = re.compile(rf"{_QUIET_BY}{_PERSON_AND_TIME}: (?P<title>.*)", re.DOTALL)
+_JOB, _GROUP = "exported_job", "task_group"
+_DISTINGUISHING = (AUDIENCE, CAUSED_BY, DECIDED_BY)
+"""Another alert about the same subject can have one of these labels in addition."""
+
+Matchers = tuple[Matcher, ...]
+
+
+class SilencedAnswer(NamedTuple):
+    """A silence that is an acknowledgement, or part of a quiet hour. *at* is on the clock of the incidents."""
+
+    silence: Silence
+    person: str
+    at: float
+    is_quiet: bool = False
+    title: str = ""
+
+    @property
+    def acknowledgement(self) -> Acknowledgement:
+        """Who has answered, and when."""
+        return Acknowledgement(self.at, self.person)
+
+
+def answer_in(silence: Silence) -> SilencedAnswer | None:
+    """Return the answer that *silence* is. If a person rewrites the comment, it becomes an ordinary silence."""
+    quiet = _QUIET.fullmatch(silence.comment)
+    found = quiet or _ACKNOWLEDGED.fullmatch(silence.comment)
+    if found is None:
+        return None
+    try:
+        at = datetime.fromisoformat(f"{found['time']}Z").timestamp()
+    except ValueError:
+        return None
+    return SilencedAnswer(silence, found["person"], at, is_quiet=bool(quiet), title=quiet["title"] if quiet else "")
+
+
+def answers_in(silences: Iterable[Silence]) -> list[SilencedAnswer]:
+    """Return those of *silences* that are answers."""
+    return [answer for silence in silences if (answer := answer_in(silence))]
+
+
+def acknowledged_comment(person: str, now: float) -> str:
+    """Return the comment of an acknowledgement."""
+    return f"{ACKNOWLEDGED_BY}{person} at {_time(now)}. {_EXTENDED}"
+
+
+def quiet_comment(person: str, now: float, title: str) -> str:
+    """Return the comment of each silence of a quiet hour."""
+    return f"{_QUIET_BY}{person} at {_time(now)}: {title}"
+
+
+def acknowledged_matchers(incident: Incident) -> Matchers:
+    """Return the matchers of the alerts that fire for *incident*. There is one for each of their labels."""
+    firing = [post.labels for post in incident.posts if post.is_firing]
+    names = set(_DISTINGUISHING).union(*firing)
+    return tuple(_any_of(name, {labels.get(name, "") for labels in firing}) for name in sorted(names))
+
+
+def quiet_matchers(incident: Incident, messages: Messages) -> list[Matchers]:
+    """Return the matchers of the silences that cover *incident*, the jobs that join it, and each relapse."""
+    firing = [post.labels for post in incident.posts if post.is_firing]
+    label = messages.settings.dialect.label
+    place = _selected(
+        firing[0], {label(CLUSTER), label(REGION), *messages.external_labels.keys() - messages.own_labels}
+    )
+    limits = [Matcher(DECIDED_BY, ""), Matcher(AUDIENCE, FOR_TEAM, is_equal=incident.is_for_team)]
+    if not told_of(incident).is_page:
+        limits.append(Matcher("severity", Severity.CRITICAL.value, is_equal=False))
+    # One silence for each alert and namespace. A single one would also match a job's namesake in another namespace.
+    jobs_by_fault = defaultdict[Fingerprint, set[str]](set)
+    for labels in firing:
+        names = {"alertname", *messages.subject_names.get(labels["alertname"], ())} - {_JOB, _GROUP}
+        jobs_by_fault[place | _selected(labels, names)].add(labels.get(_JOB, ""))
+    found = [(*_equal_to(fault), _any_of(_JOB, jobs), *limits) for fault, jobs in jobs_by_fault.items()]
+    if incident.shared:
+        found.append((*_equal_to(place), Matcher(INCIDENT, incident.shared.incident), *limits))
+    return found
+
+
+def ahead_seconds(served_at: float | None, now: float) -> float:
+    """Return how far the clock of an Alertmanager is ahead of *now*, if it has just answered at *served_at*."""
+    if served_at is None or abs(served_at - now) <= SKEW_SECONDS:
+        return 0.0
+    return served_at - now
+
+
+def moment(seconds: float) -> datetime:
+    """Return a Unix time as the API has it."""
+    return datetime.fromtimestamp(seconds, UTC)
+
+
+def _time(now: float) -> str:
+    """Round up, so that the answer is never earlier than the outage."""
+    return moment(math.ceil(now)).strftime(_TIME)
+
+
+def _selected(labels: Mapping[str, str], names: Collection[str]) -> Fingerprint:
+    return fingerprint_of({name: value for name, value in labels.items() if name in names})
+
+
+def _equal_to(labels: Fingerprint) -> list[Matcher]:
+    return [Matcher(name, value) for name, value in sorted(labels)]
+
+
+def _any_of(name: str, values: Collection[str]) -> Matcher:
+    if len(values) == 1:
+        return Matcher(name, next(iter(values)))
+    return Matcher(name, alternatives(sorted(values)), is_regex=True)

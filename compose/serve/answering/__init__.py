@@ -1,0 +1,1 @@
+"""What both ways of sending share about a person's answers: acknowledgements, silences and the links that allow them."""

@@ -1,0 +1,274 @@
+"""An answer is a silence in Alertmanager. Each test judges by the notifications of the model."""
+
+import pytest
+
+from compose.alertmanager.api import Matcher
+from compose.serve.alertmanager.answering.upkeep import VALID_SECONDS
+from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
+from compose.serve.answering.links import SIGNATURE, query_in
+from compose.serve.answering.silences import SilenceKind, new_silence
+from telemetry.alerting.alerts import AT_RISK, CRASH_LOOPING, QUORUM_LOST
+from telemetry.alerting.records import Brief
+from telemetry.alerting.results import Finding
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, World
+
+REPEAT = 300
+SIGNED = SETTINGS.replace(':4650"}', ':4650", signed_links: true}') + f"repeat_interval: {REPEAT}s\n"
+
+
+def paged(*jobs, serves=1, text=SIGNED, **fields):
+    return World(serves=serves, text=text).wait(10).down(*jobs, **fields).wait(PAGE_SECONDS + 4)
+
+
+def link_in(world, receiver="operators"):
+    """Return the query of the link in the last notification."""
+    flush = next(each.flush for each in reversed(world.alertmanager.notifications) if each.receiver == receiver)
+    return query_in((flush.firing or flush.resolved)[0].annotations["incident_url"])
+
+
+def answer(world, how="acknowledge", serve=None, receiver="operators"):
+    answers = (serve or world.serve).answers
+    query = link_in(world, receiver)
+    getattr(answers, how)(answers.of_link(query).key, "ada")
+    return query
+
+
+def silences(world):
+    return world.alertmanager.silences()
+
+
+@pytest.mark.parametrize("serves", [1, 2])
+def test_an_acknowledged_page_does_not_repeat_and_gets_one_end(serves):
+    world = paged("web", serves=serves)
+    query = answer(world, serve=world.serves[-1])
+    world.wait(REPEAT + 100)
+    assert [serve.answers.of_link(query).acknowledgement.person for serve in world.serves] == ["ada"] * serves
+    [silence] = silences(world)
+    assert (silence.created_by, silence.comment[:22]) == ("ada", "Acknowledged by ada at")
+    world.up("web").wait(REPEAT + 100)
+    assert world.got() == ["web/", "/web"]
+    assert not silences(world)
+    assert {serve.answers.of_link(query).notified.end.title for serve in world.serves} == {"RESOLVED: web works again"}
+
+
+def test_without_an_answer_the_page_repeats():
+    assert paged("web").wait(REPEAT + 100).got() == ["web/", "web/"]
+
+
+def test_the_silence_covers_no_other_alert():
+    world = paged("web")
+    answer(world)
+    [silence], [alert] = silences(world), world.alertmanager.firing()
+    others = [{"exported_job": "web2"}, {"namespace": "x"}, {"decided_by": "prometheus"}, {"region": "eu"}]
+    assert silence.covers(alert.labels)
+    assert not any(silence.covers(alert.labels | other) for other in others)
+    assert world.wait(30).down("api").wait(PAGE_SECONDS + 4).got() == ["web/", "api/"]
+
+
+def test_a_job_that_joins_pages_and_ends_the_acknowledgement():
+    world = paged("a", "b", cause=LOST)
+    query = answer(world)
+    world.wait(60).down("c", cause=LOST).wait(60)
+    assert world.got() == ["a b/", "a b c/"]
+    assert world.serve.answers.of_link(query).acknowledgement is None
+    assert world.wait(REPEAT).got()[2:] == ["a b c/"]
+
+
+def test_an_update_arrives_and_keeps_the_acknowledgement():
+    world = paged("a", "b", cause=LOST)
+    query = answer(world)
+    world.wait(60).up("a").wait(2 * REPEAT + 100)
+    assert world.got() == ["a b/", "b/a"]
+    assert world.serve.answers.of_link(query).acknowledgement.person == "ada"
+    assert world.up("b").wait(60).got()[2:] == ["/b"]
+
+
+def test_a_rise_to_critical_pages():
+    world = World(text=SIGNED).wait(10)
+    world.findings[CRASH_LOOPING]["a"] = Finding(("default", "a", "g"), "It failed.", cause=LOST)
+    world.findings[CRASH_LOOPING]["b"] = Finding(("default", "b", "g"), "It failed.", cause=LOST)
+    answer(world.wait(30))
+    world.wait(30).down("a", cause=LOST).wait(REPEAT + 50)
+    severities = [
+        {alert.labels["severity"] for alert in each.flush.firing} for each in world.alertmanager.notifications
+    ]
+    assert ["critical" in each for each in severities] == [False, True, True]
+
+
+@pytest.mark.parametrize("serves", [1, 2])
+def test_the_repeats_resume_when_serve_dies(serves):
+    world = paged("web", serves=serves)
+    answer(world)
+    world.wait(REPEAT + 50)
+    for serve in world.serves:
+        serve.is_running = False
+    assert world.got() == ["web/"]
+    assert world.wait(int(VALID_SECONDS) + 15).got() == ["web/", "web/"]
+
+
+def test_the_other_process_keeps_the_acknowledgement_and_the_link():
+    world = paged("web", serves=2)
+    query = answer(world)
+    [decider] = (serve for serve in world.serves if serve.decides)
+    [other] = (serve for serve in world.serves if not serve.decides)
+    decider.is_running = False
+    world.wait(REPEAT + 100)
+    assert other.answers.of_link(query).acknowledgement.person == "ada"
+    assert query_in(world.alertmanager.firing()[0].annotations["incident_url"]) == query
+    assert world.up("web").wait(120).got() == ["web/", "/web"]
+
+
+@pytest.mark.parametrize("keeps_state", [True, False])
+def test_a_restart_keeps_the_acknowledgement_and_the_link(keeps_state):
+    world = paged("web", brief=Brief(since=START, is_only_group=True))
+    query = answer(world)
+    world.serve.is_running = False
+    world.wait(45).serve.start(keeps_state=keeps_state)
+    assert world.wait(REPEAT + 50).serve.answers.of_link(query).acknowledgement.person == "ada"
+    assert world.up("web").wait(60).got() == ["web/", "/web"]
+
+
+def test_a_restart_of_alertmanager_keeps_the_acknowledgement():
+    world = paged("web")
+    answer(world)
+    world.wait(50).alertmanager.restart()
+    assert world.wait(REPEAT).up("web").wait(60).got() == ["web/", "/web"]
+
+
+@pytest.mark.parametrize("is_in_alertmanager", [True, False])
+def test_an_ended_silence_leaves_the_incident_unacknowledged(is_in_alertmanager):
+    world = paged("web")
+    query = answer(world)
+    world.wait(100)
+    if is_in_alertmanager:
+        world.alertmanager.end_silence(silences(world)[0].id)
+    else:
+        answer(world, "undo_acknowledgement")
+    assert world.wait(REPEAT).serve.answers.of_link(query).acknowledgement is None
+    assert world.got() == ["web/", "web/"]
+
+
+def test_the_end_arrives_although_alertmanager_has_forgotten_the_page():
+    world = paged("web")
+    answer(world)
+    world.wait(1_900).up("web").wait(90)
+    assert world.got() == ["web/", "web/", "/web"]
+    assert "(late, now over)" in world.alertmanager.notifications[1].flush.firing[0].annotations["effect"]
+
+
+def test_the_end_of_a_forgotten_warning_arrives_too():
+    world = World(text=SIGNED).wait(10)
+    world.findings[AT_RISK][""] = Finding((), "One more failure loses the quorum.")
+    answer(world.wait(120))
+    world.wait(1_900).findings[AT_RISK].clear()
+    assert world.wait(400).got()[-2:] == ["NomadQuorumAtRisk/", "/NomadQuorumAtRisk"]
+
+
+def test_an_acknowledgement_lasts_a_day_at_most():
+    world = paged("web")
+    answer(world)
+    while world.got() == ["web/"]:
+        world.advance(8)
+        world.wait(1)
+    assert 86_400 <= world.alertmanager.notifications[-1].at <= 86_500
+
+
+def test_the_end_waits_if_the_silence_cannot_be_lifted():
+    world = paged("web")
+    query = answer(world)
+    world.alertmanager.allows_expiry = False
+    world.wait(50).up("web").wait(30)
+    assert "405" in world.serve.answers.problem
+    assert world.wait(int(VALID_SECONDS)).got() == ["web/", "/web"]
+    with pytest.raises(NotAnswered, match="has ended"):
+        world.serve.answers.acknowledge(world.serve.answers.of_link(query).key, "ada")
+
+
+def test_an_answer_fails_aloud_while_alertmanager_is_away():
+    world = paged("web")
+    world.alertmanager.model.is_reachable = False
+    with pytest.raises(NotAnswered, match="nothing was changed"):
+        answer(world)
+    assert "no Alertmanager answered" in world.serve.answers.problem
+
+
+def test_a_team_acknowledges_only_its_own_copy():
+    world = World(text=SIGNED).wait(10).down("a", cause=LOST, team="shop").down("secret", cause=LOST).wait(20)
+    query = answer(world, receiver="shop")
+    assert "secret" not in str(world.serve.answers.of_link(query).notified)
+    world.wait(REPEAT + 50)
+    assert (len(world.got("shop")), len(world.got())) == (1, 2)
+
+
+def test_a_quiet_hour_hides_joins_and_relapses_but_not_the_end():
+    world = paged("a", "b", cause=LOST)
+    query = answer(world, "quiet")
+    world.wait(60).down("c", cause=LOST).wait(100).up("c").wait(100)
+    assert world.got() == ["a b/"]
+    world.up("a", "b").wait(100)
+    assert world.got()[1:] == ["/a b"]
+    world.down("a").down("other").wait(100)
+    assert world.got()[2:] == ["other/"]
+    state = world.serve.answers.of_link(query)
+    assert ([record.job[1] for record in state.records], state.quiet_until > world.now) == (["a"], True)
+    assert world.up("other").wait(3_200).got()[3:] == ["/other", "a/"]
+
+
+def test_a_quiet_hour_does_not_hide_the_next_lost_quorum():
+    world = World(text=SIGNED).wait(10)
+    world.findings[QUORUM_LOST][""] = lost = Finding((), "Two servers are down.")
+    answer(world.wait(30), "quiet")
+    world.wait(60).findings[QUORUM_LOST].clear()
+    world.wait(200).findings[QUORUM_LOST][""] = lost
+    assert world.wait(30).got() == ["NomadQuorumLost/", "/NomadQuorumLost", "NomadQuorumLost/"]
+
+
+def test_a_quiet_hour_is_one_row_that_a_person_can_end():
+    world = paged("a", "b", cause=LOST)
+    answer(world, "quiet")
+    answer(world, "quiet")
+    [row] = world.serve.answers.silences()
+    assert (row.kind, row.faults) == (SilenceKind.INCIDENT, (("NomadJobDown", "default"),))
+    world.serve.answers.end(row.id, "ada")
+    assert not silences(world)
+
+
+def test_the_maintenance_of_a_job_is_one_row_beside_other_silences():
+    world = World(text=SIGNED).wait(10)
+    answers = world.serve.answers
+    answers.add(new_silence(SilenceKind.JOB, ("default", "web"), world.now, 600, "ada"))
+    world.alertmanager.model.silence([Matcher("severity", "warning")], 900)
+    world.alertmanager.model.silence([Matcher("alertname", "DiskFull")], 900)
+    world.down("web").wait(60)
+    job, other = answers.silences()
+    assert (job.subject, other.subject) == (("default", "web"), ('severity="warning"',))
+    assert world.got() == []
+    answers.end(job.id, "ada")
+    assert (len(silences(world)), world.wait(20).got()) == (2, ["web/"])
+
+
+@pytest.mark.parametrize("name", ["alert", "exported_job", "namespace", "incident", "region", SIGNATURE])
+@pytest.mark.parametrize("value", [" ", "x", "\udc80"])
+def test_a_changed_link_opens_nothing(name, value):
+    world = paged("web")
+    query = link_in(world)
+    assert world.serve.answers.of_link(query | {"fired": "1", "utm_source": "mail"})
+    assert world.serve.answers.of_link(query | {name: value}) is None
+
+
+def test_a_link_expires_a_day_after_the_end():
+    world = paged("web")
+    query = link_in(world)
+    world.up("web").wait(300).serve.start()
+    assert world.wait(20).serve.answers.of_link(query).notified.end
+    world.advance(LINK_SECONDS)
+    assert world.wait(20).serve.answers.of_link(query) is None
+
+
+def test_an_upgrade_signs_no_link_and_no_peer_can_read_a_signature():
+    assert SIGNATURE not in link_in(paged("web", text=SETTINGS))
+    world = paged("web")
+    query = link_in(world)
+    assert query[SIGNATURE].encode() not in bytes(world.serve.region_state.peers.standing().incidents)
+    world.serve.start(text=SETTINGS)
+    assert world.wait(5).serve.answers.of_link(query) is None
