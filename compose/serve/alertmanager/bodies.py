@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import msgspec
 
 from compose.alertmanager.api import ListedAlert, PostedAlert
-from compose.serve.alertmanager.answering.links import LINK, PostedLinks
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
+from compose.serve.alertmanager.links import LINK, PostedLinks
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.incidents.describing import Describer

@@ -15,8 +15,8 @@ from alert_rules.queries.dialect import ABOUT, AUDIENCE, CAUSED_BY, DECIDED_BY, 
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
-from compose.serve.alertmanager.answering.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
+from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents import news

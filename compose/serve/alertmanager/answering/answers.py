@@ -20,11 +20,11 @@ from compose.alertmanager.maintenance import (
 )
 from compose.alertmanager.silence_words import affects
 from compose.serve.alertmanager.answering import silenced
-from compose.serve.alertmanager.answering.links import notified_of
 from compose.serve.alertmanager.answering.listing import ShownSilence, SilenceList, SilenceReader, shown_silences
 from compose.serve.alertmanager.answering.silenced import SilencedAnswer, moment
 from compose.serve.alertmanager.answering.upkeep import Upkeep
 from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.links import notified_of
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered
 from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of
