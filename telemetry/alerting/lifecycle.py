@@ -255,7 +255,8 @@ def _with_finding(state: SubjectState, finding: Finding, situation: AlertSituati
 def _timer(state: SubjectState, finding: Finding, situation: AlertSituation) -> Timer:
     """Return the running timer, or a new one. In a long gap, the finding may have ended and begun again."""
     now = situation.now
-    if isinstance(state, Waiting) and situation.gap_seconds <= max(GAP_SECONDS / 2, situation.for_seconds):
+    tolerated_gap = max(GAP_SECONDS / 2, situation.for_seconds, finding.extra_for_seconds / 2)
+    if isinstance(state, Waiting) and situation.gap_seconds <= tolerated_gap:
         return state.timer
     if isinstance(state, Restored) and 0 <= now - state.seen_at <= situation.for_seconds:
         since = state.since
@@ -280,7 +281,7 @@ def _with_clear(state: Open, clear: Clear, situation: AlertSituation) -> Subject
 
     good_since = state.good_since if isinstance(state, Recovering) else now
     unconfirmed = _unconfirmed(state, situation).record
-    may_relapse = record.is_flapping and now - good_since < situation.steady_seconds
+    may_relapse = clear.is_restarting or (record.is_flapping and now - good_since < situation.steady_seconds)
     if may_relapse or (situation.read_times is not None and situation.read_times.may_miss_failures(now)):
         return Recovering(unconfirmed, state.is_adopted, good_since)
     asked_at = _asked_at(state, now)

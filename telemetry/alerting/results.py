@@ -60,6 +60,8 @@ class Clear(NamedTuple):
     ending: Ending = Ending.RECOVERED
     since: float = 0.0
     """When the subject began to work again, if that is known."""
+    is_restarting: bool = False
+    """Whether it is in the gap of a planned restart. That counts as health, but the record does not end during it."""
 
 
 class Gone(NamedTuple):

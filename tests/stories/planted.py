@@ -2,6 +2,7 @@
 
 import math
 
+from compose.serve.alertmanager.answering.keeper import AnswerKeeper
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.answering.silences import LocalSilence
@@ -157,3 +158,7 @@ def the_follower_never_takes_over(monkeypatch):
             begin_if_free(views, now)
 
     monkeypatch.setattr(PeerViews, "_begin_if_free", staying)
+
+
+def acknowledgements_outlast_the_end(monkeypatch):
+    monkeypatch.setattr(AnswerKeeper, "keep", lambda *_, **__: None)

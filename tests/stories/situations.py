@@ -61,7 +61,8 @@ def situations_of(told):
             "not fixed" in text or "not recovered" in text for _, text in told.texts
         ),
         "warning about a failed run": sum("has a failed run" in text for _, text in told.texts),
-        "acknowledgement": told.answers[Kind.ACKNOWLEDGE],
+        "acknowledgement with --notify": 0 if told.limits.has_alertmanager else told.answers[Kind.ACKNOWLEDGE],
+        "acknowledgement through Alertmanager": told.answers[Kind.ACKNOWLEDGE] if told.limits.has_alertmanager else 0,
         UNDONE: told.answers[UNDONE],
         "silence of a server": told.answers[Kind.SILENCE_SERVER],
         **{f"{name} during a page": _overlaps(when(fact), paging) for name, fact in _DURING_A_PAGE.items()},

@@ -234,6 +234,57 @@ STORIES = {
     "job_dies_while_serve_is_stopped": story(
         Setup.NOTIFY, Event(30, Kind.SERVE_STOPS, "first", 150), *WIKI_FAILS_AND_RECOVERS, until=400
     ),
+    "slow_evaluation_restarts_the_wait_for_a_first_leader": story(
+        Setup.NOTIFY,
+        Event(1, Kind.QUORUM_LOST, "", 192.4),
+        Event(9.1, Kind.SERVE_STOPS, "first", 5),
+        Event(32.5, Kind.CRASH, "gate", 456),
+        until=170,
+        seed=110028,
+    ),
+    "planned_restarts_keep_a_flapping_page_open": story(
+        Setup.NOTIFY,
+        Event(34.1, Kind.CRASH, "proxy", 130.7),
+        Event(466.2, Kind.CRASH, "proxy", 67.9),
+        Event(573.2, Kind.TEMPLATE_RESTARTS, "proxy", 600),
+        until=1_000,
+    ),
+    "end_of_a_silence_is_sent_after_its_job_has_recovered": story(
+        Setup.TWO_SERVES,
+        Event(30.2, Kind.SILENCE_JOB, "billing", 127.4),
+        Event(30.6, Kind.CRASH, "render", 96.2),
+        Event(32.5, Kind.CRASH, "billing", 147.8),
+        Event(34.1, Kind.CRASH, "proxy", 168.1),
+        Event(73.5, Kind.CRASH, "resizer", 383.1),
+        Event(126.9, Kind.CHECKS_FAIL, "admin", 113.9),
+        Event(159.9, Kind.STOP, "admin", 389),
+        Event(172.8, Kind.SERVICE_FAILS, "IS_DOWN", 187.4),
+        Event(205.8, Kind.CRASH, "render", 167.4),
+        until=380,
+        seed=110012,
+    ),
+    "relapse_before_the_update_keeps_the_incident_open": story(
+        Setup.TWO_SERVES,
+        Event(207.2, Kind.CRASH, "db", 155),
+        Event(212.4, Kind.CRASH, "cart", 246.3),
+        Event(214.1, Kind.CRASH, "worker", 491),
+        Event(302.1, Kind.CRASH, "admin", 459.1),
+        Event(308.5, Kind.ALERTMANAGER_STOPS, "", 166.6),
+        Event(651.8, Kind.CRASH, "cart", 69.8),
+        until=1_150,
+        seed=231035,
+    ),
+    **{
+        f"stop_and_scaling_around_a_quorum_lost_at_{at}_{setup.name}": story(
+            setup,
+            Event(30, Kind.CRASH, "web", 150),
+            Event(100, Kind.STOP, "web", 20),
+            Event(130, Kind.SCALE_TO_ZERO, "web", 40),
+            Event(at, Kind.QUORUM_LOST, "", 40),
+            until=400,
+        )
+        for at, setup in ((95, Setup.NOTIFY), (115, Setup.ONE_SERVE), (135, Setup.TWO_SERVES))
+    },
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

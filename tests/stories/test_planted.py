@@ -4,6 +4,7 @@ import pytest
 
 from compose.lab.judge.violations import Breach
 from tests.stories import planted
+from tests.stories.events import Event, Kind, Plan, Setup
 from tests.stories.known_faults import new_violations
 from tests.stories.plan import draw
 from tests.stories.story import tell
@@ -78,3 +79,12 @@ def test_a_written_story_finds_an_update_that_calls_unread_jobs_down():
 
     assert violations_with(planted.updates_call_unread_jobs_down, plan, until, Breach.FALSE_DOWN)
     assert [] == new_violations(tell(plan, until)), "the story fails without the fault too"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setup", [Setup.ONE_SERVE, Setup.TWO_SERVES])
+def test_a_written_story_finds_an_acknowledgement_that_hides_the_end(setup):
+    plan = Plan(1, setup, (Event(30, Kind.CRASH, "wiki", 80), Event(90, Kind.ACKNOWLEDGE)))
+
+    assert violations_with(planted.acknowledgements_outlast_the_end, plan, 300, Breach.NO_END)
+    assert [] == new_violations(tell(plan, 300)), "the story fails without the fault too"

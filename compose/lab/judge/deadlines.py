@@ -70,6 +70,11 @@ class Deadlines:
         next_update = self.waiting.after(named_at, update_seconds + self._terms.delivery)
         return next((max(end, next_update) for start, end in due if start <= named_at <= end), without_outage)
 
+    def of_relapse(self, at: float) -> float:
+        """Return when the end is due of an outage whose alert may be open *at* this time; else *at*."""
+        due = self._extended(self._alerting | self._outages, self._terms.ends_within - self._terms.steady)
+        return next((end for start, end in due if start <= at <= end), at)
+
     def may_page(self, outage: Outage) -> float | None:
         """Return the earliest time at which a page about a possible *outage* is justified."""
         if not self._terms.waits:

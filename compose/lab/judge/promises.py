@@ -212,7 +212,7 @@ class Judge:
             for notification in incident.notifications
             for subject in (notification.over & self.deadlines.keys()) - {each.subject for each in mentions}
         )
-        all_over = math.inf if has_others else max([*ends, *joined], default=math.inf)
+        all_over = math.inf if has_others else self._without_relapse(mentions, max([*ends, *joined], default=math.inf))
         for mention in mentions:
             deadline = min(self.deadlines[mention.subject].of_end(mention.last.at, self._update(mention)), all_over)
             if deadline < min(mention.closed, self._truth.end) and not self._may_lose_end(mention, deadline):
@@ -225,6 +225,17 @@ class Judge:
                     subject=mention.subject,
                     notification=mention.last,
                 )
+
+    def _without_relapse(self, mentions: Sequence[Mention], all_over: float) -> float:
+        """Postpone *all_over* while a subject is down again that the paced updates have not yet called over."""
+        while True:
+            relapses = (
+                self.deadlines[each.subject].of_relapse(all_over) for each in mentions if each.closed > all_over
+            )
+            later = max(relapses, default=all_over)
+            if later <= all_over:
+                return all_over
+            all_over = later
 
     def _update(self, mention: Mention) -> float:
         return self.deadlines[mention.subject].truth.terms.update if mention.first.is_shared else 0.0

@@ -268,6 +268,8 @@ def _wait_seconds(
     is_early = has_new_receivers or _has_early_join(joins, incident, told)
     changed_at = told.changed_at
     is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
+    # When a silence ends, Alertmanager owes a message. It must have news, also if the job recovers before it is sent.
+    is_overdue |= any(member.unmuted_at for member in standings.over)
     return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
 
 

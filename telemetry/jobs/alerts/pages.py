@@ -20,6 +20,7 @@ from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.policies.recovery import recovered_from
+from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.timeline.model import CATALOG, Timeline
 from telemetry.jobs.wording import missed_deadline, outage_sentences
 from telemetry.metrics.registry import Sampled
@@ -147,6 +148,9 @@ def _follow(record: AlertRecord, register: Register, moment: Moment, paged: Cont
     has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
     if has_recovered and timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline):
         return Clear(record.subject, since=case.group.status.recovered_at)
+    is_restarting = state is GroupState.INTERRUPTED and is_only_restarting(timeline, case.group.status.served_from)
+    if knows_the_page and record.is_flapping and is_restarting:
+        return Clear(record.subject, is_restarting=True)
     return None
 
 
