@@ -197,7 +197,7 @@ def _configured(api: ApiSettings) -> str:
     }
     document = Document(first(texts, Asked(api=api).command))
     # `discovery: http` takes its address from this section.
-    document.put("serve", value={"signed_links": True})
+    document.put("serve", value={})
     return document.edited()
 
 

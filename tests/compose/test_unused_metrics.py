@@ -34,7 +34,9 @@ def test_no_rule_or_panel_reads_a_dropped_metric(more):
 def test_no_generated_file_or_runbook_names_a_dropped_metric():
     """`needed_series` does not say whether a query reads the quantiles of a summary or only its count."""
     files = [*(ROOT / "compose/generated").rglob("*.*"), *(ROOT / "alert_rules/runbooks").glob("*.md")]
-    texts = (file.read_text(encoding="utf-8") for file in files if file.name != "prometheus.yml")
+    texts = (
+        file.read_text(encoding="utf-8") for file in files if file.name not in {"prometheus.yml", "scrape_configs.yml"}
+    )
     names = {name for text in texts for name in re.findall(r"\bnomad_\w+", text)}
 
     assert len(names) > 50

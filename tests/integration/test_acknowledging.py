@@ -63,6 +63,7 @@ class Installation:
         settings = {
             "cluster": "demo",
             "delivery": "direct",
+            "group_interval": "15s",
             "repeat_interval": f"{REPEAT_SECONDS}s",
             "servers": [{"name": "nuc", "address": self.nomad.address}],
             "prometheus": f"127.0.0.1:{ports[-1]}",

@@ -7,6 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
+from compose.install.configure.renewal import parts_of
 from compose.lab.local.tls import api_of
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import NomadApi
@@ -102,3 +103,17 @@ def test_only_a_new_installation_gets_a_password_and_it_keeps_it(api, tmp_path):
     file.write_text(file.read_text().replace(f"  password_file: {password}\n", ""))
     configure(api, tmp_path, api.settings.token)
     assert "" == load_settings(file).serve.password_file
+
+
+def test_only_a_new_installation_gets_signed_links_and_it_keeps_them(api, tmp_path):
+    """They would give every reader of a notification a new right."""
+    file = tmp_path / "outrider.yaml"
+    for _ in range(2):
+        configure(api, tmp_path, api.settings.token)
+        assert load_settings(file).serve.signed_links
+
+    parts = parts_of(file.read_text())
+    parts.put("serve", parts.blocks["serve"].replace("\n  signed_links: true", ""))
+    file.write_text(str(parts))
+    configure(api, tmp_path, api.settings.token)
+    assert load_settings(file).serve.signed_links is None

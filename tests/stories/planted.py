@@ -2,7 +2,7 @@
 
 import math
 
-from compose.serve.alertmanager.answering.keeper import AnswerKeeper
+from compose.serve.alertmanager.answering.silencer import AnswerSilencer
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.answering.silences import LocalSilence
@@ -161,4 +161,4 @@ def the_follower_never_takes_over(monkeypatch):
 
 
 def acknowledgements_outlast_the_end(monkeypatch):
-    monkeypatch.setattr(AnswerKeeper, "keep", lambda *_, **__: None)
+    monkeypatch.setattr(AnswerSilencer, "keep", lambda *_, **__: None)

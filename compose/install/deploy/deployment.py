@@ -151,7 +151,7 @@ def _places(
 
 
 def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deployed, running: str) -> str:
-    """Fill in the client-independent settings: size, image and login. *running* is the deployed job's settings."""
+    """Fill in the client-independent settings: size, image and access. *running* is the deployed job's settings."""
     document, deploy = Document(settings.source), settings.deploy
     # Assume that other regions are as large as this one.
     series = cluster.series() * len(settings.description.regions)
@@ -174,6 +174,10 @@ def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deploy
         document.drop("deploy", "password_file")
     elif not deploy.password_file and (deploy.wants_login or deployed.job is None or has_login):
         document.put("deploy", "password_file", value=str(Path(file).absolute().with_name("outrider-password")))
+    # Signed links give every reader of a notification a right, so a running job without them stays so.
+    has_signed_links = re.search(r"\bsigned_links: true\b", running)
+    if not document.has("serve", "signed_links") and (deployed.job is None or has_signed_links):
+        document.put("serve", "signed_links", value=True)
     return document.edited()
 
 

@@ -173,7 +173,7 @@ class RegionDelivery:
 
     def _upkeep_problem(self) -> str:
         """One Alertmanager is enough, because they replicate silences."""
-        problems = [sender.keeper.problem for sender in self._senders.values()]
+        problems = [sender.silencer.problem for sender in self._senders.values()]
         return problems[0] if problems and all(problems) else ""
 
     def _reaches_alertmanager(self) -> bool:

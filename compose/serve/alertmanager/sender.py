@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
-from compose.serve.alertmanager.answering.keeper import AnswerKeeper
+from compose.serve.alertmanager.answering.silencer import AnswerSilencer
 from compose.serve.alertmanager.bodies import AlertWriter
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
@@ -49,7 +49,7 @@ class AlertmanagerSender:
         self.api = api
         self.problem = ""
         """Why the last exchange failed, or ""."""
-        self.keeper = AnswerKeeper(posting)
+        self.silencer = AnswerSilencer(posting)
         self._posting = posting
         self._feed = feed = posting.feed
         self._host_clock = host_clock
@@ -79,7 +79,7 @@ class AlertmanagerSender:
         elapsed = feed.clock.monotonic()
         # A follower learns the links of its peer's new alerts from Alertmanager.
         compare_seconds = COMPARE_SECONDS if self._copied_changes == self._posting.copied_changes else RETRY_SECONDS
-        is_stale = elapsed - self._compared_at >= max(compare_seconds, size / ALERTS_PER_SECOND) or self.keeper.is_due
+        is_stale = elapsed - self._compared_at >= max(compare_seconds, size / ALERTS_PER_SECOND) or self.silencer.is_due
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
             if has_news or is_stale or self.problem or self._looks_again:
@@ -109,8 +109,8 @@ class AlertmanagerSender:
         # An end must not reach a group that lacks its firing alerts.
         firing = [each for each in posts if each.post.is_firing]
         ends = [each for each in posts if not each.post.is_firing]
-        self.keeper.keep(self.api, has_ends=bool(ends), is_hung=self._is_hung)
-        ends = [each for each in ends if not self.keeper.hides_end(each.incident, each.post)]
+        self.silencer.keep(self.api, has_ends=bool(ends), is_hung=self._is_hung)
+        ends = [each for each in ends if not self.silencer.hides_end(each.incident, each.post)]
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
         with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
@@ -234,7 +234,7 @@ class AlertmanagerSender:
             refusal = error
         with feed.lock:
             present = self._posting.follow()
-            self.keeper.repeat_forgotten(present, self._holdings.started_at)
+            self.silencer.repeat_forgotten(present, self._holdings.started_at)
             # A new alert of a shared incident may be silenced. Another one must speak for it before the group is sent.
             self._looks_again = self._posting.decide(present)
         self.post()
@@ -254,9 +254,9 @@ class AlertmanagerSender:
         copied_changes = self._posting.copied_changes
         listed = self.api.alerts_named("(Nomad|Outrider).*")
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
-        self.keeper.read_for(self.api, listed)
+        self.silencer.read_for(self.api, listed)
         with feed.lock:
-            self._posting.learn(self.keeper.without_answers(listed))
+            self._posting.learn(self.silencer.without_answers(listed))
             self._copied_changes = copied_changes
             self._holdings.compare(started_at, listed, feed.clock.wall())
 

@@ -194,7 +194,7 @@ class Serve:
         self.posting.links.are_signed = bool(settings.serve.signed_links)
         reader = SilenceReader(world, start=lambda read: read())
         self.answers = AlertmanagerAnswers(
-            self.posting, settings, world.alertmanagers[0], reader, lambda: self.senders[0].keeper.problem
+            self.posting, settings, world.alertmanagers[0], reader, lambda: self.senders[0].silencer.problem
         )
         urls = [str(number) for number, _ in enumerate(world.alertmanagers)]
         self.posting.instance, self.posting.other_instances, self.posting.alertmanagers = self.name, self.others, urls

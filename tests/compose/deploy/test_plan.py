@@ -265,6 +265,15 @@ def test_a_job_that_exists_keeps_its_copy_its_image_and_its_open_ports():
     assert ("c1", "c2") == planned(nomad, PLAIN + "deploy: {copies: 2}").settings.deploy.clients
 
 
+@pytest.mark.parametrize(("first", "is_signed"), [("", True), ("serve: {signed_links: false}", False)])
+def test_only_a_new_job_gets_signed_links_and_it_keeps_them_without_the_file(first, is_signed):
+    nomad = three_clients()
+
+    assert is_signed == applied(nomad, PLAIN + first).serve.signed_links
+    again = planned(nomad).settings.serve
+    assert is_signed == bool(again and again.signed_links)
+
+
 def test_a_threshold_is_a_reload_also_during_a_drain():
     """A restart would then stop the last copy. A reload that fails is taken back."""
     nomad = three_clients()

@@ -1,5 +1,5 @@
 """A person's answers with direct delivery.
 
 An answer is a silence in Alertmanager, and is stored nowhere else. So either `serve` can take it, and a person can see
-and end it there. `answers` adds such silences for the web pages, and each sender's `keeper` extends and lifts them.
+and end it there. `answers` adds such silences for the web pages, and each sender's `silencer` extends and lifts them.
 """

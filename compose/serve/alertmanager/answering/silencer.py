@@ -21,7 +21,7 @@ PAUSE_SECONDS = 15.0
 """After a failure. A request that hangs delays the next page, and no page depends on these."""
 
 
-class AnswerKeeper:
+class AnswerSilencer:
     """No method raises AlertmanagerError."""
 
     def __init__(self, posting: Posting) -> None:
