@@ -18,6 +18,8 @@ from compose.lab.judge.spans import Spans, union
 BATCH_FAILED, SYSTEM_MISSING = "NomadBatchJobFailed", "NomadSystemJobMissing"
 _SUCCESSES = 3
 """A flapping job needs this many successes in a row, and a failure this few runs after another one is flapping."""
+_FREQUENT, _STREAK = 6, 5
+"""From this many runs on, a job reports only its first failure, and this many in a row: docs/jobs/batch.md."""
 _REPLACED_AHEAD = 330.0
 """A client that joins this long before a loss may count as the replacement."""
 _FAULTS_OF_TASKS = {Kind.CRASH, Kind.CRASH_ONCE, Kind.CRASH_BESIDE_SIDECAR, Kind.SIDECAR_CRASH, Kind.PRESTART_HANGS}
@@ -106,21 +108,34 @@ class _Runs:
     def faults(self) -> Faults:
         failures = [life for life in self._runs if self._has_failed(life)]
         successes = [life.end for life in (*self._runs, *self._ongoing) if life.succeeded]
-        certain = Spans((life.end, _after(successes, life.end, 1)) for life in failures)
-        certain |= Spans((life.end, self._steady_at(life)) for life in failures if self._is_flapping(life))
         # A run can also fail unseen by the drill: on a client that is lost, or because no leader starts it.
         troubles = Spans((life.start, life.end) for life in (*self._runs, *self._ongoing) if not life.succeeded)
         troubles |= union(self._away.values()) | self._sight.leaderless
         sure = [life.end for life in self._runs if life.succeeded and self._is_sure(life)]
         unsteady = [(start, _after(sure, end, _SUCCESSES)) for start, end in troubles]
+        possible = ((start, _after(sure, end, _SUCCESSES if self._is_frequent(end) else 1)) for start, end in troubles)
         return Faults(
-            certain=certain,
-            possible=Spans((start, _after(sure, end, 1)) for start, end in troubles),
+            certain=self._until_repaired(failures, successes),
+            possible=Spans(possible),
             unsteady=Spans(unsteady),
             relapses=troubles & Spans((_after(successes, start, 1), end) for start, end in unsteady),
-            due=certain,
+            due=self._until_repaired([life for life in failures if self._is_news(life)], successes),
             within=PROMISES[BATCH_FAILED].seconds + MARGIN,
         )
+
+    def _until_repaired(self, failures: Sequence[Life], successes: Sequence[float]) -> Spans:
+        until_success = Spans((life.end, _after(successes, life.end, 1)) for life in failures)
+        return until_success | Spans((life.end, self._steady_at(life)) for life in failures if self._is_flapping(life))
+
+    def _is_frequent(self, at: float) -> bool:
+        """A drill is shorter than the hour in which runs count."""
+        return sum(life.start <= at + MARGIN for life in (*self._runs, *self._ongoing)) >= _FREQUENT
+
+    def _is_news(self, failure: Life) -> bool:
+        so_far = [life for life in self._runs if life.end <= failure.end]
+        is_first = all(life.succeeded for life in so_far[:-1])
+        is_streak = all(map(self._has_failed, so_far[-_STREAK:]))
+        return is_first or is_streak or not self._is_frequent(failure.end)
 
     def _is_sure(self, life: Life) -> bool:
         """Return whether Nomad learned how a run ended, and `serve` could read it."""

@@ -97,6 +97,22 @@ def test_a_run_that_a_drain_kills_has_failed_unless_nomad_runs_it_again():
     assert [] == broken(PERIODIC, [*killed, life(111, 200, run="0", succeeded=True)], acts=drain)
 
 
+@pytest.mark.parametrize(
+    ("results", "notices", "expected"),
+    [
+        ("fssssssfs", warned(BATCH, 110, 190), []),
+        ("fsssf", warned(BATCH, 110, 190), [MISSED]),
+        ("ssssssfsss", [], [MISSED]),
+        ("ssssssfsss", warned(BATCH, 470, 670), []),
+        ("ssssssfsssss", warned(BATCH, 470, 790), [ENDLESS]),
+        ("fsssssfffffsss", warned(BATCH, 110, 190), [MISSED]),
+        ("fsssssfffffsss", warned(BATCH, 110, 190) + warned(BATCH, 710, 900), []),
+    ],
+)
+def test_a_frequent_job_must_report_its_first_failure_and_each_streak(results, notices, expected):
+    assert expected == broken(PERIODIC, runs(results), notices)
+
+
 def test_nobody_can_report_a_run_that_was_collected_at_once():
     assert [] == broken(PERIODIC, runs("f"), acts=[act(Kind.GC, 102)])
     assert [MISSED] == broken(PERIODIC, runs("f"), acts=[act(Kind.GC, 120)])
