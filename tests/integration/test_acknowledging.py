@@ -98,9 +98,6 @@ class Installation:
         wait_until(lambda: self.mails(job), 90, f"{job} pages")
         return self.mails(job)[0].get_body(("html",)).get_content()
 
-    def home(self):
-        return unescape(requests.get(self.urls[-1], headers={"X-Nomad-Token": ROOT}, timeout=30).text)
-
 
 def link_in(html):
     return unescape(re.search(r'href="([^"]*signature=[^"]*)"', html)[1])
@@ -139,7 +136,8 @@ def test_two_taps_stop_the_repeats_until_the_end_or_the_death_of_serve(program, 
         assert 'id="acknowledged"' in requests.post(at_last_serve, {"action": "acknowledge"}, timeout=30).text
         time.sleep(REPEAT_SECONDS + 20)
         assert (running.states("db"), running.states("shop")) == (["CRITICAL"], ["CRITICAL"])
-        assert "not acknowledged" not in running.home().lower()
+        for url in running.urls:
+            assert 'id="acknowledged"' in requests.get(link_in(first).replace(running.urls[0], url), timeout=30).text
 
         running.nomad.repair("db")
         wait_until(lambda: len(running.mails("db")) > 1, 120, "the end arrives")

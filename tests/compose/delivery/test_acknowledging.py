@@ -1,16 +1,23 @@
 """An answer is a silence in Alertmanager. Each test judges by the notifications of the model."""
 
+from collections import defaultdict
+from itertools import product
+
 import pytest
 
+from alert_rules.alertmanager.configuration import alertmanager_config
 from compose.alertmanager.api import Matcher
+from compose.serve.alertmanager.answering.groups import group_of
 from compose.serve.alertmanager.answering.upkeep import VALID_SECONDS
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
 from compose.serve.answering.links import SIGNATURE, query_in
 from compose.serve.answering.silences import SilenceKind, new_silence
-from telemetry.alerting.alerts import AT_RISK, CRASH_LOOPING, QUORUM_LOST
+from compose.settings.file import parse_settings
+from telemetry.alerting.alerts import AT_RISK, CLIENT_DOWN, CRASH_LOOPING, JOB_DOWN, QUORUM_LOST
 from telemetry.alerting.records import Brief
 from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, World
+from tests.harness.alertmanager_model import routes_of
 
 REPEAT = 300
 SIGNED = SETTINGS.replace(':4650"}', ':4650", signed_links: true}') + f"repeat_interval: {REPEAT}s\n"
@@ -63,6 +70,49 @@ def test_the_silence_covers_no_other_alert():
     assert silence.covers(alert.labels)
     assert not any(silence.covers(alert.labels | other) for other in others)
     assert world.wait(30).down("api").wait(PAGE_SECONDS + 4).got() == ["web/", "api/"]
+
+
+def test_one_answer_covers_the_groups_of_a_job_that_share_a_message():
+    world = World(text=SIGNED).wait(10)
+    for group in "gh":
+        world.findings[JOB_DOWN][group] = Finding(("default", "web", group), "It failed.")
+    query = answer(world.wait(PAGE_SECONDS + 4))
+    assert len(world.wait(REPEAT + 50).serve.answers.of_link(query).records) == 2
+    assert world.got() == ["web web/"]
+    answer(world, "undo_acknowledgement")
+    assert not silences(world)
+
+
+@pytest.mark.parametrize("how", ["acknowledge", "quiet"])
+def test_the_end_of_another_warning_in_the_same_message_does_not_close_it(how):
+    """Alertmanager would send "resolved" for the group, and then no end for the silenced warning."""
+    world = World(text=SIGNED).wait(10)
+    world.findings[CLIENT_DOWN]["a"] = Finding(("a",), "It does not answer.")
+    answer(world.wait(120), how)
+    world.wait(100).findings[CLIENT_DOWN]["b"] = Finding(("b",), "It does not answer.")
+    del world.wait(200).findings[CLIENT_DOWN]["b"]
+    del world.wait(250).findings[CLIENT_DOWN]["a"]
+    sent = world.wait(250).alertmanager.notifications
+    assert [(len(each.firing), len(each.resolved)) for each in sent] == [(1, 0), (2, 0), (1, 1), (0, 1)]
+
+
+@pytest.mark.parametrize("channel", ["webhook: {url: 'http://127.0.0.1/'}", "slack: {api_url_file: /url}"])
+def test_alerts_that_the_routes_group_together_have_one_group(channel):
+    settings = parse_settings(SETTINGS.partition("receivers")[0] + f"receivers: [{{name: a, {channel}}}]")
+    route = alertmanager_config(settings.rules)["route"]
+    values = {
+        "alertname": [JOB_DOWN.name, CRASH_LOOPING.name, AT_RISK.name],
+        "severity": ["critical", "warning"],
+        "exported_job": ["", "a", "b"],
+        "incident": ["", "2"],
+        "about": ["", "x"],
+    }
+    groups = defaultdict(set)
+    for chosen in product(*values.values()):
+        labels = dict(zip(values, chosen, strict=True))
+        [(path, options)] = routes_of(route, labels)
+        groups[path, *(labels.get(name) for name in options["group_by"])].add(group_of(labels))
+    assert {len(found) for found in groups.values()} == {1}
 
 
 def test_a_job_that_joins_pages_and_ends_the_acknowledgement():

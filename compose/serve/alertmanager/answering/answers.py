@@ -20,6 +20,7 @@ from compose.alertmanager.maintenance import (
 )
 from compose.alertmanager.silence_words import affects
 from compose.serve.alertmanager.answering import silenced
+from compose.serve.alertmanager.answering.groups import AlertGroups
 from compose.serve.alertmanager.answering.listing import ShownSilence, SilenceList, SilenceReader, shown_silences
 from compose.serve.alertmanager.answering.silenced import SilencedAnswer, moment
 from compose.serve.alertmanager.answering.upkeep import Upkeep
@@ -29,12 +30,13 @@ from compose.serve.alertmanager.posting import Posting
 from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered
 from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of
 from compose.serve.incidents import news
-from compose.serve.incidents.incident import Incident, Member, member_id
+from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
 from compose.serve.incidents.news import News
 from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import Membership
 from compose.settings.file import Settings
 from telemetry.alerting.records import AlertRecord
+from telemetry.exporting.present import Present
 
 log = logging.getLogger("outrider.serve")
 
@@ -112,9 +114,11 @@ class AlertmanagerAnswers:
         with self._feed.lock:
             state, incident = self._open(key, known)
             comment = silenced.acknowledged_comment(person, self.now())
-            silence = self._upkeep(known).new_acknowledgement(incident, person, comment)
-        if state.acknowledgement is None:
-            self._change(added=[silence])
+            upkeep = self._upkeep(known)
+            lacking = [each for each in upkeep.groups.answered_with(incident) if not self._given(each, known, upkeep)]
+            added = [upkeep.new_acknowledgement(each, person, comment) for each in lacking]
+        if added:
+            self._change(added=added)
             self._note(state, AnswerKind.ACKNOWLEDGED, person)
 
     def undo_acknowledgement(self, key: str, person: str) -> None:
@@ -122,7 +126,8 @@ class AlertmanagerAnswers:
         known = self._fresh()
         with self._feed.lock:
             state, incident = self._open(key, known)
-            given = [answer.silence for answer in _answers_to(incident, known) if not answer.is_quiet]
+            together = self._upkeep(known).groups.answered_with(incident)
+            given = [answer.silence for each in together for answer in _acknowledgements_of(each, known)]
         if given:
             self._change(ended=given)
             self._note(state, AnswerKind.UNDONE, person)
@@ -132,8 +137,11 @@ class AlertmanagerAnswers:
         known = self._fresh()
         with self._feed.lock:
             state, incident = self._open(key, known)
-            wanted = silenced.quiet_matchers(incident, self._feed.table.messages)
-            starts_at = moment(self._upkeep(known).earliest_start(incident))
+            upkeep = self._upkeep(known)
+            together = upkeep.groups.answered_with(incident)
+            messages = self._feed.table.messages
+            wanted = dict.fromkeys(found for each in together for found in silenced.quiet_matchers(each, messages))
+            starts_at = moment(upkeep.earliest_start(incident))
         ends_at = moment(self.now() + known.ahead_seconds + QUIET_SECONDS)
         comment = silenced.quiet_comment(person, self.now(), state.notified.told.subject)
         added = [
@@ -228,8 +236,12 @@ class AlertmanagerAnswers:
             return plan_unlisted(self._settings, silence.subject[0], where)
 
     def _upkeep(self, known: _OfRegion) -> Upkeep:
-        times = self._settings.rules.times
-        return Upkeep(present=self._posting.present(), times=times, ahead_seconds=known.ahead_seconds)
+        return Upkeep(
+            present=self._posting.present(),
+            groups=AlertGroups(self._feed.table.incidents.values()),
+            times=self._settings.rules.times,
+            ahead_seconds=known.ahead_seconds,
+        )
 
     def _open(self, key: str, known: _OfRegion) -> tuple[IncidentState, Incident]:
         state, incident = self._state(key, known), self._feed.table.incidents.get(key)
@@ -253,27 +265,36 @@ class AlertmanagerAnswers:
         return IncidentState(key, replace(links.ended), records, self._quiet_until(relapses, known))
 
     def _state_of_open(self, incident: Incident, known: _OfRegion) -> IncidentState:
-        """An update may be minutes away, and the link must not call a job down that works."""
-        told, describer = told_of(incident), self._posting.describer()
-        posted = news.members_of(incident, sorted({post.member for post in incident.posts if post.is_firing}))
-        message = news.present_message(incident, told, self._posting.audience(), describer.present)
-        if message is None or not message.down or told.is_late:
-            message = News(down=[member for member in posted if member.is_open] or posted, is_late=told.is_late)
-        members = [member for member in incident.members.values() if member.is_open and not member.has_left]
         upkeep = self._upkeep(known)
-        now = self.now() + known.ahead_seconds
-        given = [
-            answer.acknowledgement
-            for answer in _answers_to(incident, known)
-            if not answer.is_quiet and now < answer.silence.ends_at.timestamp() and upkeep.applies(answer, incident)
-        ]
+        together = upkeep.groups.answered_with(incident)
+        members = [(each, member) for each in together for member in each.members.values()]
+        members = [(each, member) for each, member in members if member.is_open and not member.has_left]
+        given = [self._given(each, known, upkeep) for each in together]
+        describer = self._posting.describer()
         return IncidentState(
             key=incident.key,
-            notified=notified_of(incident, message, describer),
-            records=[member.record for member in members],
-            quiet_until=self._quiet_until([(incident, member) for member in members], known),
-            acknowledgement=given[0] if given else None,
+            notified=notified_of(incident, self._present_message(incident, members, describer.present), describer),
+            records=[member.record for _, member in members],
+            quiet_until=self._quiet_until(members, known),
+            acknowledgement=given[0] if all(given) else None,
         )
+
+    def _present_message(self, incident: Incident, open_members: Sequence[Membership], present: Present) -> News:
+        """An update may be minutes away, and the link must not call a job down that works."""
+        told = told_of(incident)
+        if incident.shared and not told.is_late:
+            message = news.present_message(incident, told, self._posting.audience(), present)
+            if message and message.down:
+                return message
+        posted = news.members_of(incident, sorted({post.member for post in incident.posts if post.is_firing}))
+        return News(down=[member for _, member in open_members] or posted, is_late=told.is_late)
+
+    def _given(self, incident: Incident, known: _OfRegion, upkeep: Upkeep) -> Acknowledgement | None:
+        now = self.now() + known.ahead_seconds
+        for answer in _acknowledgements_of(incident, known):
+            if now < answer.silence.ends_at.timestamp() and upkeep.applies(answer, incident):
+                return answer.acknowledgement
+        return None
 
     def _quiet_until(self, members: Iterable[Membership], known: _OfRegion) -> float:
         """Return until when all *members* are silenced, or 0."""
@@ -291,5 +312,6 @@ class AlertmanagerAnswers:
         return max((row.shown.ends_at for row in covering), default=0.0)
 
 
-def _answers_to(incident: Incident, known: _OfRegion) -> list[SilencedAnswer]:
-    return [answer for answer in known.answers if any(answer.silence.covers(post.labels) for post in incident.posts)]
+def _acknowledgements_of(incident: Incident, known: _OfRegion) -> list[SilencedAnswer]:
+    given = (answer for answer in known.answers if not answer.is_quiet)
+    return [answer for answer in given if any(answer.silence.covers(post.labels) for post in incident.posts)]

@@ -9,6 +9,7 @@ from datetime import datetime
 import msgspec
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, ListedAlert, Silence
+from compose.serve.alertmanager.answering.groups import AlertGroups
 from compose.serve.alertmanager.answering.silenced import SilencedAnswer, ahead_seconds, answers_in
 from compose.serve.alertmanager.answering.upkeep import RENEW_SECONDS, Upkeep, was_heard
 from compose.serve.alertmanager.posting import Posting
@@ -58,6 +59,8 @@ class AnswerSilencer:
 
     def repeat_forgotten(self, present: Present, started_at: str) -> None:
         """Let each incident whose end would be lost notify once more. It then says that it is late, and over."""
+        if not self._answers:
+            return
         upkeep = self._upkeep(present)
         for answer in self._answers.values():
             for incident in self._incidents_of(answer):
@@ -139,8 +142,11 @@ class AnswerSilencer:
         return msgspec.structs.replace(alert, status=msgspec.structs.replace(alert.status, silenced_by=muting))
 
     def _upkeep(self, present: Present) -> Upkeep:
-        times = self._feed.table.messages.settings.times
-        return Upkeep(present=present, times=times, ahead_seconds=self._ahead_seconds)
+        table = self._feed.table
+        groups = AlertGroups(table.incidents.values())
+        return Upkeep(
+            present=present, groups=groups, times=table.messages.settings.times, ahead_seconds=self._ahead_seconds
+        )
 
     def _incidents_of(self, answer: SilencedAnswer) -> Iterator[Incident]:
         """Yield the incidents whose alerts *answer* covers. Their keys can change, as after a start without state."""

@@ -1,7 +1,7 @@
 """Decides what becomes of the silence of an answer. Pure.
 
 Alertmanager drops whatever it has to say about a silenced alert, also its end. So an answer's silence applies only
-while its incident has no news: it pauses for each message, and is lifted before the end.
+while its incident's group has no news: it pauses for each message, and is lifted before the end.
 """
 
 from collections.abc import Sequence
@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from alert_rules.choices.settings import Severity, Times
 from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.api import Silence
+from compose.serve.alertmanager.answering.groups import AlertGroups
 from compose.serve.alertmanager.answering.silenced import SilencedAnswer, acknowledged_matchers, moment
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS
@@ -33,6 +34,7 @@ class Upkeep:
     """One moment. Alertmanager's clock is *ahead_seconds* ahead of that of the incidents."""
 
     present: Present
+    groups: AlertGroups
     times: Times
     ahead_seconds: float
 
@@ -77,16 +79,19 @@ class Upkeep:
         silence = answer.silence
         resumes_at = 0.0
         for incident, post in posts:
-            told = told_of(incident)
-            is_heard_end = not post.is_firing and post.member in told.over
+            is_heard_end = not post.is_firing and post.member in told_of(incident).over
             is_outage = post.labels.get("alertname") in OUTAGE
-            if not (is_heard_end or is_outage or post.is_forgotten) or not silence.covers(post.labels):
+            may_matter = is_heard_end or post.is_forgotten or is_outage or not incident.shared
+            if not may_matter or not silence.covers(post.labels):
                 continue
+            is_heard = was_heard(answer, incident, post)
             # Nothing hides the first page about a lost quorum or leader.
-            if post.is_forgotten or (is_outage and post.is_firing and not was_heard(answer, incident, post)):
+            if post.is_forgotten or (is_outage and post.is_firing and not is_heard):
                 return None
             if is_heard_end:
-                resumes_at = max(resumes_at, (post.resolved_at or 0.0) + self._pause_seconds(incident, post))
+                resumes_at = max(resumes_at, (post.resolved_at or 0.0) + self._pause_seconds(incident))
+            elif is_heard:
+                resumes_at = max(resumes_at, self._others_notified_at(incident))
         if not self._must_pause(silence, resumes_at):
             return silence
         starts_at = moment(resumes_at + self.ahead_seconds)
@@ -114,15 +119,23 @@ class Upkeep:
         return until > max(self.present.now, starts_at) + _MARGIN_SECONDS
 
     def _notified_at(self, incident: Incident) -> float:
-        """Return by when Alertmanager has sent the last message of *incident*."""
+        """Return by when Alertmanager has sent the last message of the group of *incident*."""
         told = told_of(incident)
+        wait = self._pause_seconds(incident)
         if told.changed_at == told.first_at:
-            return told.first_at + self.times.group_wait_seconds + _MARGIN_SECONDS
-        return told.changed_at + max(self._pause_seconds(incident, post) for post in incident.posts)
+            wait = self.times.group_wait_seconds + _MARGIN_SECONDS
+        return max(told.changed_at + wait, self._others_notified_at(incident))
 
-    def _pause_seconds(self, incident: Incident, post: Post) -> float:
+    def _others_notified_at(self, incident: Incident) -> float:
+        """Without the alert of *incident*, the end of the last other alert would close the whole group."""
+        gathered_at = told_of(incident).first_at + self.times.group_wait_seconds
+        changes = (told_of(other).changed_at for other in self.groups.others(incident))
+        changed_at = max(changes, default=0.0)
+        return changed_at + self._pause_seconds(incident) if changed_at > gathered_at else 0.0
+
+    def _pause_seconds(self, incident: Incident) -> float:
         """Only the group of a warning waits for `group_interval`."""
-        is_slow = not incident.shared and not incident.members[post.member].is_page
+        is_slow = not incident.shared and not any(member.is_page for member in incident.members.values())
         return NOTIFIED_SECONDS + PEER_SECONDS + (self.times.group_interval_seconds if is_slow else 0.0)
 
 
