@@ -275,6 +275,15 @@ STORIES = {
         seed=231035,
     ),
     **{
+        f"deployment_{seconds}_s_after_a_planned_restart_loses_its_grace": story(
+            Setup.ONE_SERVE,
+            Event(30, Kind.TEMPLATE_RESTARTS, "proxy"),
+            Event(30 + seconds, Kind.UPDATE, "proxy", 120),
+            until=110,
+        )
+        for seconds in (1.3, 9)
+    },
+    **{
         f"stop_and_scaling_around_a_quorum_lost_at_{at}_{setup.name}": story(
             setup,
             Event(30, Kind.CRASH, "web", 150),

@@ -18,7 +18,7 @@ from telemetry.jobs.policies.durations import REBOOT_SECONDS
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.reboots import reboot_behind, start_of_outage
 from telemetry.jobs.policies.recovery import recovered_from
-from telemetry.jobs.policies.restarts import across_restarts
+from telemetry.jobs.policies.restarts import across_restarts, stopped_for_replacement
 from telemetry.jobs.policies.steadiness import has_served, is_steady, latest_steady_start, seen_runs
 from telemetry.jobs.timeline.model import Reason, Timeline
 
@@ -259,7 +259,7 @@ def _with_outage_times(status: GroupStatus, situation: Situation) -> GroupStatus
             stopped_at = status.stopped_at
         else:
             return status
-    grace = grace_after(timeline, stopped_at, situation.now)
+    grace = grace_after(timeline, stopped_for_replacement(timeline, stopped_at), situation.now)
     counted_from = max(grace.until, _disconnected_until(timeline, grace.since))
     return replace(
         status,

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.policies.durations import SERVED_SECONDS
+from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.timeline.model import Reason, Timeline
 
 
@@ -28,6 +29,26 @@ def across_restarts(timeline: Timeline, now: float, down_after_seconds: float) -
             joined[-1] = Interval(joined[-1].start, run.end)
             waiting = []
     return timeline._replace(runs=(*joined, *waiting))
+
+
+def stopped_for_replacement(timeline: Timeline, stopped_at: float) -> float:
+    """Return when Nomad stopped the group on purpose, if that was in the short run after a restart at *stopped_at*.
+
+    Otherwise return *stopped_at*. That run has had no time to join the one before it, but nothing has failed.
+    """
+    if timeline.reason_at(stopped_at) is not Reason.RESTARTED:
+        return stopped_at
+    ran_until = stopped_at
+    for interval in timeline.intervals_from(stopped_at):
+        if is_steady(interval.start - stopped_at):
+            break
+        if interval.reason in {Reason.UPDATE, Reason.DRAIN}:
+            return ran_until
+        if interval.reason is Reason.RUNS:
+            ran_until = interval.end
+        elif interval.reason not in {Reason.RESTARTED, Reason.NOT_PLACED}:
+            break
+    return stopped_at
 
 
 def is_only_restarting(timeline: Timeline, since: float) -> bool:

@@ -127,7 +127,7 @@ class Allocation:
         self._report()
 
     def start_pending(self):
-        for task in self.tasks:
+        for task in (name for name, state in self.tasks.items() if state["State"] == "pending"):
             self._later(1.0, lambda task=task: self.start(task))
 
     def catch_up(self):

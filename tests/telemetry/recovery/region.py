@@ -230,7 +230,7 @@ class Region:
 
     def resume_reports(self, client):
         client.is_reporting = True
-        for each in self.allocations_on(client):
+        for each in [each for each in self.allocations.values() if each.client is client]:
             each.catch_up()
 
     def stall_client(self, client):
