@@ -83,7 +83,7 @@ def coverage_of(silence: Silence, settings: Settings) -> Coverage:
     has_repeated_label = len(matchers) < len(silence.matchers)
     reading = None if has_repeated_label else _reading_of(matchers, settings)
     if reading is None:
-        return _other(matcher_words(silence.matchers))
+        return _other(_matcher_words(silence.matchers))
     place = _place_of(matchers, settings)
     read = {*reading.labels, *(settings.rules.dialect.label(name) for name in place)}
     further = [matcher for matcher in silence.matchers if matcher.name not in read]
@@ -95,7 +95,7 @@ def coverage_of(silence: Silence, settings: Settings) -> Coverage:
         further = [matcher for matcher in further if not _is_implied(matcher, matchers, settings)]
     everywhere = _missing_place_words(matchers, settings, reading)
     if further:
-        return _other(f"{words}{everywhere}, only with {matcher_words(further)}")
+        return _other(f"{words}{everywhere}, only with {_matcher_words(further)}")
     # `plan_unlisted` does not know the region of its agent.
     is_unlisted = reading.coverage.kind is CoverageKind.AGENT and everywhere == _EVERY_REGION
     if everywhere and not is_unlisted:
@@ -121,11 +121,6 @@ def affects(silence: Silence, settings: Settings, cluster: str, region: str) -> 
         return True
     known = {*values, *_VARYING_LABELS, label(INSTANCE)}
     return _all_hold((matcher for matcher in silence.matchers if matcher.name not in known), "")
-
-
-def matcher_words(matchers: Iterable[Matcher]) -> str:
-    """Return *matchers* on one line, with long values shortened."""
-    return ", ".join(map(_shortened, matchers))
 
 
 def _reading_of(matchers: _ByLabel, settings: Settings) -> _Reading | None:
@@ -195,6 +190,9 @@ def _agent(matchers: _ByLabel, settings: Settings) -> _Reading | None:
         return None
     name, *others = names
     addresses = {target.address for _, target in _agents_named(name, matchers, settings)}
+    if not addresses and ":" not in name:
+        # The settings do not list the agent, so only its form shows that the second value is an address.
+        addresses = {other for other in others[:1] if ":" in other}
     if not addresses.issuperset(others):
         return None
     coverage = Coverage(kind=CoverageKind.AGENT, subject=(name,), words=_agent_words(name, matchers, settings))
@@ -343,6 +341,11 @@ def _literals_in(matcher: Matcher) -> list[str]:
 
 def _all_hold(matchers: Iterable[Matcher], value: str) -> bool:
     return all(Condition(matcher.name, matcher.sign, matcher.value).holds(value) for matcher in matchers)
+
+
+def _matcher_words(matchers: Iterable[Matcher]) -> str:
+    """Return *matchers* on one line, with long values shortened."""
+    return ", ".join(map(_shortened, matchers))
 
 
 def _shortened(matcher: Matcher) -> str:

@@ -25,12 +25,13 @@ from compose.alertmanager.maintenance import (
     plan_unlisted,
     selector_of,
 )
+from compose.alertmanager.silence_words import coverage_of
 from compose.api_access import alertmanagers_for
 from compose.commands.serve_silences import is_warning, lines_of, notifying_serve
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.commands.why import url_option
 from compose.inspection.silence_requests import SilenceAction, SilenceRequest
-from compose.settings.file import Settings, load_settings
+from compose.settings.file import Settings, load_settings, parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
 from telemetry.scrape.duration import format_duration, parse_duration
@@ -46,6 +47,9 @@ ASKED_SECONDS = 3.0
 """How long to wait for Prometheus, which is asked whether the silence matches a target."""
 
 _ALTERNATIVES_SHOWN = 5
+
+_NO_SETTINGS = "{cluster: unknown, servers: [{name: unknown, address: 'unknown:4646'}]}"
+"""Replaces a missing settings file. The words for a silence then assume the default label names, and name its cluster."""
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -185,7 +189,7 @@ def add_command(
         matches = list(
             _target_matches(settings, plan, clock) if job is None else _job_matches(settings, plan, job, clock)
         )
-        added = add(alertmanagers, plan, seconds, comment, clock)
+        added = add(alertmanagers, plan, seconds, comment, clock, settings)
         for line in chain(filter(is_warning, matches), added, filterfalse(is_warning, matches)):
             say(line)
 
@@ -197,12 +201,13 @@ def list_command(file: Path, alertmanager: str | None, **options: Any) -> None:
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
         if _ask_serve(file, alertmanager, options, partial(_request, SilenceAction.LIST)):
             return
-        alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
+        alertmanagers, settings = _alertmanagers_and_settings(file, alertmanager)
         silences = alertmanagers.silences()
         if not silences:
             say(f"Nothing is silenced at {alertmanagers.last}.")
         for silence in silences:
-            say(f"{silence.id}  {silence.state}  until {_shown(silence.ends_at)}  {_matchers(silence)}")
+            words = coverage_of(silence, settings).words
+            say(f"{silence.id}  {silence.state}  until {_shown(silence.ends_at)}  {words}")
             say(f"    {silence.comment} ({silence.created_by})")
 
 
@@ -214,18 +219,37 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None, **options
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
         if _ask_serve(file, alertmanager, options, partial(_request, SilenceAction.END, id=silence_id)):
             return
-        alertmanagers = alertmanagers_for(alertmanager, None if alertmanager else load_settings(file))
-        held = {silence.id for silence in alertmanagers.silences()}
+        alertmanagers, settings = _alertmanagers_and_settings(file, alertmanager)
+        held = {silence.id: silence for silence in alertmanagers.silences()}
         if silence_id not in held:
             raise MaintenanceError(
                 f"Alertmanager at {alertmanagers.last} has no silence with the ID {silence_id!r}; "
                 "`outrider silence list` shows the active silences"
             )
         alertmanagers.end_silence(silence_id)
-        say(f"Ended {silence_id}.")
+        say(f"Ended {silence_id}. It covered {coverage_of(held[silence_id], settings).words}.")
 
 
-def add(alertmanagers: Alertmanagers, plan: Plan, seconds: float, comment: str | None, clock: Clock) -> Iterator[str]:
+def _alertmanagers_and_settings(file: Path, url: str | None) -> tuple[Alertmanagers, Settings]:
+    """With a *url*, the settings only improve the words for a silence, so the file may be missing or invalid."""
+    if not url:
+        settings = load_settings(file)
+        return alertmanagers_for(None, settings), settings
+    try:
+        settings = load_settings(file)
+    except SettingsError:
+        settings = parse_settings(_NO_SETTINGS)
+    return alertmanagers_for(url, None), settings
+
+
+def add(
+    alertmanagers: Alertmanagers,
+    plan: Plan,
+    seconds: float,
+    comment: str | None,
+    clock: Clock,
+    settings: Settings | None = None,
+) -> Iterator[str]:
     """Add the silences of *plan*, and yield lines about them; raises AlertmanagerError."""
     start = datetime.fromtimestamp(clock.wall(), UTC)
     for subject, matchers in plan.silences:
@@ -237,7 +261,8 @@ def add(alertmanagers: Alertmanagers, plan: Plan, seconds: float, comment: str |
             comment=comment or f"maintenance of {subject}, by `outrider silence`",
         )
         silence_id = alertmanagers.add_silence(silence)
-        yield f"Silenced {subject} until {_shown(silence.ends_at)}: {_matchers(silence)}"
+        words = coverage_of(silence, settings).words if settings else subject
+        yield f"Silenced {words} until {_shown(silence.ends_at)}."
         yield f"  id {silence_id}; to end the silence early, run `outrider silence end {silence_id}`"
     yield from plan.notes
 
@@ -374,18 +399,6 @@ def _seconds(duration: str, *, is_confirmed: bool) -> float:
             " and can hide a real outage. Shorten the silence, or add --yes"
         )
     return seconds
-
-
-def _matchers(silence: Silence) -> str:
-    """Return the matchers of *silence* on one line, long lists of alerts shortened."""
-    return ", ".join(_shortened(matcher) for matcher in silence.matchers)
-
-
-def _shortened(matcher: Matcher) -> str:
-    first, *others = matcher.value.split("|")
-    if not matcher.is_regex or len(others) < _ALTERNATIVES_SHOWN:
-        return str(matcher)
-    return f"{replace(matcher, value=first)} and {len(others)} more"
 
 
 def _shown(moment: datetime) -> str:

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
+from compose.alertmanager.api import Matcher
 from compose.alertmanager.job_patterns import job_regex, matches_job
 from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_job, plan_region, plan_unlisted
 from compose.cli import outrider
@@ -333,6 +334,7 @@ def test_a_silence_says_that_prometheus_has_such_a_target(tmp_path):
     result, asked, added = silence(tmp_path, "server-2", targets={SERVER_2: ["127.0.0.1:4656"]})
 
     assert 0 == result.exit_code, result.output
+    assert re.match(r"Silenced server server-2 until [-\d: ]+ UTC\.\n", result.output)
     assert "The silence matches 1 target of Prometheus." in result.output
     assert [SERVER_2] == asked
     assert 1 == len(added)
@@ -415,3 +417,37 @@ def test_the_silence_of_a_client_says_that_stranded_jobs_page():
     plan = plan_agent(parse_settings(THREE), "client-1", Where(), with_risk=False)
 
     assert "still pages with NomadJobDown" in " ".join(plan.notes)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (THREE, ["server server-2", "NomadJobDown of job shop/api"]),
+        (None, ["instance server-2 of cluster demo", "NomadJobDown of job shop/api of cluster demo"]),
+    ],
+)
+def test_the_list_has_words_with_and_without_settings(tmp_path, text, expected):
+    [(_, planned)] = plan_agent(parse_settings(THREE), "server-2", Where(), with_risk=False).silences
+    labels = labels_of("NomadJobDown", "critical", namespace="shop", exported_job="api")
+    acknowledged = [Matcher(name, value) for name, value in labels.items()]
+    held = [
+        {
+            "id": comment,
+            "status": {"state": "active"},
+            "matchers": [{"name": each.name, "value": each.value, "isRegex": each.is_regex} for each in matchers],
+            "startsAt": "2027-01-01T00:00:00Z",
+            "endsAt": f"2027-01-01T0{hour}:00:00Z",
+            "createdBy": "ann",
+            "comment": comment,
+        }
+        for hour, matchers, comment in ((1, planned, "new disk"), (2, acknowledged, "Acknowledged by ann"))
+    ]
+    file = tmp_path / "outrider.yaml"
+    if text:
+        file.write_text(text)
+
+    with serving({"/api/v2/silences": Answer(json.dumps(held))}) as url:
+        result = CliRunner().invoke(outrider, ["silence", "list", "--alertmanager", url, "-f", str(file)])
+
+    assert re.findall(r" UTC  (.*)", result.output) == expected
+    assert "\n    Acknowledged by ann (ann)\n" in result.output

@@ -112,8 +112,7 @@ def test_a_server_is_silenced_for_maintenance(single):
     single.fire("NomadServerDown", instance="server-3")
 
     assert 0 == done.returncode, done.stderr
-    assert "Silenced server-2 until " in done.stdout
-    assert r'instance=~"server-2|127\.0\.0\.1:4656", cluster="demo", region="global"' in done.stdout
+    assert "Silenced server server-2 until " in done.stdout
     assert "NomadQuorumAtRisk still arrives while server-2 is down" in done.stdout
     expected = {("NomadServerDown", "server-2"): "suppressed", ("NomadServerDown", "server-3"): "active"}
     wait_until(lambda: single.states() == expected, 30, "one is suppressed")
@@ -121,10 +120,10 @@ def test_a_server_is_silenced_for_maintenance(single):
 
     listed = single.outrider("silence", "list")
     assert f"{silence_id}  active  until " in listed.stdout
-    assert "new disk" in listed.stdout
+    assert " UTC  server server-2\n    new disk (" in listed.stdout
 
     ended = single.outrider("silence", "end", silence_id)
-    assert f"Ended {silence_id}." in ended.stdout
+    assert f"Ended {silence_id}. It covered server server-2." in ended.stdout
     wait_until(lambda: set(single.states().values()) == {"active"}, 30, "none is suppressed")
     assert "Nothing is silenced" in single.outrider("silence", "list").stdout
     again = single.outrider("silence", "end", silence_id)
