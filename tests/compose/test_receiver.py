@@ -77,11 +77,49 @@ def url(receiver) -> Iterator[str]:
     server.server_close()
 
 
-def test_a_notification_is_printed_readably(receiver, out):
-    """The printed text has what a person needs: when, what, how urgent, since when and where to read on."""
+def test_a_page_is_printed_once_as_a_phone_shows_it(receiver, out):
+    link = "http://127.0.0.1:4650/incident?incident=1f&signature=ab"
+    lead = alert(effect="api and db are down", cause="Exit code 1.", leads="yes", incident_url=link)
+
+    receiver.take(body(alert(effect="api is down", incident_url=link), lead))
+
+    assert out.getvalue().splitlines() == [
+        "2023-11-14 22:13:20 UTC  CRITICAL: api and db are down",
+        "    Exit code 1.",
+        f"    {link}&fired=1699999982",
+        "",
+    ]
+    assert f'<a href="{link.replace("&", "&amp;")}&amp;fired=1699999982">' in receiver.html_page()
+    assert 2 == receiver.html_page().count("FIRING    CRITICAL  NomadQuorumLost")
+
+
+@pytest.mark.parametrize(
+    ("alerts", "expected"),
+    [
+        ([alert(title="Quorum lost"), alert()], "CRITICAL: Quorum lost, and 1 more\n    No quorum.\n\n"),
+        ([alert(status="resolved")], "RESOLVED: NomadQuorumLost\n    It was: No quorum.\n\n"),
+        ([alert("Watchdog", summary="Delivery works.")], "HEARTBEAT: Watchdog\n    Delivery works.\n\n"),
+    ],
+)
+def test_an_alert_of_prometheus_is_printed_with_its_summary(receiver, out, alerts, expected):
+    receiver.take(body(*alerts))
+
+    assert out.getvalue() == f"2023-11-14 22:13:20 UTC  {expected}"
+
+
+def test_only_a_web_address_becomes_a_link(receiver):
+    receiver.take(body(alert(incident_url="javascript:alert(1)")))
+    receiver.take(body(alert(incident_url='http://a/"><b>')))
+
+    assert 1 == receiver.html_page().count("<a ")
+    assert "<b>" not in receiver.html_page()
+
+
+def test_the_page_has_the_alerts_in_full(receiver):
+    """It has what a person needs: when, what, how urgent, since when and where to read on."""
     receiver.take(body())
 
-    printed = out.getvalue()
+    printed = receiver.page()
     for expected in (
         "2023-11-14 22:13:20 UTC  FIRING    CRITICAL  NomadQuorumLost",
         "summary      No quorum.",
@@ -114,12 +152,12 @@ def test_a_message_of_serve_begins_as_on_a_phone(status, end, expected):
     assert expected == message.splitlines()
 
 
-def test_a_resolved_alert_says_until_when(receiver, out):
+def test_a_resolved_alert_says_until_when(receiver):
     """A resolved alert is printed as such, with its end."""
     receiver.take(body(alert(status="resolved")))
 
-    assert "RESOLVED" in out.getvalue()
-    assert "until 2023-11-14 22:14:00 UTC" in out.getvalue()
+    assert "RESOLVED" in receiver.page()
+    assert "until 2023-11-14 22:14:00 UTC" in receiver.page()
 
 
 def test_what_is_recorded_can_be_read_again(receiver, tmp_path):
@@ -143,12 +181,12 @@ def test_an_unfinished_last_line_is_left_out(receiver, tmp_path):
     assert 1 == len(read_records(tmp_path / "record.jsonl"))
 
 
-def test_a_storm_is_cut_short(receiver, out):
+def test_a_storm_is_cut_short(receiver):
     """Of a notification with very many alerts some are shown and the rest is counted."""
     receiver.take(body(*[alert(f"Alert{number}") for number in range(SHOWN_ALERTS + 7)]))
 
-    assert SHOWN_ALERTS == out.getvalue().count("CRITICAL")
-    assert "and 7 more alerts" in out.getvalue()
+    assert SHOWN_ALERTS == receiver.page().count("FIRING")
+    assert "and 7 more alerts" in receiver.page()
 
 
 def test_control_characters_do_not_reach_the_terminal(receiver, out):
@@ -279,5 +317,5 @@ def test_the_heartbeat_is_shown_once_and_always_recorded(receiver, out, tmp_path
     for each in (alert("Watchdog"), alert(), alert("Watchdog"), alert("Watchdog", "resolved")):
         receiver.take(body(each))
 
-    assert 2 == out.getvalue().count("Watchdog") == receiver.page().count("Watchdog")
+    assert 2 == out.getvalue().count("Watchdog") == receiver.page().count(": Watchdog")
     assert 4 == len(read_records(tmp_path / "record.jsonl"))

@@ -1,6 +1,6 @@
 """A receiver for Alertmanager's webhook: prints every notification, and records it for tests.
 
-It shows what a receiver would get, in a terminal, in a log and on a page. It notifies nobody.
+The terminal gets each notification as a phone shows it. The web page also has its alerts in full. It notifies nobody.
 Source: Alertmanager's documentation of `webhook_config`, version "4" of the body.
 """
 
@@ -10,6 +10,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
@@ -77,48 +78,127 @@ def read_records(path: Path) -> list[Record]:
     return [msgspec.json.decode(line, type=Record) for line in lines[:-1] if line]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Shown:
+    """A notification as text: the message that a phone shows, and the lines about its alerts."""
+
+    at: str
+    title: str
+    texts: list[str]
+    link: str
+    alerts: list[str]
+
+    def message(self) -> str:
+        """Return the title, the text and the incident's link."""
+        lines = [f"{self.at} UTC  {self.title}"]
+        lines += [f"    {text}" for text in (*self.texts, self.link) if text]
+        return "\n".join(lines) + "\n"
+
+    def in_full(self) -> str:
+        """Return the message, and then the alerts."""
+        return self.message() + "".join(f"{line}\n" for line in self.alerts)
+
+    def as_html(self) -> str:
+        """Return the same for a browser."""
+        parts = [f"<h2>{html.escape(self.title)}</h2>"]
+        parts += [f"<p>{html.escape(text)}</p>" for text in self.texts]
+        if self.link:
+            link = html.escape(self.link)
+            parts.append(f'<p><a href="{link}">{link}</a></p>')
+        alerts = html.escape("\n".join(self.alerts))
+        parts.append(f"<pre>{alerts}</pre>")
+        return f"<article>{''.join(parts)}</article>\n"
+
+
 def describe(notification: Notification, received_at: float) -> str:
-    """Return the notification as text for people, ending in a newline; *received_at* is in Unix seconds."""
+    """Return the notification in full, ending in a newline; *received_at* is in Unix seconds."""
+    return _shown(notification, received_at).in_full()
+
+
+def _shown(notification: Notification, received_at: float) -> _Shown:
     at = datetime.fromtimestamp(received_at, UTC).strftime("%Y-%m-%d %H:%M:%S")
-    lines = _message(notification, at) or _shared_incident(notification, at)
+    # As in the templates, a firing notification is about its firing alerts.
+    alerts = [alert for alert in notification.alerts if alert.status == notification.status] or notification.alerts
+    title, *texts = _message_of_serve(alerts) or _message_of_rules(alerts) or ["A notification without alerts"]
+    return _Shown(
+        at=at,
+        title=_cut(title),
+        texts=[_cut(" ".join(text.split())) for text in texts if text],
+        link=_incident_link(alerts),
+        alerts=_alert_lines(notification, at),
+    )
+
+
+def _message_of_serve(alerts: list[Alert]) -> list[str]:
+    """Return the title and the text that `serve` has written; empty for the alerts of Prometheus."""
+    written = [alert for alert in alerts if "effect" in alert.annotations]
+    if not written:
+        return []
+    lead = next((alert for alert in written if "leads" in alert.annotations), written[0])
+    fields = lead.annotations
+    more = "" if "leads" in fields else _and_more(alerts)
+    place = f" in {fields['place']}" if "place" in fields else ""
+    if lead.status != "firing":
+        outcome = fields.get("outcome", fields["effect"])
+        return [f"{fields.get('ending', 'EXPIRED')}: {outcome}{more}{place}", fields.get("ended", "")]
+    cause = ": ".join(fields[name] for name in ("example", "cause") if name in fields)
+    title = f"{_state(lead)}: {fields['effect']}{more}{place}"
+    return [title, cause, fields.get("next_step", ""), fields.get("command", "")]
+
+
+def _message_of_rules(alerts: list[Alert]) -> list[str]:
+    """Return the title and the text for alerts of Prometheus, which can be a shared incident from the relay."""
+    if not alerts:
+        return []
+    if shared := next((alert for alert in alerts if alert.labels.get("together")), None):
+        return [f"{_state(shared)}: {shared.labels.get('about', '')}", shared.annotations.get("affected_jobs", "")]
+    first = alerts[0]
+    subject = first.annotations.get("title") or first.labels.get("alertname", "?")
+    summary = first.annotations.get("summary", "")
+    if summary and first.status != "firing":
+        summary = f"It was: {summary}"
+    return [f"{_state(first)}: {subject}{_and_more(alerts)}", summary]
+
+
+def _state(alert: Alert) -> str:
+    if alert.status != "firing":
+        return "RESOLVED"
+    if alert.labels.get("alertname") == WATCHDOG:
+        return "HEARTBEAT"
+    return alert.labels.get("severity", "firing").upper()
+
+
+def _and_more(alerts: list[Alert]) -> str:
+    return f", and {len(alerts) - 1} more" if len(alerts) > 1 else ""
+
+
+def _incident_link(alerts: list[Alert]) -> str:
+    """Return the link that the templates give; empty unless it is a web address, because anybody can post one."""
+    linked = next((alert for alert in alerts if "incident_url" in alert.annotations), None)
+    if linked is None:
+        return ""
+    link = _cut(linked.annotations["incident_url"])
+    if not link.startswith(("http://", "https://")):
+        return ""
+    try:
+        fired = datetime.fromisoformat(linked.starts_at).timestamp()
+    except ValueError:
+        return link
+    # Incident numbers repeat, so the link also has the time at which the alert fired.
+    return f"{link}&fired={int(fired)}"
+
+
+def _alert_lines(notification: Notification, at: str) -> list[str]:
+    lines = []
     for alert in notification.alerts[:SHOWN_ALERTS]:
         severity = alert.labels.get("severity", "none").upper()
         name = alert.labels.get("alertname", "?")
-        lines.append(f"{at} UTC  {alert.status.upper():8}  {severity}  {_cut(name)}")
+        lines.append(_cut(f"{at} UTC  {alert.status.upper():8}  {severity}  {name}"))
         lines += _details(alert)
     hidden = max(0, len(notification.alerts) - SHOWN_ALERTS) + notification.truncated_alerts
     if hidden:
         lines.append(f"{at} UTC  and {hidden} more alerts in this notification")
-    return "\n".join(lines) + "\n"
-
-
-def _message(notification: Notification, at: str) -> list[str]:
-    """Return the title and the first lines that a phone would show. Only the alerts that `serve` sends have them."""
-    written = [
-        each for each in notification.alerts if each.status == notification.status and "effect" in each.annotations
-    ]
-    if not written:
-        return []
-    lead = next((each for each in written if "leads" in each.annotations), written[0])
-    fields = lead.annotations
-    if lead.status == "firing":
-        title = f"{lead.labels.get('severity', 'none').upper()}: {fields['effect']}"
-        texts = [fields.get(name) for name in ("cause", "next_step", "command")]
-    else:
-        title = f"{fields.get('ending', 'EXPIRED')}: {fields.get('outcome', fields['effect'])}"
-        texts = [fields.get("ended")]
-    return [f"{at} UTC  {_cut(title)}", *(f"    {_cut(text)}" for text in texts if text)]
-
-
-def _shared_incident(notification: Notification, at: str) -> list[str]:
-    """Return the heading of a shared incident that came through the relay."""
-    alert = next((each for each in notification.alerts if each.labels.get("together")), None)
-    if alert is None:
-        return []
-    return [
-        f"{at} UTC  INCIDENT  {_cut(alert.labels.get('about', ''))}",
-        f"    {'affected':12} {_cut(alert.annotations.get('affected_jobs', ''))}",
-    ]
+    return lines
 
 
 def _details(alert: Alert) -> list[str]:
@@ -133,6 +213,7 @@ def _details(alert: Alert) -> list[str]:
         "title": alert.annotations.get("title", ""),
         "summary": alert.annotations.get("summary", ""),
         "description": alert.annotations.get("description", ""),
+        "affected": alert.annotations.get("affected_jobs", ""),
         "since": times,
         "incident": alert.annotations.get("incident_url", ""),
         "runbook": alert.annotations.get("runbook_url", ""),
@@ -160,7 +241,7 @@ class Receiver:
         self._clock = clock
         self._record = None if record is None else record.open("ab")
         self._lock = threading.Lock()
-        self._last: deque[str] = deque(maxlen=KEPT_NOTIFICATIONS)
+        self._last: deque[_Shown] = deque(maxlen=KEPT_NOTIFICATIONS)
         self._count = 0
         self._heartbeat: list[tuple[str, dict[str, str]]] = []
 
@@ -169,7 +250,7 @@ class Receiver:
         notification = msgspec.json.decode(body, type=Notification)
         with self._lock:
             received_at = self._clock.wall()
-            text = describe(notification, received_at)
+            shown = _shown(notification, received_at)
             if self._record is not None:
                 self._record.write(msgspec.json.encode(Record(received_at, notification)) + b"\n")
                 self._record.flush()
@@ -179,8 +260,8 @@ class Receiver:
                 before, self._heartbeat = self._heartbeat, [(each.status, each.labels) for each in notification.alerts]
                 if before == self._heartbeat:
                     return
-            self._last.append(text)
-            self._out.write(text + "\n")
+            self._last.append(shown)
+            self._out.write(shown.message() + "\n")
             self._out.flush()
 
     def refuse(self, reason: str) -> None:
@@ -192,10 +273,19 @@ class Receiver:
 
     def page(self) -> str:
         """Return the last notifications as text, newest first."""
+        heading, newest = self._newest()
+        return f"{heading}\n\n" + "\n".join(shown.in_full() for shown in newest)
+
+    def html_page(self) -> str:
+        """Return the same for a browser."""
+        heading, newest = self._newest()
+        return _PAGE.format(heading=heading, notifications="".join(shown.as_html() for shown in newest))
+
+    def _newest(self) -> tuple[str, list[_Shown]]:
         with self._lock:
-            shown, count = list(self._last), self._count
-        head = f"Received: {count}. Below: the last {len(shown)}, newest first.\n\n"
-        return head + "\n".join(reversed(shown))
+            newest = list(reversed(self._last))
+            count = self._count
+        return f"Received: {count}. Below: the last {len(newest)}, newest first.", newest
 
     def close(self) -> None:
         """Close the record file; idempotent."""
@@ -241,7 +331,7 @@ class ReceiverServer(HttpServer):
         if request.path != "/":
             return _text(HTTPStatus.NOT_FOUND, f"see / and {RUNBOOKS_PATH}\n")
         if "text/html" in request.headers.get("Accept", ""):
-            return _text(HTTPStatus.OK, _PAGE.format(text=html.escape(self.receiver.page())), "text/html")
+            return _text(HTTPStatus.OK, self.receiver.html_page(), "text/html")
         return _text(HTTPStatus.OK, self.receiver.page())
 
     def _take(self, request: Request) -> Response:
@@ -285,9 +375,16 @@ def _text(status: HTTPStatus, text: str, content_type: str = "text/plain") -> Re
 
 _PAGE = """<!doctype html>
 <meta charset="utf-8"><meta http-equiv="refresh" content="5"><title>Outrider notifications</title>
-<style>body {{ font: 14px/1.5 monospace; margin: 2em }}</style>
-<h1>Notifications</h1><pre>{text}</pre>
-"""
+<meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark">
+<style>
+body {{ font: 16px/1.5 system-ui, sans-serif; max-width: 60em; margin: 1em auto; padding: 0 1em; overflow-wrap: anywhere }}
+article {{ border-top: 1px solid gray }}
+h2 {{ font-size: 1.15em }}
+p {{ margin: 0.3em 0 }}
+pre {{ font-size: 12px; white-space: pre-wrap; opacity: 0.7 }}
+</style>
+<h1>Notifications</h1><p>{heading}</p>
+{notifications}"""
 
 
 _RUNBOOKS = """<!doctype html>
@@ -308,7 +405,7 @@ _RUNBOOKS = """<!doctype html>
 def receiver_command(listen: str, record: Path | None) -> None:
     """Print the notifications that Alertmanager sends to this webhook.
 
-    The same address shows the last notifications in a browser, and the runbooks at /runbooks.
+    In a browser, the same address shows the last notifications with their alerts in full, and the runbooks at /runbooks.
     """
     try:
         receiver = Receiver(sys.stdout, SystemClock(), record)
