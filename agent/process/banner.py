@@ -15,9 +15,9 @@ def opening(files: Sequence[Path], warnings: Sequence[str], *, exposed: bool) ->
     lines = [f"==> WARNING: {warning}" for warning in warnings]
     if exposed:
         lines.append(
-            "==> WARNING: this agent listens beyond loopback and does not ask for certificates everywhere, and ACLs are "
-            "not there yet: whoever reaches its ports controls it. Keep it in a network you trust, or set http, rpc, "
-            "verify_server_hostname and verify_https_client in the tls block."
+            "==> WARNING: this agent listens beyond loopback and does not ask for certificates everywhere. Without "
+            "ACLs, anybody who reaches its ports controls it, and ACLs do not replace TLS. Keep it in a network you "
+            "trust, or set http, rpc, verify_server_hostname and verify_https_client in the tls block."
         )
     read = ", ".join(str(file) for file in files)
     lines.append(f"==> Loaded configuration from {read}" if read else "==> No configuration files loaded")
