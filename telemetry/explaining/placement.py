@@ -45,7 +45,10 @@ def unplaced_of(group: GroupEvidence, past: Sequence[Fault]) -> Unplaced:
     failure = evidence.planned.get(group.name, recorded)
     is_waiting = evidence.queued.get(group.name, 0) > 0
     broken = last_if_failed(evidence.evaluations)
-    is_short = is_waiting or len(group.wanted) + len(group.working) * group.is_batch < group.timeline.counts.asked
+    placed = len(group.wanted)
+    if group.is_batch:
+        placed += len(group.working)
+    is_short = is_waiting or placed < group.timeline.counts.asked
     if broken and is_short and not (failure and is_waiting):
         miss = failed_evaluation(broken)
         fault = Fault(kind=Kind.SCHEDULER, text=miss.cause, at=broken.CreateTime / NANOSECONDS)

@@ -87,6 +87,17 @@ def lineage(job: str) -> Iterator[str]:
         job = job.rpartition("/")[0]
 
 
+class _Entry(NamedTuple):
+    """A result, with the job under which it is stored."""
+
+    result: Result
+    job: str
+
+
+def _results_of(entries: set[_Entry]) -> tuple[Result, ...]:
+    return tuple(entry.result for entry in sorted(entries))
+
+
 @dataclass(slots=True)
 class Runs:
     """All runs of a job. Pass in the job, then its children, then allocations and evaluations. Repeats are harmless."""
@@ -443,31 +454,44 @@ class Runs:
 
     def _digest(self, now: float) -> None:
         """Sum up the results, and drop those that no longer count."""
-        by_start = sorted((job, result) for job, own in self._results.items() for result in own)
-        seen = {result.started_at for job, result in by_start if job != _RESTORED}
-        results = sorted((each, job) for job, each in by_start if job != _RESTORED or each.started_at not in seen)
+        entries = self._entries()
+        failed = [entry for entry in entries if entry.result.failures]
         # A run that a person has stopped is neither a success nor a failure.
-        counted = [each for each in results if each[0].failures or not each[0].was_stopped][-RECENT_RUNS:]
-        decided = counted[-2 * STEADY_RUNS - 1 :]
-        self.recent = tuple(result for result, _ in counted)
-        good = [each for each in results if not each[0].failures and not each[0].was_stopped][-USUAL_MAX:]
-        failed = [each for each in results if each[0].failures]
-        recent = [each for each in failed if now - each[0].ended_at < FAILED_SECONDS][-ENDED_MAX:]
+        counted = [entry for entry in entries if entry.result.failures or not entry.result.was_stopped]
+        good = [entry for entry in counted if not entry.result.failures][-USUAL_MAX:]
+        recent = counted[-RECENT_RUNS:]
+        deciding = recent[-2 * STEADY_RUNS - 1 :]
+        lately_failed = [entry for entry in failed if now - entry.result.ended_at < FAILED_SECONDS][-ENDED_MAX:]
+        newest = [*failed[-1:], *entries[-1:]]
+
+        self.recent = tuple(entry.result for entry in recent)
+        self.results = _results_of({*entries[-RUNS_EACH:], *failed[-ENDED_MAX:]})
+        self._kept = _results_of({*good, *deciding, *newest})
         self._results = {}
-        self.results = tuple(result for result, _ in sorted({*results[-RUNS_EACH:], *failed[-ENDED_MAX:]}))
-        self._kept = tuple(result for result, _ in sorted({*good, *decided, *failed[-1:], *results[-1:]}))
-        for result, job in sorted({*good, *recent, *counted, *failed[-1:], *results[-1:]}):
-            self._results.setdefault(job, []).append(result)
-        last = results[-1][0] if results else None
+        for entry in sorted({*good, *lately_failed, *recent, *newest}):
+            self._results.setdefault(entry.job, []).append(entry.result)
+
+        self._note_last(entries, failed, good)
+        outcomes = "".join("F" if entry.result.failures else "s" for entry in deciding)
+        self.last_failed = outcomes.endswith("F")
+        self.is_flapping = _RELAPSE.search(outcomes) is not None
+        self.failed = [entry.result.ended_at for entry in lately_failed]
+        self.usual = [entry.result.ended_at - entry.result.started_at for entry in good]
+
+    def _entries(self) -> list[_Entry]:
+        """Return all results, the oldest first. A restored result is dropped once its run has been seen."""
+        entries = [_Entry(result, job) for job, results in self._results.items() for result in results]
+        seen = {entry.result.started_at for entry in entries if entry.job != _RESTORED}
+        return sorted(entry for entry in entries if entry.job != _RESTORED or entry.result.started_at not in seen)
+
+    def _note_last(self, entries: list[_Entry], failed: list[_Entry], good: list[_Entry]) -> None:
+        """Store the facts about the last run, the last failure and the last success."""
+        last = entries[-1].result if entries else None
         self.ended_at = max(self.ended_at, last.ended_at if last else 0.0)
         self.duration = last.ended_at - last.started_at if last else None
-        outcomes = "".join("F" if result.failures else "s" for result, _ in decided)
-        self.last_failed, self.is_flapping = outcomes.endswith("F"), _RELAPSE.search(outcomes) is not None
-        self.failed_at = failed[-1][0].ended_at if failed else 0.0
-        self.succeeded_at = good[-1][0].ended_at if good else 0.0
-        self.last_failure = failed[-1][0].failures[0] if failed else FailedRun()
-        self.failed = [result.ended_at for result, _ in recent]
-        self.usual = [result.ended_at - result.started_at for result, _ in good]
+        self.failed_at = failed[-1].result.ended_at if failed else 0.0
+        self.last_failure = failed[-1].result.failures[0] if failed else FailedRun()
+        self.succeeded_at = good[-1].result.ended_at if good else 0.0
 
     def _overdue_seconds(self, since: float, now: float) -> float:
         """Return how long ago the first start after *since* was due."""

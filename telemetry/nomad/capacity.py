@@ -331,21 +331,27 @@ def _sees_all_namespaces(reader: Reader) -> bool:
 
 def _demand(job: _Job, group: _Group) -> Demand:
     tasks = group.Tasks or []
-    of_tasks = (constraint for task in tasks for constraint in task.Constraints or ())
+    networks = group.Networks or []
     volumes = (group.Volumes or {}).values()
+    resources = [task.Resources for task in tasks if task.Resources]
+    peak_of_tasks = _peak([(task.Lifecycle, _counts(task.Resources)) for task in tasks])
+    reserved_ports = [port.Value for network in networks for port in network.ReservedPorts or ()]
+    constraints = list(group.Constraints or ())
+    for task in tasks:
+        constraints += task.Constraints or ()
     return Demand(
-        amounts=_peak([(task.Lifecycle, _counts(task.Resources)) for task in tasks]) + _counts(group.EphemeralDisk),
-        ports=tuple(port.Value for network in group.Networks or () for port in network.ReservedPorts or ()),
+        amounts=peak_of_tasks + _counts(group.EphemeralDisk),
+        ports=tuple(reserved_ports),
         drivers=frozenset(task.Driver for task in tasks),
         datacenters=tuple(job.Datacenters or ("*",)),
         pool=job.NodePool or "default",
         job_constraints=tuple(job.Constraints or ()),
-        group_constraints=(*(group.Constraints or ()), *of_tasks),
+        group_constraints=tuple(constraints),
         host_volumes=tuple(volume for volume in volumes if volume.Type == "host"),
         has_csi_volume=any(volume.Type != "host" for volume in volumes),
-        has_host_network=not all(network.is_on_every_client for network in group.Networks or ()),
-        has_devices=any(task.Resources and task.Resources.Devices for task in tasks),
-        has_cores=any(task.Resources and task.Resources.Cores for task in tasks),
+        has_host_network=not all(network.is_on_every_client for network in networks),
+        has_devices=any(resource.Devices for resource in resources),
+        has_cores=any(resource.Cores for resource in resources),
     )
 
 

@@ -211,46 +211,70 @@ def failures(allocation: Allocation) -> Iterator[Failure]:
     return (Failure(each.counted_at, each.task, each.reason) for each in diagnose(allocation) if each.counted_at)
 
 
+class _Wait(NamedTuple):
+    """The task that holds up an allocation, and the sentence about it."""
+
+    kind: Kind
+    task: str
+    text: str
+
+
 def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
     """Return what a task waits for before it can start. *roles* has the tasks with a `lifecycle`."""
     states = allocation.TaskStates or {}
     pending = {
         name: state for name, state in sorted(states.items()) if state.State == "pending" and not state.is_paused
     }
-    last = {name: state.Events[-1].DisplayMessage for name, state in pending.items() if state.Events}
+    messages = {name: state.Events[-1].DisplayMessage for name, state in pending.items() if state.Events}
     unstarted = [name for name, state in pending.items() if name not in roles and not seconds_of(state.StartedAt)]
-    first = [name for name, state in states.items() if roles.get(name) is Role.PRESTART and state.State != "dead"]
-    if task := next((name for name in last if is_about_vault(last[name])), ""):
-        kind, text = Kind.MISSING, f"Task {task} {WAITS_FOR_SECRET}."
-    elif task := next((name for name in last if last[name].startswith("Missing")), ""):
-        path = missing_variable(last[task])
-        what = f"the variable {path}" if path else "the data of a template"
-        kind, text = Kind.MISSING, f"Task {task} waits for {what}."
-    elif not unstarted:
+    prestart = [name for name, state in states.items() if roles.get(name) is Role.PRESTART and state.State != "dead"]
+    wait = _wait_for_data(messages) or _wait_for_start(unstarted, prestart, messages)
+    if wait is None:
         return None
-    elif task := min(first, default=""):
-        kind, text = Kind.PRESTART, f"Task {unstarted[0]} waits for the prestart task {task}."
-    elif task := next((name for name in unstarted if _DOWNLOADS.match(last.get(name, ""))), ""):
-        what = "an artifact" if "artifact" in last[task] else "its image"
-        kind, text = Kind.WAITING, f"Task {task} waits for the download of {what}."
-    else:
-        kind, task, text = Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started."
-    at = seconds_of(states[task].StartedAt) if states[task].State == "running" else 0.0
-    is_blocked = _BLOCKED.match(last.get(task, "")) is not None and roles.get(task) is not Role.OTHER
+    state = states[wait.task]
+    message = messages.get(wait.task, "")
+    at = seconds_of(state.StartedAt) if state.State == "running" else 0.0
+    is_blocked = _BLOCKED.match(message) is not None and roles.get(wait.task) is not Role.OTHER
     if is_blocked:
-        at = (states[task].Events or [])[-1].Time / NANOSECONDS
-    needs_vault = is_about_vault(last.get(task, ""))
+        at = (state.Events or [])[-1].Time / NANOSECONDS
     return Fault(
-        kind=kind,
-        text=text,
-        reason=text,
+        kind=wait.kind,
+        text=wait.text,
+        reason=wait.text,
         at=at,
         allocation=allocation,
-        task=task,
-        is_about_vault=needs_vault,
+        task=wait.task,
+        is_about_vault=is_about_vault(message),
         is_blocked=is_blocked,
-        message=last[task] if kind is Kind.MISSING else "",
+        message=message if wait.kind is Kind.MISSING else "",
     )
+
+
+def _wait_for_data(messages: Mapping[str, str]) -> _Wait | None:
+    """Return the wait for a secret or for a template's data. *messages* has the last event of each pending task."""
+    for task, message in messages.items():
+        if is_about_vault(message):
+            return _Wait(Kind.MISSING, task, f"Task {task} {WAITS_FOR_SECRET}.")
+    for task, message in messages.items():
+        if message.startswith("Missing"):
+            path = missing_variable(message)
+            missing = f"the variable {path}" if path else "the data of a template"
+            return _Wait(Kind.MISSING, task, f"Task {task} waits for {missing}.")
+    return None
+
+
+def _wait_for_start(unstarted: Sequence[str], prestart: Sequence[str], messages: Mapping[str, str]) -> _Wait | None:
+    """Return why the main tasks in *unstarted* have not started. *prestart* has the unfinished prestart tasks."""
+    if not unstarted:
+        return None
+    if prestart:
+        task = min(prestart)
+        return _Wait(Kind.PRESTART, task, f"Task {unstarted[0]} waits for the prestart task {task}.")
+    for task in unstarted:
+        if _DOWNLOADS.match(messages.get(task, "")):
+            download = "an artifact" if "artifact" in messages[task] else "its image"
+            return _Wait(Kind.WAITING, task, f"Task {task} waits for the download of {download}.")
+    return _Wait(Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started.")
 
 
 def missing_variable(message: str) -> str:

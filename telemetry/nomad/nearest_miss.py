@@ -29,6 +29,7 @@ _CLIENTS_NAMED = 3
 _LETTERS_MAX = 200
 _ROOM = SchedulerCheck(FilterStage.ROOM)
 _RESOURCES = {"memory": Resource.MEMORY, "cpu": Resource.CPU, "disk": Resource.DISK}
+_NEEDS_CONSUL = f"{CONSUL_VERSION} semver >= 1.8.0"
 _HOST_NETWORK = re.compile(r'missing (host network "[^"]{1,60}")')
 _FIXED_WORDS = re.compile(r"(maximum attempts reached|evaluation reached delivery limit) \(\d{1,4}\)")
 _STEPS = {
@@ -208,35 +209,48 @@ def _filtered(
     if check is None or (len(nearest) > 1 and check.stage <= FilterStage.GROUP_CONSTRAINT):
         return Miss(cause, CHECK_CONSTRAINTS)
     if check.stage is FilterStage.DISTINCT_HOSTS:
-        name = survey.name if survey else "the job"
-        step = "Remove that constraint." if is_system else "Add a client, or lower the count."
-        return Miss(f"Each suitable client already runs {name}, and it sets distinct_hosts.", step)
+        return _without_distinct_host(survey, is_system=is_system)
     count = (failure.ConstraintFiltered or {})[reason]
     closest = _stopped_at(check, count, survey) if survey and len(nearest) == 1 else []
-    where = _names(closest) or _ANY_CLIENT
     if survey and check.stage is FilterStage.HOST_VOLUME and (miss := _without_volume(survey, closest)):
         return miss
-    step = _STEPS.get(check.stage, CHECK_CONSTRAINTS).format(where)
-    lack = ""
-    if reason == f"{CONSUL_VERSION} semver >= 1.8.0":
-        lack = "no Consul"
+    lack, step = _lack_and_step(reason, check, survey, closest)
+    if reason == _NEEDS_CONSUL:
         cause = _no_client_fits(["those that came closest have no Consul"])
-        step = (
-            f"Check that Consul runs on {where}, in version 1.8 or later, and that Nomad reaches it."
-            ' If the job does not need Consul, set provider = "nomad" in its services.'
-        )
-    elif network := _HOST_NETWORK.match(reason):
-        lack = f"no {network[1]}"
-        step = f"Define that host network on {where}, or correct its name in the job." if closest else step
-    elif survey and closest and check.stage is FilterStage.DRIVER:
-        lack = _lacking_driver(survey, closest)
     if survey is None or not closest:
         return Miss(cause, step)
     if lack:
         return Miss(_has_but(closest, _merit(survey, check), lack), step)
     # If the first check stops every client, none has come closer than another.
     has_come_closer = len(failure.constraints) > 1
+    where = _names(closest) or _ANY_CLIENT
     return Miss(cause, step, f"That stops {where}, which came closest." if has_come_closer else "")
+
+
+def _without_distinct_host(survey: PlacementSurvey | None, *, is_system: bool) -> Miss:
+    name = survey.name if survey else "the job"
+    step = "Remove that constraint." if is_system else "Add a client, or lower the count."
+    return Miss(f"Each suitable client already runs {name}, and it sets distinct_hosts.", step)
+
+
+def _lack_and_step(
+    reason: str, check: SchedulerCheck, survey: PlacementSurvey | None, closest: Sequence[ClientRoom]
+) -> tuple[str, str]:
+    """Return what the *closest* clients are missing, which is empty if *reason* does not say it, and what to do."""
+    where = _names(closest) or _ANY_CLIENT
+    if reason == _NEEDS_CONSUL:
+        return "no Consul", (
+            f"Check that Consul runs on {where}, in version 1.8 or later, and that Nomad reaches it."
+            ' If the job does not need Consul, set provider = "nomad" in its services.'
+        )
+    step = _STEPS.get(check.stage, CHECK_CONSTRAINTS).format(where)
+    if network := _HOST_NETWORK.match(reason):
+        if closest:
+            step = f"Define that host network on {where}, or correct its name in the job."
+        return f"no {network[1]}", step
+    if survey and closest and check.stage is FilterStage.DRIVER:
+        return _lacking_driver(survey, closest), step
+    return "", step
 
 
 def _stopped_at(check: SchedulerCheck, count: int, survey: PlacementSurvey) -> list[ClientRoom]:

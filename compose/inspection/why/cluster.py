@@ -11,10 +11,10 @@ from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.firing import AlertSources, Firing
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.why.answer import Answer, moment
-from compose.inspection.why.families import families_in, job_to_explain
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.inspection.why.job import explain, why_about
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
+from compose.inspection.why.suspects import suspects_in
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
@@ -220,7 +220,7 @@ def _with_record(alert: Firing, served: OpenAlerts | None) -> Firing:
 def _jobs_in_trouble(alerts: Sequence[Firing], evidence: _RegionEvidence) -> list[_Key]:
     """Return the jobs that have an alert, and then those that Nomad's list shows in trouble."""
     alerted = (alert.job for alert in alerts if alert.job and not _is_flapping_and_up(alert, evidence.served))
-    return list(dict.fromkeys((*alerted, *_suspects(evidence.stubs or []))))
+    return list(dict.fromkeys((*alerted, *suspects_in(evidence.stubs or []))))
 
 
 def _explain_jobs(
@@ -335,37 +335,6 @@ def _worst_first(alerts: Sequence[Firing]) -> list[Firing]:
         return alert.is_inhibited, not is_page, is_older, age, order
 
     return sorted(alerts, key=rank)
-
-
-def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
-    """Yield the jobs whose summary shows trouble. Services with nothing running come first, the last changed first."""
-    found = []
-    names = {}
-    outdated = set()
-    for (namespace, family), members in families_in(stubs).items():
-        chosen, later_successes = job_to_explain(members)
-        names[namespace, chosen.ID] = family if len(members) > 1 else chosen.ID
-        # A family's finished jobs never run again, so only its last one says how it is.
-        outdated |= {
-            (namespace, each.ID)
-            for each in members
-            if each.Status == "dead" and (each is not chosen or later_successes)
-        }
-    for stub in (stub for stub in stubs if (stub.Namespace, stub.ID) not in outdated):
-        groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
-        is_batch = stub.Type.endswith("batch")
-        if is_batch:
-            is_down = any(each.Failed and not each.Running and not each.Complete for each in groups)
-        else:
-            is_down = any(
-                (each.Failed or each.Lost or each.Starting or stub.Type == "system") and not each.Running
-                for each in groups
-            )
-        if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
-            changed = -(stub.JobSummary.ModifyIndex if stub.JobSummary else 0), -stub.SubmitTime
-            name = stub.ParentID or names.get((stub.Namespace, stub.ID), stub.ID)
-            found.append(((not is_down, is_batch), changed, stub.Namespace, name))
-    yield from (each[2:] for each in sorted(found))
 
 
 def _job(reader: Gatherer, key: _Key, place: Place, flags: Sequence[str], notes: list[str]) -> Answer | None:

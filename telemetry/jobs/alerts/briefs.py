@@ -62,12 +62,8 @@ def brief_of(
     if cause and cause.kind is CauseKind.JOB and not cause.through:
         cause = None  # The job is itself the cause of an incident.
     statements = [sentence for sentence in sentences if isinstance(sentence, Statement)]
-    first_line = [statement.short for statement in statements]
     evidence = [sentence for sentence in sentences if sentence and isinstance(sentence, str)]
-    is_vague = not statements or statements[0].is_vague
-    if cause and not _is_restated(cause, first_line):
-        is_vague = False
-        first_line.insert(0, short_sentence(cause, namespace))
+    first_line, is_vague = _first_line_of(cause, statements, namespace)
     if not first_line and evidence:
         first_line.append(evidence.pop(0))
     if version:
@@ -75,10 +71,7 @@ def brief_of(
     if cause and cause.through:
         needed = "/".join(cause.through).removeprefix(f"{namespace}/")
         evidence.insert(0, f"This job depends on {needed:.200}.")
-    steps = [cause.step if cause else "", *(statement.step for statement in statements)]
-    step = next(filter(None, steps), "")
-    if cause and cause.kind is CauseKind.DRAIN and not cause.through:
-        step = _after_drain(cause, next(filter(None, steps[1:]), ""))
+    step = _step_of(cause, statements)
     if may_revert:
         # The revert comes first, but the next version still needs the repair.
         evidence = list(filter(None, (step, *evidence)))
@@ -87,3 +80,22 @@ def brief_of(
     return Brief(
         cause=" ".join(first_line), step=step, evidence=" ".join(evidence), has_only_exit_code=has_only_exit_code
     )
+
+
+def _first_line_of(cause: Cause | None, statements: Sequence[Statement], namespace: str) -> tuple[list[str], bool]:
+    """Return the sentences that a message begins with, and whether they leave the cause open."""
+    sentences = [statement.short for statement in statements]
+    if cause and not _is_restated(cause, sentences):
+        return [short_sentence(cause, namespace), *sentences], False
+    is_vague = not statements or statements[0].is_vague
+    return sentences, is_vague
+
+
+def _step_of(cause: Cause | None, statements: Sequence[Statement]) -> str:
+    """Return what to do. The step of a shared cause comes before that of the job's own statements."""
+    own_step = next((statement.step for statement in statements if statement.step), "")
+    if cause is None:
+        return own_step
+    if cause.kind is CauseKind.DRAIN and not cause.through:
+        return _after_drain(cause, own_step)
+    return cause.step or own_step

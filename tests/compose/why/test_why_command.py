@@ -8,8 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.why import why_command
-from compose.inspection.why.cluster import Problem, _suspects, likeliest_first
+from compose.inspection.why.cluster import Problem, likeliest_first
 from compose.inspection.why.history import HistorySource
+from compose.inspection.why.suspects import suspects_in
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import JobStub
@@ -189,7 +190,7 @@ def test_a_family_is_explained_by_its_last_failed_job_and_is_healthy_after_a_suc
         nomad.lists["/v1/jobs"] = runs
         done = why("build-*")
         assert (code, True) == (done.exit_code, '"build-101"' in done.output), done.output
-        assert suspects == list(_suspects(msgspec.convert(runs, list[JobStub])))
+        assert suspects == list(suspects_in(msgspec.convert(runs, list[JobStub])))
 
 
 def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, why, tmp_path):
