@@ -4,6 +4,7 @@ import os
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,18 +21,19 @@ from compose.alertmanager.api import AlertmanagerError
 from compose.alertmanager.notified import read_routing
 from compose.api_access import alertmanagers_for
 from compose.commands.alert_test import Confirmation, NotDelivered, send_through_serve
-from compose.commands.default_rules import rules_or_defaults
+from compose.commands.default_rules import full_settings, rules_or_defaults
 from compose.commands.notify_options import send_test_notifications, with_notify
 from compose.commands.runbook import runbook_command
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, given_labels, note, settings_file
 from compose.install.builder.generate import TEST_ALERT
 from compose.serve.alertmanager.alert_test import AlertTestRequest
 from compose.serve.notify.urls import given_urls
-from compose.settings.file import load_settings
+from compose.settings.file import load_any_settings, load_settings
 from compose.settings.yaml_loader import YamlError
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.commands import shell_word
 from telemetry.shared.terminal import fail, say
 
 CANNOT_CONFIRM = 2
@@ -51,8 +53,12 @@ def list_command(file: Path) -> None:
     Hold is the alert's `for`. Promise is the longest time from the fault to the notification, including the hold.
     The receivers are those of the settings. `outrider check` prints who is notified for each region.
     """
+    refusal = (
+        "This list has the detection times and receivers of the full installation. For the severities and thresholds"
+        f" with this file, run `outrider alert defaults -f {shell_word(str(file))}`"
+    )
     with errors_as_sentences(SettingsError):
-        rules = rules_or_defaults(file)
+        rules = rules_or_defaults(file, partial(full_settings, refusal=refusal))
     alerts = rule_set(rules).alerts
     width = max(len(rule.alert) for rule in alerts) + 2
     click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<8}{'Promise':<10}Receivers")
@@ -71,7 +77,7 @@ def list_command(file: Path) -> None:
 def defaults_command(file: Path) -> None:
     """Print the current settings of all alerts as YAML, with the reason for each value."""
     with errors_as_sentences(SettingsError):
-        click.echo(defaults_yaml(rules_or_defaults(file)), nl=False)
+        click.echo(defaults_yaml(rules_or_defaults(file, load_any_settings)), nl=False)
 
 
 alert_group.add_command(runbook_command)

@@ -19,6 +19,7 @@ from compose.api_access import (
     named,
     prometheus_token_files,
 )
+from compose.commands.default_rules import full_settings
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, file_option
 from compose.inspection.check import report
 from compose.inspection.check.alerts import verdicts
@@ -57,7 +58,7 @@ from compose.install.builder.generate import alertmanager_fragment, mark_in, unr
 from compose.install.deploy.status import ask_job, rules_of_copies
 from compose.locating.locate import credentials_at, credentials_by_cluster
 from compose.locating.request import NotLocated, Request
-from compose.settings.file import Settings, load_settings
+from compose.settings.file import Settings
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.comparison import Difference, Problem, compare, required
@@ -72,6 +73,11 @@ SECOND_LOOK_SECONDS = 5.0
 
 Logins = ApiSettings | Mapping[str, ApiSettings]
 """The credentials for all agents, or those of each cluster by its name. Without settings, the keys are addresses."""
+
+_NEEDS_SERVERS = (
+    "This command checks metrics and Prometheus, which `serve --notify` does not use. To test its notifications, run"
+    " `outrider alert test --notify URL`. For the mixin, replace -f with --address and --prometheus"
+)
 
 
 @click.group("check", invoke_without_command=True)
@@ -222,7 +228,7 @@ def _settings(file: Path | None, addresses: tuple[str, ...], options: dict[str, 
             logins = {api.address: api for api, _ in located}
             notes = [text for _, texts in located for text in texts]
         else:
-            settings = load_settings(file)
+            settings = full_settings(file, _NEEDS_SERVERS)
             logins, notes = credentials_by_cluster(request, settings)
     say(*(f"note: {text}" for text in notes), err=True)
     return settings, {name: replace(api, timeout_seconds=TIMEOUT_SECONDS) for name, api in logins.items()}
