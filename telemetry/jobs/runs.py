@@ -87,14 +87,14 @@ def lineage(job: str) -> Iterator[str]:
         job = job.rpartition("/")[0]
 
 
-class _Entry(NamedTuple):
+class _JobResult(NamedTuple):
     """A result, with the job under which it is stored."""
 
     result: Result
     job: str
 
 
-def _results_of(entries: set[_Entry]) -> tuple[Result, ...]:
+def _results_of(entries: set[_JobResult]) -> tuple[Result, ...]:
     return tuple(entry.result for entry in sorted(entries))
 
 
@@ -478,13 +478,13 @@ class Runs:
         self.failed = [entry.result.ended_at for entry in lately_failed]
         self.usual = [entry.result.ended_at - entry.result.started_at for entry in good]
 
-    def _entries(self) -> list[_Entry]:
+    def _entries(self) -> list[_JobResult]:
         """Return all results, the oldest first. A restored result is dropped once its run has been seen."""
-        entries = [_Entry(result, job) for job, results in self._results.items() for result in results]
+        entries = [_JobResult(result, job) for job, results in self._results.items() for result in results]
         seen = {entry.result.started_at for entry in entries if entry.job != _RESTORED}
         return sorted(entry for entry in entries if entry.job != _RESTORED or entry.result.started_at not in seen)
 
-    def _note_last(self, entries: list[_Entry], failed: list[_Entry], good: list[_Entry]) -> None:
+    def _note_last(self, entries: list[_JobResult], failed: list[_JobResult], good: list[_JobResult]) -> None:
         """Store the facts about the last run, the last failure and the last success."""
         last = entries[-1].result if entries else None
         self.ended_at = max(self.ended_at, last.ended_at if last else 0.0)
