@@ -29,6 +29,11 @@ x-agent: &agent
     start_period: 60s
     retries: 3
 
+x-nomad: &nomad
+  <<: *agent
+  # Five banners and the first election would bury the guide. `docker compose logs server-1` shows an agent's log.
+  attach: false
+
 services:
   # Copies the configuration into volumes and ends. With a strict umask, the other services' users cannot read the clone.
   files:
@@ -60,31 +65,31 @@ services:
       - provisioning:/to/provisioning
 
   server-1:
-    <<: *agent
+    <<: *nomad
     command: [agent, -config, /etc/outrider/server.hcl, -config, /etc/outrider/server-1.hcl]
     ports: ["127.0.0.1:4646:4646"]
     volumes: ["agents:/etc/outrider:ro", "server-1:/var/lib/outrider"]
 
   server-2:
-    <<: *agent
+    <<: *nomad
     command: [agent, -config, /etc/outrider/server.hcl, -config, /etc/outrider/server-2.hcl]
     ports: ["127.0.0.1:4656:4646"]
     volumes: ["agents:/etc/outrider:ro", "server-2:/var/lib/outrider"]
 
   server-3:
-    <<: *agent
+    <<: *nomad
     command: [agent, -config, /etc/outrider/server.hcl, -config, /etc/outrider/server-3.hcl]
     ports: ["127.0.0.1:4666:4646"]
     volumes: ["agents:/etc/outrider:ro", "server-3:/var/lib/outrider"]
 
   client-1:
-    <<: *agent
+    <<: *nomad
     command: [agent, -config, /etc/outrider/client.hcl, -node, client-1]
     ports: ["127.0.0.1:4676:4646"]
     volumes: ["agents:/etc/outrider:ro", "client-1:/var/lib/outrider"]
 
   client-2:
-    <<: *agent
+    <<: *nomad
     command: [agent, -config, /etc/outrider/client.hcl, -node, client-2]
     ports: ["127.0.0.1:4686:4646"]
     volumes: ["agents:/etc/outrider:ro", "client-2:/var/lib/outrider"]
@@ -93,17 +98,22 @@ services:
   jobs:
     <<: *agent
     # Retry until there is a leader. Docker's health status of server-1 lags behind an election.
+    # A failure is expected until then, so only the last one is printed.
     entrypoint:
       - sh
       - -ec
       - |
         failures=0
         for job in db shop billing clock worker; do
-          until outrider job run -detach /etc/outrider/$$job.nomad.hcl; do
+          until output=$$(outrider job run -detach /etc/outrider/$$job.nomad.hcl 2>&1); do
             failures=$$((failures + 1))
-            [ $$failures -lt 30 ] || exit 1
+            if [ $$failures -ge 30 ]; then
+              printf 'Cannot register job %s after 30 attempts: %s\n' "$$job" "$$output" >&2
+              exit 1
+            fi
             sleep 2
           done
+          echo "Registered job $$job."
         done
     environment: {NOMAD_ADDR: "http://server-1:4646"}
     healthcheck: {disable: true}
@@ -141,6 +151,7 @@ services:
       - --config.file=/etc/outrider/alertmanager.yml
       - --storage.path=/alertmanager
       - --web.external-url=http://127.0.0.1:9093/
+      - --log.level=warn
       # One Alertmanager: without this it listens for peers and waits for them before it notifies.
       - --cluster.listen-address=
     ports: ["127.0.0.1:9093:9093"]
@@ -161,6 +172,7 @@ services:
       - --storage.tsdb.retention.time=15d
       - --storage.tsdb.retention.size=2GB
       - --web.external-url=http://127.0.0.1:9090/
+      - --log.level=warn
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["generated:/etc/outrider:ro", "prometheus:/prometheus"]
     # The exporter starts late, because it waits for the jobs. An earlier Prometheus would report it as down.

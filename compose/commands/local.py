@@ -203,7 +203,9 @@ def _breaking_the_database(settings: LocalSettings, outrider: str) -> list[str]:
     file = shlex.quote(_relative(settings.serve_file))
     return [
         *_attempt(
-            f"{put} cache=huge", "breaks the database. Within a minute, one page arrives for it and its two dependants."
+            f"{put} cache=huge",
+            "breaks the database. Within a minute, one page arrives for it and its two dependants.",
+            'To acknowledge the page, open its link and press "Acknowledge". Alertmanager then shows a silence.',
         ),
         *_attempt(f"{outrider} why {address} -f {file} billing", "names the culprit."),
         *_attempt(f"{put} cache=64", "repairs the database."),

@@ -1,5 +1,6 @@
 import json
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -53,6 +54,20 @@ def test_the_jobs_are_registered_before_the_exporter_starts():
 
     assert "service_completed_successfully" == condition
     assert [file.name for file in FILES] == [f"{name}.nomad.hcl" for name in files]
+
+
+@pytest.mark.parametrize(("failures", "code"), [(3, 0), (1_000, 1)])
+def test_the_jobs_print_an_error_only_if_no_leader_comes(failures, code):
+    stand_ins = f"""
+        sleep() {{ :; }}
+        outrider() {{ [ $failures -ge {failures} ] || {{ echo "Error: no leader" >&2; return 1; }}; }}
+    """
+    script = SERVICES["jobs"]["entrypoint"][-1].replace("$$", "$")
+
+    done = subprocess.run(["sh", "-ec", stand_ins + script], capture_output=True, text=True, check=False)
+
+    assert code == done.returncode
+    assert code == (done.stdout + done.stderr).count("Error: no leader")
 
 
 @each_lasting_service

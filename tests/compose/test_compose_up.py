@@ -1,7 +1,9 @@
 """The containers for real: started from the repository's files, killed, and listened to."""
 
+import html
 import json
 import os
+import re
 import shutil
 import subprocess
 import threading
@@ -32,6 +34,8 @@ CONTAINER_PORTS = {"prometheus": 9090, "alertmanager": 9093, "receiver": 9095, "
 HEALTHY_SECONDS = 30.0
 FAILOVER_SECONDS = 20.0
 RECORD = "/tmp/record.jsonl"  # inside the receiver's container, on its tmpfs
+COMPLAINT = re.compile(r"error|warn|fail|refused|cannot", re.IGNORECASE)
+LINES_BEFORE_GUIDE_MAX = 20
 
 
 class Containers:
@@ -84,12 +88,25 @@ class Containers:
         assert 0 == finished.returncode, finished.stdout + finished.stderr
         return finished.stdout
 
+    def lines_before_guide(self, services: list[str]) -> list[str]:
+        """Return what *services* have printed before the guide."""
+        guide_at = self.run("logs", "--no-log-prefix", "--timestamps", "demo").split()[0]
+        lines = self.run("logs", "--no-log-prefix", "--timestamps", *services).splitlines()
+        return [line for line in lines if line.split()[0] < guide_at]
+
     def notifications(self) -> list[tuple[str, str]]:
         """Return (alert, status) of everything received so far but the Watchdog."""
         lines = self.run("exec", "-T", "receiver", "cat", RECORD).splitlines()
         alerts = [each for line in lines for each in msgspec.json.decode(line, type=Record).notification.alerts]
         told = [(alert.labels["alertname"], alert.status) for alert in alerts]
         return [each for each in told if each[0] != "Watchdog"]
+
+    def incident_page(self) -> str:
+        """Follow the newest link on the receiver's web page, as a browser on the host does."""
+        browser = {"Accept": "text/html"}
+        page = requests.get(f"http://127.0.0.1:{self.ports['receiver']}/", headers=browser, timeout=5).text
+        address = html.unescape(re.findall(r'<a href="http://127\.0\.0\.1:4650(/[^"]+)"', page)[0])
+        return requests.get(f"http://127.0.0.1:{self.ports['exporter']}{address}", headers=browser, timeout=30).text
 
     def leader(self) -> str:
         """Return the name of the server that leads, waiting for one at most 30 s."""
@@ -178,6 +195,19 @@ def test_the_guide_is_printed(containers):
     assert guide.split() == containers.run("logs", "--no-log-prefix", "demo").split()
 
 
+def test_no_error_comes_before_the_guide(containers):
+    """`docker compose up` does not show the agents' logs, so they must not hide an error either."""
+    services = yaml.safe_load((ROOT / "compose.yaml").read_text("utf-8"))["services"]
+    attached = [name for name, service in services.items() if service.get("attach", True)]
+
+    shown = containers.lines_before_guide(attached)
+    everything = containers.lines_before_guide(list(services))
+
+    assert [] == [line for line in shown if COMPLAINT.search(line)]
+    assert 0 < len(shown) <= LINES_BEFORE_GUIDE_MAX, shown
+    assert [] == [line for line in everything if "[ERROR]" in line]
+
+
 def test_killed_servers_page_and_their_return_resolves(containers):
     """
     In containers as on the host: health and a fail-over are silent, one dead server warns, two page, their return
@@ -200,6 +230,8 @@ def test_killed_servers_page_and_their_return_resolves(containers):
     second = containers.leader()
     containers.run("kill", second)
     paged = containers.wait_for(("NomadQuorumLost", "firing"), 60)
+
+    assert "Quorum lost" in containers.incident_page(), "the page's link works from the host"
 
     before = containers.run("ps", "--all", "--quiet")
     containers.run("up", "--detach")
