@@ -151,7 +151,8 @@ services:
       - --config.file=/etc/outrider/alertmanager.yml
       - --storage.path=/alertmanager
       - --web.external-url=http://127.0.0.1:9093/
-      - --log.level=warn
+      # It warns at every start that the Watchdog repeats faster than its group_interval, which is intended.
+      - --log.level=error
       # One Alertmanager: without this it listens for peers and waits for them before it notifies.
       - --cluster.listen-address=
     ports: ["127.0.0.1:9093:9093"]
