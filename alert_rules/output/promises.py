@@ -58,6 +58,7 @@ take five minutes.
    within 100 s, except with the relay. Failing checks and a lack of room leave no events.
    A restart of `serve` begins the wait of a warning about a server or client again.
    Alertmanager drops an alert that ends while its own receiver is failing, and sends the other messages late.
+   If it stops within 20 s of an update, the next one can call the same job over again.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
    the minute after a restart of Alertmanager. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and

@@ -274,6 +274,17 @@ STORIES = {
         until=1_150,
         seed=231035,
     ),
+    "end_after_a_restart_of_alertmanager_hides_a_relapse": story(
+        Setup.ONE_SERVE,
+        Event(30, Kind.CLIENTS_DIE, DOZEN, 78.5),
+        Event(149.9, Kind.QUORUM_LOST, "", 181.2),
+        Event(332.5, Kind.STOP, "wiki", 350.2),
+        Event(350, Kind.SCALE_TO_ZERO, "gate", 332.6),
+        Event(353.1, Kind.ALERTMANAGER_STOPS, "", 113.8),
+        Event(388.7, Kind.CHECKS_FAIL, "render", 143.4),
+        until=500,
+        seed=420118,
+    ),
     **{
         f"deployment_{seconds}_s_after_a_planned_restart_loses_its_grace": story(
             Setup.ONE_SERVE,

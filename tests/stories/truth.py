@@ -7,7 +7,7 @@ from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized import terms
 from compose.lab.drill.randomized.margins import SERVED
 from compose.lab.judge import reading
-from compose.lab.judge.allowances import MARGIN, STEADY, Terms, of_job
+from compose.lab.judge.allowances import DELIVERY, MARGIN, STEADY, Terms, of_job
 from compose.lab.judge.spans import Spans, union
 from compose.lab.judge.truth import JOB_DOWN, Outage, Subject, SubjectTruth, Truth
 from tests.stories.cluster import NAMESPACE
@@ -36,6 +36,7 @@ def truth_of(cluster, observer, limits):
         end=observer.now,
         restarts=limits.restarts,
         repeating=limits.split | limits.forgetting,
+        doubted=Spans((stopped - DELIVERY, stopped) for stopped, _ in observer.when(Kind.ALERTMANAGER_STOPS)),
         unconfirmed=limits.unconfirmed,
     )
 
@@ -178,9 +179,17 @@ class _JobHistory:
         if needed:
             down = Spans([(0.0, math.inf)]) - self._observer.when(Fact.SERVES, needed)
             blind = self._limits.of_jobs().blind
-            following = Spans((start, blind.after(end, 2 * STEADY + MARGIN)) for start, end in down)
+            following = Spans(
+                (start, self._seen_down(blind.after(end, 2 * STEADY + MARGIN), blind)) for start, end in down
+            )
             silenced |= self._observer.when(Kind.SILENCE_JOB, needed) & following
         return silenced
+
+    def _seen_down(self, since, blind):
+        """Only a job that Outrider sees down has outlasted its cause. One that serves may be recovering."""
+        recovered = blind.after(since, STEADY)
+        seen = (self._wanted - self._serving - blind).within(since, recovered)
+        return next((start for start, _ in seen), recovered)
 
     def _certain(self):
         dead = self._when(Fact.ON_DEAD_CLIENT)

@@ -6,7 +6,7 @@ from itertools import pairwise
 from compose.lab.judge.allowances import COPY_PAUSE, COPY_PAUSE_MAX, MARGIN, REPEAT
 from compose.lab.judge.mentions import Incident
 from compose.lab.judge.notifications import Notification
-from compose.lab.judge.truth import Truth
+from compose.lab.judge.truth import Subject, Truth
 from compose.lab.judge.violations import Breach, Violation
 
 
@@ -14,15 +14,20 @@ def updates_without_news(incident: Incident, truth: Truth) -> Iterator[Violation
     """Yield each message of *incident* that has no news, and is no promised repeat."""
     facts = set(incident.first.facts)
     named = set(incident.first.down | incident.first.over)
+    doubted = set[Subject]()
     copies = 0
     for last, update in pairwise(incident.notifications):
         changes = any(update is mention.first or update is mention.end for mention in incident.mentions)
         has_news = changes or update.is_end != last.is_end or not update.over <= named or not update.facts <= facts
+        may_be_news = bool(update.over & doubted)
+        doubted -= update.over
+        if truth.doubted.has(update.at):
+            doubted |= update.over
         facts |= update.facts
         named |= update.down | update.over
         is_copy = not has_news and not truth.restarts.within(last.at, update.at)
         copies = copies + 1 if is_copy else 0
-        if not has_news and not _may_repeat(last, update, truth, copies):
+        if not (has_news or may_be_news) and not _may_repeat(last, update, truth, copies):
             what = f"{update.title!r} adds nothing to the message of {last.at:.0f} s"
             yield Violation(breach=Breach.NO_NEWS, since=last.at, at=update.at, what=what, notification=update)
 

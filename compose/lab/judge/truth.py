@@ -87,5 +87,7 @@ class Truth:
     """When a `serve` was stopped. Its start restarts the health that a flapping alert waits for."""
     repeating: Spans = field(default_factory=Spans)
     """Limits 7, 9 and 12: when a sender could not know what had been sent."""
+    doubted: Spans = field(default_factory=Spans)
+    """Limit 1: when Alertmanager was about to stop. `serve` cannot know whether it has sent an end, and repeats that."""
     unconfirmed: Spans = field(default_factory=Spans)
     """When a service took messages without confirming them, so that they are sent again."""

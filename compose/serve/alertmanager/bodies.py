@@ -6,12 +6,14 @@ from datetime import UTC, datetime
 import msgspec
 
 from compose.alertmanager.api import ListedAlert, PostedAlert
+from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.links import LINK, PostedLinks
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.incidents.describing import Describer
-from compose.serve.incidents.incident import Fingerprint
+from compose.serve.incidents.incident import Fingerprint, Member
+from compose.serve.incidents.news import members_of
 from compose.serve.messages.fields import DOWN_AGAIN, Message, end_of, minute
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
@@ -121,10 +123,20 @@ class AlertWriter:
         if not outgoing.post.is_firing and message.end is None:
             # An alert with other labels has taken its place. Without an end, it would read as expired.
             return replace(message, end=end_of([msgspec.structs.replace(record, ending=Ending.REPLACED)], message.name))
-        named = () if outgoing.post.is_firing else outgoing.speaks_for or [member]
-        if message.end and any(describer.present.health(each.record) is BAD for each in named):
+        if message.end and any(describer.present.health(each.record) is BAD for each in _called_over(outgoing)):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message.as_late() if outgoing.is_late else message
+
+
+def _called_over(outgoing: Outgoing) -> list[Member]:
+    """The end of an incident also closes it for a member that it leaves out, because that has failed again."""
+    if outgoing.post.is_firing:
+        return []
+    if not outgoing.speaks_for:
+        return [outgoing.member]
+    told = told_of(outgoing.incident)
+    last = [name for name, at in list(told.over.items()) if at == told.over.get(outgoing.post.member)]
+    return [*outgoing.speaks_for, *members_of(outgoing.incident, last)]
 
 
 def _printed(message: Message) -> dict[str, str]:
