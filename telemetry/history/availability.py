@@ -9,6 +9,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from enum import Enum, IntEnum
 from itertools import accumulate, pairwise
+from typing import NamedTuple
 
 import msgspec
 
@@ -91,6 +92,15 @@ class Outage(msgspec.Struct, frozen=True):
     """None while it lasts."""
     down_seconds: float
     """The part of it that Outrider saw or that task events prove, within the period that was asked for."""
+
+
+class JobPeriod(NamedTuple):
+    """One job in one period, with the times of its outages and of its planned interruptions."""
+
+    job: JobAvailability
+    down: list[Interval]
+    planned: list[Interval]
+    """A deployment or a drain has replaced a group successfully. That counts as up time."""
 
 
 class Outcome(Enum):

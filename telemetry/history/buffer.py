@@ -51,6 +51,8 @@ class HistoryWrite:
     absences: list[tuple[JobKey, float, float]] = field(default_factory=list)
     intervals: dict[tuple[JobKey, str, IntervalKind, float], float] = field(default_factory=dict)
     """The end of each interval, by job, group, kind and start. An empty interval deletes the stored one."""
+    planned: dict[tuple[JobKey, float], float] = field(default_factory=dict)
+    """The end of each planned interruption, by job and start."""
     runs: dict[tuple[JobKey, float], StoredRun] = field(default_factory=dict)
     seen: dict[tuple[str, float], float] = field(default_factory=dict)
     """The end of each time with a current view, by namespace and start."""
@@ -90,7 +92,8 @@ class HistoryBuffer:
     def waiting(self) -> int:
         """How many changes wait for `take`."""
         changes = self._changes
-        return sum(map(len, (changes.jobs, changes.absences, changes.intervals, changes.runs, changes.seen)))
+        parts = changes.jobs, changes.absences, changes.intervals, changes.planned, changes.runs, changes.seen
+        return sum(map(len, parts))
 
     def note(self, evaluated: EvaluatedJobs) -> None:
         """Record an evaluation."""
@@ -151,6 +154,8 @@ class HistoryBuffer:
         if update.settled or update.current.intervals() != job.current.intervals():
             erased = [interval._replace(end=interval.start) for interval in job.current.intervals()]
             self._changes.put(key, [*erased, *update.settled, *update.current.intervals()])
+        for start, end in update.planned:
+            self._changes.planned[key, start] = end
         if row != job.row:
             self._changes.jobs[key] = row, job.appeared_at, now
         job.row = row

@@ -15,6 +15,7 @@ _ROW_TYPES = {
     "SELECT namespace, job, team, type, state FROM jobs": tuple[str, ...],
     "SELECT id, last_success, next_launch, running_since, first_seen, last_seen FROM jobs": tuple[float, ...],
     "SELECT job, start, kind, task_group, stop FROM stretches": tuple[int, float, IntervalKind, str, float],
+    "SELECT namespace, job, start, stop FROM planned": tuple[str, str, float, float],
     "SELECT job, launched_at, ended_at, result, reason FROM runs": tuple[int, float, float | None, Outcome, str],
     "SELECT namespace, start, stop FROM seen": tuple[str, float, float],
     "SELECT id, mark FROM last_write": tuple[int, str],

@@ -1,11 +1,11 @@
 """Joins the gaps of a job's groups into the intervals that are stored. `policies/down_time` rates each gap. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from telemetry.history.availability import AvailabilityState, IntervalKind
 from telemetry.jobs.groups import Group
-from telemetry.jobs.intervals import OPEN
+from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.jobs import JobState
 from telemetry.jobs.policies.down_time import Gap, Rating, abandoned, account_of
 from telemetry.jobs.policies.page import GroupState
@@ -13,7 +13,7 @@ from telemetry.jobs.policies.page import GroupState
 WHOLE_JOB = ""
 """Stands for all groups of a job. No group has an empty name."""
 _KINDS = {Rating.DOWN: IntervalKind.DOWN, Rating.DOUBTFUL: IntervalKind.UNKNOWN, Rating.UNKNOWN: IntervalKind.UNKNOWN}
-"""A forgiven gap is up time, which is not stored."""
+"""A forgiven gap is up time. It is stored apart, as planned work."""
 
 
 class GroupInterval(NamedTuple):
@@ -47,6 +47,8 @@ class Update(NamedTuple):
 
     current: Current
     settled: list[GroupInterval]
+    planned: Sequence[Interval] = ()
+    """The gaps that have just ended with a successful deployment or drain."""
 
 
 def of_job(job: JobState, before: Current, now: float) -> Update:
@@ -56,9 +58,11 @@ def of_job(job: JobState, before: Current, now: float) -> Update:
         return of_whole_job(IntervalKind.OFF, before, now)
     gaps = {}
     settled = []
+    planned: list[Interval] = []
     for name, group in served.items():
         account = account_of(before.gaps.get(name), group.status, group.situation(now))
         settled += _stored(name, *account.settled)
+        planned += (Interval(gap.start, gap.end) for gap in account.settled if gap.rating is Rating.FORGIVEN)
         if account.current is not None:
             gaps[name] = account.current
     for name in before.gaps.keys() - served.keys():
@@ -68,7 +72,7 @@ def of_job(job: JobState, before: Current, now: float) -> Update:
         settled.append(
             before.whole_job._replace(end=first_served_at if before.whole_job.kind is IntervalKind.OFF else now)
         )
-    return Update(Current(gaps) if gaps else ALL_UP, settled)
+    return Update(Current(gaps) if gaps else ALL_UP, settled, planned)
 
 
 def proven_of(job: JobState) -> list[GroupInterval]:

@@ -4,7 +4,7 @@ import logging
 import sqlite3
 import threading
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import Enum
@@ -14,7 +14,7 @@ from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history import queries, tables
-from telemetry.history.availability import FailedRuns, JobAvailability, JobRuns, Outage
+from telemetry.history.availability import FailedRuns, JobAvailability, JobPeriod, JobRuns, Outage
 from telemetry.history.buffer import HistoryBuffer, HistoryWrite
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, HistoryStore, StoreError
@@ -164,6 +164,11 @@ class JobHistory:
         """Return each job that existed in the period, by namespace and ID. Time after the end of `kept` is left out."""
         with self._reading() as database:
             return queries.availability(database, self.now(), since, until, slices)
+
+    def periods(self, jobs: Iterable[tuple[str, str]], period: Interval, slices: int) -> list[JobPeriod]:
+        """Return the *period* of each of *jobs* that the history has."""
+        with self._reading() as database:
+            return queries.periods(database, self.now(), jobs, period, slices)
 
     def outages(self, namespace: str, job: str, since: float, until: float) -> list[Outage]:
         """Return the outages of a job that reach into the period, the newest first."""

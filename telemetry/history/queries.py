@@ -1,7 +1,7 @@
 """Reads the tables of availability and runs. Each query copies its rows first, so that it delays no write for long."""
 
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
@@ -13,6 +13,7 @@ from telemetry.history.availability import (
     FailedRuns,
     IntervalKind,
     JobAvailability,
+    JobPeriod,
     JobRuns,
     Outage,
     Outcome,
@@ -82,9 +83,42 @@ def availability(
     ).fetchall()
     database.rollback()
     intervals = {job: [each[1:] for each in own] for job, own in groupby(rows, itemgetter(0))}
-    present, parts = seen.kept.end, max(slices, 1)
-    edges = [min(since + (until - since) * each / parts, present) for each in range(parts + 1)]
+    edges = _edges(since, until, max(slices, 1), seen)
     return list(_divided(jobs, intervals, seen, edges, has_slices=bool(slices)))
+
+
+def periods(
+    database: sqlite3.Connection, now: float, keys: Iterable[tuple[str, str]], period: Interval, slices: int
+) -> list[JobPeriod]:
+    """Return the *period* of a few jobs. Unlike `availability`, it reads no other job."""
+    seen = SeenTimes(database, now)
+    jobs = []
+    intervals: dict[int, list[StoredInterval]] = {}
+    planned = []
+    for key in keys:
+        query = "SELECT id, namespace, job, team, type, state, first_seen, last_seen FROM jobs"
+        job = database.execute(f"{query} WHERE namespace = ? AND job = ?", key).fetchone()
+        if job is None:
+            continue
+        jobs.append(job)
+        query = "SELECT kind, start, stop FROM stretches WHERE job = ? AND stop > ? AND start < ? ORDER BY start"
+        intervals[job[0]] = database.execute(query, (job[0], *period)).fetchall()
+        query = "SELECT start, stop FROM planned WHERE namespace = ? AND job = ? AND stop > ? AND start < ?"
+        planned.append([Interval(*row) for row in database.execute(query, (*key, *period))])
+    database.rollback()
+    divided = _divided(jobs, intervals, seen, _edges(*period, slices, seen), has_slices=True)
+    down = [_down_intervals(intervals[job[0]]) for job in jobs]
+    return [JobPeriod(*parts) for parts in zip(divided, down, planned, strict=True)]
+
+
+def _down_intervals(stored: Iterable[StoredInterval]) -> list[Interval]:
+    return union(Interval(start, end) for kind, start, end in stored if kind in {IntervalKind.DOWN, _PROVEN})
+
+
+def _edges(since: float, until: float, parts: int, seen: SeenTimes) -> list[float]:
+    """Return the edges of equal *parts*. None lies in the future."""
+    present = seen.kept.end
+    return [min(since + (until - since) * each / parts, present) for each in range(parts + 1)]
 
 
 def _divided(

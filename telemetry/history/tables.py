@@ -12,6 +12,7 @@ from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.runs import RUNS_EACH
 
 INTERVALS_MAX = 200_000
+PLANNED_MAX = 50_000
 RUNS_MAX = 200_000
 FAILED_EACH_MAX = 1_000
 """A job keeps its last `RUNS_EACH` runs, and this many that did not succeed."""
@@ -29,6 +30,9 @@ CREATE TABLE IF NOT EXISTS stretches (
   job INTEGER NOT NULL, start REAL NOT NULL, kind INTEGER NOT NULL, task_group TEXT NOT NULL, stop REAL NOT NULL,
   PRIMARY KEY (job, start, kind, task_group)
 ) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS planned (
+  namespace TEXT NOT NULL, job TEXT NOT NULL, start REAL NOT NULL, stop REAL NOT NULL, PRIMARY KEY (namespace, job, start)
+) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS runs (
   job INTEGER NOT NULL, launched_at REAL NOT NULL, ended_at REAL, result TEXT NOT NULL, reason TEXT NOT NULL,
   PRIMARY KEY (job, launched_at)
@@ -38,7 +42,10 @@ CREATE TABLE IF NOT EXISTS seen (
 ) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS last_write (id INTEGER PRIMARY KEY CHECK (id = 1), mark TEXT NOT NULL);
 """
-"""`last_seen` and `stop` are infinite while the job exists and while the interval lasts."""
+"""`last_seen` and `stop` are infinite while the job exists and while the interval lasts.
+
+`planned` has the names of its jobs: release 0.6.0 does not prune it, and can give a job's ID to another one.
+"""
 IS_FAILURE = f"result IN {tuple(each.value for each in FAILURES)}"
 _ID = "(SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
 
@@ -98,6 +105,8 @@ def write(
         "REPLACE INTO stretches SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2 AND ?6 > ?3",
         intervals,
     )
+    planned = ((*key, start, end) for (key, start), end in changes.planned.items())
+    database.executemany("REPLACE INTO planned VALUES (?, ?, ?, ?)", planned)
     database.executemany(
         "REPLACE INTO runs SELECT id, ?3, ?4, ?5, ?6 FROM jobs WHERE namespace = ?1 AND job = ?2",
         ((*key, at, run.ended_at, run.result.value, run.reason) for (key, at), run in changes.runs.items()),
@@ -161,6 +170,11 @@ def prune(database: sqlite3.Connection, now: float) -> None:
     for table, column in (("stretches", "job"), ("runs", "job"), ("jobs", "id")):
         database.executemany(f"DELETE FROM {table} WHERE {column} = ?", gone)  # noqa: S608
     database.execute("DELETE FROM stretches WHERE stop < ?", (oldest,))
+    database.execute("DELETE FROM planned WHERE stop < ?", (oldest,))
+    database.execute(
+        "DELETE FROM planned WHERE stop <= (SELECT stop FROM planned ORDER BY stop DESC LIMIT 1 OFFSET ?)",
+        (PLANNED_MAX,),
+    )
     # The last runs of a monthly job outlast the 30 days.
     database.execute(
         "DELETE FROM runs WHERE launched_at < ? AND launched_at <= (SELECT launched_at FROM runs AS own"

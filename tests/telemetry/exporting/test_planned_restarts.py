@@ -71,7 +71,7 @@ class Web:
                 if self.passes is not None:
                     workload.checked_in_consul({self.name: {"web": self.passes}}, START + self.now)
                 workload.evaluate(START + self.now)
-                self.history, settled = intervals.of_job(workload._jobs[KEY], self.history, START + self.now)
+                self.history, settled, _ = intervals.of_job(workload._jobs[KEY], self.history, START + self.now)
                 self.settled += settled
         return self
 

@@ -107,6 +107,23 @@ def test_a_replacement_counts_as_down_time_only_if_it_fails(past):
     assert (near(160, SLACK), 1) == (past.of(job).down_seconds, past.of(job).outages)
 
 
+def test_only_a_successful_replacement_is_planned_work(past):
+    job = past.job()
+    job.submit(waits_for="a variable")
+    past.run(20)
+    job.live()[0].start()
+    past.run(60)
+    job.live()[0].crash(delay=40)
+    past.run(100)
+
+    [period] = past.job_history.periods([job.key, ("default", "unknown")], Interval(past.since, past.region.now), 2)
+
+    assert ([near(20, SLACK)], [near(40)]) == tuple(
+        [each.seconds for each in own] for own in (period.planned, period.down)
+    )
+    assert past.of(job, slices=2) == period.job
+
+
 @pytest.mark.parametrize(("ran", "down"), [(5, 60 + 5 + 40), (15, 40)])
 def test_a_replacement_that_crashes_at_its_start_counts_as_down_time(past, ran, down):
     job = past.job()
