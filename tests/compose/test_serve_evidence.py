@@ -122,5 +122,5 @@ def test_a_file_of_an_earlier_release_is_read_and_keeps_its_format(tmp_path, cap
     new = json.loads(file.read_text())
     old["ended"] = [each | {"facts": {}} for each in old["ended"]]  # Earlier releases ignore this field.
     assert (None, [], []) == (new.pop("unreachable"), new.pop("server_logs"), new.pop("leaders"))
-    assert [] == new.pop("tallies")
+    assert [] == new.pop("tallies") == new.pop("exchanges")
     assert (1, old, "") == (len(new.pop("snapshots")), new, caplog.text)

@@ -1,16 +1,24 @@
 """The incidents of a region, open and ended, with their evidence and the jobs that were submitted just before."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
+from compose.serve.evidence.exchanges import (
+    EXCHANGES_MAX,
+    StoredExchange,
+    exchanges_about,
+    incident_key,
+    stored_exchange,
+)
 from compose.serve.evidence.server_logs import ServerLogs, log_opening_of
 from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
-from compose.serve.evidence.tallies import AlertTally, RecordId, updated_tallies
+from compose.serve.evidence.tallies import AlertTally, RecordId, record_id, updated_tallies, with_planned
+from compose.serve.incidents.sent import Exchange
 from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord, Subject
@@ -38,12 +46,23 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     server_logs: list[ServerLogs] = []
     leaders: list[Sighting] = []
     tallies: list[AlertTally] = []
+    exchanges: list[StoredExchange] = []
 
 
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
     """Return the content of a file with all its details, whichever release wrote it."""
     snapshots = [replace(each, details=each.details or former_details(each.cause)) for each in stored.snapshots]
     return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots)
+
+
+def _silenced(
+    still_open: list[AlertRecord], quiet_until: Callable[[AlertRecord], float], exchanges: list[StoredExchange]
+) -> set[RecordId]:
+    """Return the records that a silence covers. An answer to a page can be a silence too, but is no planned work."""
+    answered = {record for exchange in exchanges if exchange.person for record in exchange.records}
+    answered_incidents = {incident_key(record) for record in still_open if record_id(record) in answered}
+    unanswered = (record for record in still_open if incident_key(record) not in answered_incidents)
+    return {record_id(record) for record in unanswered if record.job and quiet_until(record)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,11 +109,14 @@ class IncidentHistory:
         leader: str | None = None,
         sent: Iterable[AlertRecord] = (),
         pools: Mapping[Subject, str] | None = None,
+        exchanges: Iterable[Exchange] = (),
+        quiet_until: Callable[[AlertRecord], float] | None = None,
     ) -> None:
         """Store the *records* that have resolved, new *snapshots* and *server_logs*, and a change of the *leader*.
 
         *leader* is "" if the region has none, and None if that is unknown. *sent* has a record for each new message,
-        and *pools* has the node pool of each client. Raises NotWritten.
+        and *pools* has the node pool of each client. *exchanges* are the new messages and answers. *quiet_until*
+        returns 0 for a record that no silence covers. Raises NotWritten.
         """
         known = [each for each in self._with(records) if not 0 < each.ended_at < now - KEPT_SECONDS]
         starts = [*(each.opened_at for each in known), now]
@@ -106,14 +128,20 @@ class IncidentHistory:
         openings = set(map(log_opening_of, known))
         ended = [each for each in known if each.ended_at][-KEPT_MAX:]
         still_open = [each for each in known if not each.ended_at]
+        kept_records = [*ended, *still_open]
+        all_logs = [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings]
+        all_exchanges = [*self._stored.exchanges, *map(stored_exchange, exchanges)]
+        tallies = updated_tallies(self._stored.tallies, kept_records, sent, pools or {})
+        silenced = _silenced(still_open, quiet_until, all_exchanges) if quiet_until else set()
         self._stored = _StoredIncidents(
-            ended,
-            sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
-            kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
-            next((each for each in known if each.is_of_unreachable_region and not each.ended_at), None),
-            [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings][-SERVER_LOGS_MAX:],
-            with_sighting(self._stored.leaders, leader, now),
-            updated_tallies(self._stored.tallies, (*ended, *still_open), sent, pools or {}),
+            ended=ended,
+            submissions=sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
+            snapshots=kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
+            unreachable=next((each for each in still_open if each.is_of_unreachable_region), None),
+            server_logs=all_logs[-SERVER_LOGS_MAX:],
+            leaders=with_sighting(self._stored.leaders, leader, now),
+            tallies=with_planned(tallies, still_open, silenced, now),
+            exchanges=exchanges_about(all_exchanges, set(map(record_id, kept_records)))[-EXCHANGES_MAX:],
         )
         if self._stored != self._written or is_missing(self._file):
             content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
@@ -125,7 +153,7 @@ class IncidentHistory:
         found: list[RecordedIncident] = []
         latest: dict[object, RecordedIncident] = {}
         for each in self._with(records):
-            key = each.shared_incident.incident if each.shared_incident else (each.alert, each.job or each.subject)
+            key = incident_key(each)
             if key not in latest or (not each.shared_incident and 0 < latest[key].ended_at < each.opened_at):
                 latest[key] = RecordedIncident([])
                 found.append(latest[key])
@@ -155,6 +183,11 @@ class IncidentHistory:
     def tallies(self) -> dict[RecordId, AlertTally]:
         """The tallies of the open and the stored records."""
         return {tally.record: tally for tally in self._stored.tallies}
+
+    def exchanges(self, records: Iterable[AlertRecord], uncollected: Iterable[Exchange] = ()) -> list[StoredExchange]:
+        """Return the messages and answers about *records*, the oldest first. *uncollected* are not stored yet."""
+        exchanges = dict.fromkeys((*self._stored.exchanges, *map(stored_exchange, uncollected)))
+        return exchanges_about(exchanges, set(map(record_id, records)))
 
     @property
     def unreachable(self) -> AlertRecord | None:

@@ -1,6 +1,6 @@
-"""What the report on noise needs to know about an alert, and its record does not say. Pure."""
+"""What the report on noise and the web pages need to know about an alert, and its record does not say. Pure."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 from msgspec.structs import replace
@@ -10,6 +10,9 @@ from telemetry.alerting.records import AlertRecord, Subject
 
 RecordId = tuple[float, str, Subject]
 
+_PLANNED_SECONDS = 30.0
+"""A silence that covers an alert this soon was there before it. The history is written every few seconds."""
+
 
 class AlertTally(msgspec.Struct, frozen=True, omit_defaults=True):
     """*pool* is the node pool of a lost client, which Nomad forgets when it collects the client."""
@@ -17,6 +20,8 @@ class AlertTally(msgspec.Struct, frozen=True, omit_defaults=True):
     record: RecordId
     messages: int = 0
     pool: str = ""
+    is_planned: bool = False
+    """Whether a silence has covered the alert from its start, for as long as it was open."""
 
 
 def record_id(record: AlertRecord) -> RecordId:
@@ -43,3 +48,18 @@ def updated_tallies(
         if key in found:
             updated.append(found[key])
     return updated
+
+
+def with_planned(
+    tallies: Iterable[AlertTally], still_open: Iterable[AlertRecord], silenced: Collection[RecordId], now: float
+) -> list[AlertTally]:
+    """Return *tallies* with `is_planned` up to date. *silenced* are the open records that a silence covers *now*."""
+    found = {tally.record: tally for tally in tallies}
+    for record in still_open:
+        key = record_id(record)
+        tally = found.get(key, AlertTally(key))
+        is_new = now - record.opened_at <= _PLANNED_SECONDS
+        is_planned = key in silenced and (tally.is_planned or is_new)
+        if is_planned != tally.is_planned:
+            found[key] = replace(tally, is_planned=is_planned)
+    return list(found.values())

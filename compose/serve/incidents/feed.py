@@ -26,10 +26,11 @@ class IncidentFeed:
     clock: Clock
     """The clock of the records."""
     lock: threading.RLock = field(default_factory=threading.RLock)
-    sent: SentMessages = field(default_factory=SentMessages)
+    sent: SentMessages = field(init=False)
     _is_removed: bool = False
 
     def __post_init__(self) -> None:
+        self.sent = SentMessages(self.clock)
         self.restore_records()
 
     def present(self, doubted: Collection[RecordKey] = ()) -> Present:

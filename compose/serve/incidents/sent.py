@@ -7,8 +7,18 @@ from typing import NamedTuple
 
 from compose.serve.incidents.news import News
 from telemetry.alerting.records import AlertRecord
+from telemetry.shared.clock import Clock
 
 _UNCOLLECTED_MAX = 10_000
+
+
+class MessageKind(Enum):
+    """What a message said about its incident. The values are stored."""
+
+    FIRST = "first"
+    UPDATE = "update"
+    REMINDER = "reminder"
+    END = "end"
 
 
 class AnswerKind(Enum):
@@ -19,23 +29,31 @@ class AnswerKind(Enum):
     QUIET = "quiet"
 
 
-class GivenAnswer(NamedTuple):
-    """A person's answer to the incident whose open records were *records*."""
+class Exchange(NamedTuple):
+    """A message about *records*, or a person's answer to it."""
 
     records: Sequence[AlertRecord]
-    kind: AnswerKind
-    person: str
+    kind: MessageKind | AnswerKind
     at: float
+    person: str = ""
+    is_page: bool = False
 
 
 class SentMessages:
     """The messages and answers that the incident history has yet to store. Any thread adds, and one thread collects."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
         self._records = deque[AlertRecord](maxlen=_UNCOLLECTED_MAX)
-        self._answers = deque[GivenAnswer](maxlen=_UNCOLLECTED_MAX)
+        self._exchanges = deque[Exchange](maxlen=_UNCOLLECTED_MAX)
 
     def add(self, news: News) -> None:
+        """Note a message that has just been sent."""
+        records = [member.record for member in (*news.down, *news.over) if not member.is_only_named]
+        self._exchanges.append(Exchange(records, _kind_of(news), self._clock.wall(), is_page=news.is_page))
+        self._count(news)
+
+    def _count(self, news: News) -> None:
         """Count a message for one alert only, so that the counts add up: the most severe one that has news."""
         for members in (news.new, news.over, news.down):
             if opened := [member for member in members if not member.is_only_named]:
@@ -44,8 +62,25 @@ class SentMessages:
 
     def add_answer(self, records: Sequence[AlertRecord], kind: AnswerKind, person: str, at: float) -> None:
         """Note an answer for the timeline. *records* are the open records of the incident."""
-        self._answers.append(GivenAnswer(tuple(records), kind, person, at))
+        self._exchanges.append(Exchange(tuple(records), kind, at, person))
 
     def hand_over(self) -> list[AlertRecord]:
         """Return the record of each message since the last call."""
         return [self._records.popleft() for _ in range(len(self._records))]
+
+    def hand_over_exchanges(self) -> list[Exchange]:
+        """Return the messages and answers since the last call."""
+        return [self._exchanges.popleft() for _ in range(len(self._exchanges))]
+
+    @property
+    def uncollected(self) -> list[Exchange]:
+        """What `hand_over_exchanges` would return. A web page shows an answer before it is stored."""
+        return list(self._exchanges.copy())
+
+
+def _kind_of(news: News) -> MessageKind:
+    if not news.down:
+        return MessageKind.END
+    if news.is_first:
+        return MessageKind.FIRST
+    return MessageKind.UPDATE if news.new or news.over else MessageKind.REMINDER

@@ -205,6 +205,8 @@ class WatchedRegion:
                 server_logs=self._log_collector.hand_over(),
                 leader=status.sole_leader,
                 sent=sent,
+                exchanges=self.delivery.feed.sent.hand_over_exchanges(),
+                quiet_until=self.answers.quiet_until if self.answers else None,
                 pools=self._pools(),
             )
         except NotWritten as error:
