@@ -21,21 +21,6 @@ from telemetry.shared.commands import Place
 ASK_SECONDS = 3.0
 """How long a page waits for Prometheus, which may be the thing that is broken."""
 
-_DOCUMENT = """<!doctype html>
-<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{title}</title>
-<style>
-:root {{ color-scheme: light dark }}
-body {{ font: 16px/1.5 system-ui, sans-serif; max-width: 60rem; margin: auto; padding: 0 1rem 2rem }}
-h1 {{ overflow-wrap: anywhere }}
-pre {{ background: #8882; padding: .6rem; overflow-x: auto }}
-p code, li > code {{ background: #8882; white-space: pre-wrap; overflow-wrap: anywhere }}
-.language-sh {{ -webkit-user-select: all; user-select: all }}
-.language-text {{ opacity: .7 }}
-</style>
-{body}</html>
-"""
-
 
 def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "") -> Subject:
     """Return what the settings know about an alert with *labels*. A single cluster or region needs no label.
@@ -144,11 +129,11 @@ def firing(
 
 
 def as_html(alert: str, page: str, labels: Mapping[str, str]) -> str:
-    """Return the runbook *page* as an HTML document. Names of other alerts link to their pages, for the same region."""
+    """Return the runbook *page* as a part of an HTML page. Names of other alerts link to their pages, for the same region."""
     from markdown_it import MarkdownIt  # noqa: PLC0415, only a process that serves a page pays for the import
 
     query = html.escape(urlencode({name: labels[name] for name in (CLUSTER, REGION) if name in labels}))
     others = re.compile(rf"\b(?:{'|'.join(name for name in runbook_names() if name != alert)})\b")
     parts = re.split(r"(<code.*?</code>)", MarkdownIt("commonmark", {"html": False}).render(page), flags=re.DOTALL)
     parts[::2] = [others.sub(lambda name: f'<a href="{name[0]}.md?{query}">{name[0]}</a>', each) for each in parts[::2]]
-    return _DOCUMENT.format(title=alert, body="".join(parts))
+    return "".join(parts)

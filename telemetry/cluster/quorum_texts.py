@@ -105,17 +105,17 @@ def outage_brief(quorum: Quorum, seen: Mapping[str, LastSeen]) -> Brief:
     return Brief(remedy=remedy, cause=cause, step=_HOW_TO_START if remedy else "", evidence=" ".join(evidence))
 
 
-def state(server: Server, seen: LastSeen) -> str:
+def state(server: Server, seen: LastSeen, *, has_index: bool = True) -> str:
     """Return what follows a server's name: "times out (last answer 12:03:11 UTC, log index 556)"."""
-    details = _details(server, seen)
+    details = _details(server, seen, has_index=has_index)
     return f"{server.condition} ({details})" if details else server.condition
 
 
-def _details(server: Server, seen: LastSeen) -> str:
+def _details(server: Server, seen: LastSeen, *, has_index: bool = True) -> str:
     index = server.own.last_index if server.own else seen.last_index
     details = {
         "removed from Raft": server.is_removed,
         f"last answer {datetime.fromtimestamp(seen.at, UTC):%H:%M:%S} UTC": seen.at and server.answer in GONE,
-        f"log index {index}": index,
+        f"log index {index}": index and has_index,
     }
     return ", ".join(text for text, is_known in details.items() if is_known)

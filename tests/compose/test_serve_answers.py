@@ -138,7 +138,7 @@ def test_the_password_silences_only_through_a_form_of_our_own_page(start):
     assert ([403] * 3, []) == ([answer.status_code for answer in refused], serve.silenced())
 
     assert "Its alerts are silenced" in requests.post(serve.url + JOB, form, auth=LOGIN, timeout=10).text
-    assert "Silenced: job default/db" in requests.get(serve.url, timeout=10).text
+    assert "Silenced: job db" in requests.get(serve.url, timeout=10).text
 
 
 @pytest.mark.parametrize("has_relapse", [False, True])
@@ -179,4 +179,4 @@ def test_the_agents_page_lists_each_change_of_leader_once(start):
 def test_the_week_has_the_tables_of_the_report(start):
     page = requests.get(f"{start().url}/week", timeout=10).text
 
-    assert ["Incidents", "Availability by team", "Availability by job"] == re.findall("<h2>(.*?)</h2>", page)[:3]
+    assert ["Incidents", "Availability by team", "Availability by job"] == re.findall(">([^<]*): none<", page)[:3]

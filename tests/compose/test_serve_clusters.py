@@ -6,7 +6,6 @@ import re
 import threading
 from contextlib import ExitStack
 from dataclasses import replace
-from html import unescape
 from pathlib import Path
 
 import pytest
@@ -26,7 +25,7 @@ from telemetry.exporting.exporter import RegionExporter
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
 from tests.compose.locating.fleet import REGIONS, Address, Fleet
-from tests.compose.test_serve_pages import LINK, NOW, down, entry, names, section
+from tests.compose.test_serve_pages import LINK, NOW, down, entry, names, section, without_tags
 
 EU, US, STAGING = REGIONS
 ALL = ["/".join(key) for key in REGIONS]
@@ -187,7 +186,7 @@ def test_a_token_in_the_header_needs_a_named_cluster(company):
             company.get(f"{path}?namespace=default&job=web&{query}", **header)
 
     assert not any("production-operator" in server.tokens for server in company.fleet.servers.values())
-    assert ["default/web"] * 2 == names(company.get("jobs?cluster=production", **header))
+    assert ["web"] * 2 == names(company.get("jobs?cluster=production", **header))
 
 
 def test_the_report_covers_every_configured_region_and_options_override_the_environment(company):
@@ -245,7 +244,7 @@ def test_stored_commands_without_an_address_get_one(company):
 
     place = f"-address {company.fleet.servers[US].url} -region us"
     expected = [f"nomad job revert {place} {arguments}", f"outrider why {place} -cluster production", with_place]
-    assert expected == re.findall(r'"command">([^<]*)', unescape(evidence))
+    assert expected == list(map(without_tags, re.findall(r'"command">(.*?)</pre>', evidence)))
 
 
 def rename(company, **names):

@@ -84,7 +84,7 @@ def test_the_history_keeps_more_changes_than_the_servers_page_shows(tmp_path):
 def test_a_job_that_was_stopped_is_marked(pages):
     pages.store(ended("web", ending=Ending.STOPPED), ended("api", ending=Ending.RECOVERED))
 
-    assert ["default/api", "default/web (stopped)"] == sorted(re.findall(r'"Jobs">(default.*?)<', pages.get("week")))
+    assert ["api", "web (stopped)"] == sorted(re.findall(r'"Jobs">([a-z].*?)<', pages.get("week")))
     assert any("default/web (stopped)" in line for line in lines_of(report(pages)))
 
 

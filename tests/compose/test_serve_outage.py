@@ -85,7 +85,7 @@ def test_pages_show_no_jobs_and_no_sign_in_if_nomad_never_answered(serve, nomad)
 
 
 @pytest.mark.parametrize("has_proxy", [False, True])
-@pytest.mark.parametrize(("token", "jobs"), [("hr", ["hr/payroll"]), ("root", ["default/bad", "hr/payroll"])])
+@pytest.mark.parametrize(("token", "jobs"), [("hr", ["hr/payroll"]), ("root", ["bad", "hr/payroll"])])
 def test_a_visitor_keeps_the_verified_rights_for_the_stated_time(serve, nomad, token, jobs, has_proxy):
     pages = with_jobs(serve())
     cookie = sign_in(pages, token)
@@ -96,7 +96,7 @@ def test_a_visitor_keeps_the_verified_rights_for_the_stated_time(serve, nomad, t
     page = get(pages, "jobs", cookie, KEPT_SECONDS - 1)
 
     assert (jobs, True) == (names(page), "in the last 4 hours" in page)
-    assert [job.partition("/")[2] for job in jobs] == reported(pages, token)
+    assert [job.rpartition("/")[2] for job in jobs] == reported(pages, token)
     assert [] == names(get(pages, "jobs", cookie, KEPT_SECONDS))
     assert [502, 502] == [reported(pages), reported(pages, "default")]
 

@@ -152,6 +152,10 @@ def section(page, name):
     return unescape(re.search(rf'(?s)<section id="{name}">.*?</section>', page)[0])
 
 
+def without_tags(html):
+    return unescape(re.sub(r"<[^>]*>", "", html))
+
+
 def names(page):
     return [unescape(each) for each in re.findall(r'<a class="card[^>]*><b>([^<]*)', page)]
 
@@ -197,7 +201,7 @@ def test_a_refused_token_of_serve_is_named_in_place_of_the_evidence(serve, nomad
 
     take_snapshot(pages, down())
 
-    assert "Nomad refused the token of `outrider serve`" in section(pages.get(LINK), "evidence")
+    assert "Nomad refused the token of <code>outrider serve</code>" in section(pages.get(LINK), "evidence")
 
 
 def test_an_old_link_opens_its_own_outage(serve):
@@ -237,8 +241,8 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
 
     page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))
 
-    assert re.search(r"(?s)Disk error.*>data/db<.*>default/bad<.*Next command.*Runbook<.*<details.*State of db", page)
-    assert {"data/db", "default/bad"} == set(re.findall(r"Job (\S+) was submitted", page))
+    assert re.search(r"(?s)Disk error.*>data/db<.*>bad<.*Next command.*Runbook<.*<details.*State of db", page)
+    assert {"data/db", "bad"} == set(re.findall(r"Job (\S+) was submitted", page))
     assert (True, None) == ("State of bad" in partly, re.search(r"\bdb\b|Disk error", partly))
 
 
@@ -304,7 +308,7 @@ def test_the_home_page_lists_open_incidents_first(serve):
 
     page = pages.get("")
 
-    assert ["bad (group g) is down", "x (group g) keeps failing", "old (group g) is down"] == names(page)
+    assert ["bad (group g) is down", "x (group g) keeps failing", "old (group g) was down"] == names(page)
     assert page.index("1 of 1 job is down") < page.index("2 alerts") < page.index("Delivery")
     assert "Other alerts of this outage" in pages.get(LINK)
     assert "No incident" not in pages.get("", "")
@@ -323,13 +327,9 @@ def test_jobs_are_listed_worst_first_with_pagination_and_search(serve, monkeypat
         entry("web", AvailabilityState.DOWN, namespace="prod", team="shop"),
     )
 
-    assert ["prod/web", "default/warned", "default/unseen", "default/shaky"] == names(pages.get("jobs?page=x"))
-    assert (
-        ["default/calm", "default/gone"]
-        == names(pages.get("jobs?page=2"))
-        == names(pages.get("jobs?page=" + "9" * 5_000))
-    )
-    assert ["prod/web", "default/calm"] == names(pages.get("jobs?q=SHOP"))
+    assert ["prod/web", "warned", "unseen", "shaky"] == names(pages.get("jobs?page=x"))
+    assert ["calm", "gone"] == names(pages.get("jobs?page=2")) == names(pages.get("jobs?page=" + "9" * 5_000))
+    assert ["prod/web", "calm"] == names(pages.get("jobs?q=SHOP"))
     assert ["prod/web"] == names(pages.get("jobs?q=shop+down")) == names(pages.get("jobs", "prod"))
     assert "1 job, worst first" in pages.get("jobs", "prod")
     assert all(each in pages.get("jobs?q=default") for each in ("99.99 %", 'href="jobs?q=default&amp;page=2"'))
@@ -345,7 +345,7 @@ def test_visitors_share_one_read_but_a_new_alert_shows_at_once(serve, monkeypatc
 
     pages.store(down("web"))
 
-    assert ["default/web", "default/a"] == names(pages.get("jobs"))
+    assert ["web", "a"] == names(pages.get("jobs"))
 
 
 def test_a_slow_read_runs_in_the_background_and_delays_no_visitor(serve, monkeypatch):
@@ -358,9 +358,9 @@ def test_a_slow_read_runs_in_the_background_and_delays_no_visitor(serve, monkeyp
 
     pages.service.tend()
 
-    assert (True, ["default/old"]) == (began.wait(60), names(pages.get("jobs")))
+    assert (True, ["old"]) == (began.wait(60), names(pages.get("jobs")))
     may_end.set()
-    wait_until(lambda: names(pages.get("jobs")) == ["default/new"], 30, "the new read is shown")
+    wait_until(lambda: names(pages.get("jobs")) == ["new"], 30, "the new read is shown")
 
 
 @pytest.mark.parametrize(("is_down", "words"), [(True, ">Down<"), (False, ">Up</b>, is flapping")])
@@ -392,7 +392,7 @@ def test_a_day_that_was_not_seen_is_not_drawn_as_up(serve):
     pages = serve()
     pages.has(entry("web", days=(Times(0, 0, DAY), Times(9, 0, 900), Times(DAY, 0.2), Times(), Times(DAY, 0, 20))))
 
-    days = re.findall(r'<i class="(\w+)" title="[\d-]+: ([^"]*)', pages.get("jobs"))
+    days = re.findall(r'<i class="(\w+)" title="From [^"]* UTC: ([^"]*)', pages.get("job?namespace=default&job=web"))
 
     assert ["unknown", "partly", "down", "off", *["up"] * 26] == [style for style, _ in days]
     assert ("unknown 1d 0h", "up 1d 0h, down 1s") == (days[0][1], days[2][1])
@@ -500,7 +500,9 @@ def test_an_unreachable_region_has_a_record_with_its_last_jobs(serve, tmp_path):
     pages.watched.incident_history.take(restarted.follow(back, NOW, has_paged=False), {}, NOW)
     link = f"incident?alert=NomadQuorumLost&fired={NOW - 70:.0f}"
 
-    assert re.search(r"Resolved.*Region global is unreachable.*Last known jobs.*&lt;script", pages.get(link), re.DOTALL)
+    assert re.search(
+        r"Resolved.*Region global was unreachable.*Last known jobs.*&lt;script", pages.get(link), re.DOTALL
+    )
     assert "Last known jobs" not in pages.get(link, "other")
     assert [] == pages.watched.exporter.region_state.alert_store.records()
 

@@ -180,9 +180,9 @@ def test_an_ended_incident_and_the_week_say_what_happened(start):
 
     outage.repair("db", "api").run(120).repair("worker").run(120)
 
-    assert "shop/db is down, and 2 jobs that need it" == heading(outage.get(link))
-    assert "Job shop/db is down, and 2 jobs" in outage.get("week")
-    assert "This is the last message" in outage.get(outage.link, STRANGER)
+    assert "shop/db was down, and 2 jobs that needed it" == heading(outage.get(link)) == names(outage.get(""))[0]
+    assert "Job shop/db was down, and 2 jobs" in outage.get("week")
+    assert "shop/api, shop/db and shop/worker work again" == heading(outage.get(outage.link, STRANGER))
 
 
 def test_the_signed_link_shows_the_present_and_says_so(start):
@@ -256,7 +256,7 @@ def test_an_acknowledgement_can_be_undone(start, visitor):
     assert "covers this outage, for a day at most" in outage.get(link, visitor)
     outage.answer(link, visitor, {"action": "acknowledge"})
     assert re.search(
-        r'(?s)Acknowledged.*a day at most.*stacked.*value="undo-acknowledgement"', outage.get(link, visitor)
+        r'(?s)Acknowledged.*a day at most.*class="choices".*value="undo-acknowledgement"', outage.get(link, visitor)
     )
 
     answer = outage.answer(link, visitor, {"action": "undo-acknowledgement"})

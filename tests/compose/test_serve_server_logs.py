@@ -16,7 +16,7 @@ from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.cluster.quorum import Quorum, Server, quorum_of
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import ListedClient
-from tests.compose.test_serve_pages import DENIED, NOW, down, nomad, section, serve  # noqa: F401
+from tests.compose.test_serve_pages import DENIED, NOW, down, nomad, section, serve, without_tags  # noqa: F401
 from tests.harness.waiting import wait_until
 
 # ruff: noqa: F811
@@ -124,7 +124,7 @@ def test_a_visitor_needs_agent_read(pages, nomad):
     read_logs(pages)
     nomad.answers["/v1/agent/self"] = DENIED
 
-    assert HIDDEN_LOGS in section(pages.get(LINK), "server-logs")
+    assert "does not have <code>agent:read</code>" in section(pages.get(LINK), "server-logs")
     assert [HIDDEN_LOGS] == alerts_for(pages, "root")["alerts"][0]["server_logs"]
     assert not any("handshake" in pages.get(LINK, visitor) for visitor in ("root", "default", ""))
 
@@ -145,7 +145,7 @@ def test_a_denial_is_shown_and_raises_no_alert(pages, nomad, path):
     read_logs(pages)
 
     del nomad.answers[path]
-    assert "The token of `outrider serve` needs `agent:read`." in section(pages.get(LINK), "server-logs")
+    assert "The token of outrider serve needs agent:read." in without_tags(section(pages.get(LINK), "server-logs"))
     assert ["NomadClientDown"] == [record.alert for record in pages.watched.exporter.region_state.alert_store.records()]
 
 

@@ -85,7 +85,8 @@ def test_the_command_fills_in_the_open_alert_of_the_local_serve(tmp_path, monkey
     monkeypatch.setattr(HistorySource, "open_alerts", lambda *_: OpenAlerts(alerts=[alert]))
     with serving(tmp_path, "{}", "127.0.0.1", Standalone()) as url:
         monkeypatch.setattr(local_serve, "DEFAULT_PORT", int(url.rpartition(":")[2]))
-        address = re.search(r"-address (\S+)", requests.get(f"{url}/runbooks/NomadJobDown.md", timeout=60).text)[1]
+        page = requests.get(f"{url}/runbooks/NomadJobDown.md", timeout=60).text
+        address = re.search(r"-address</span> (\S+)", page)[1]
 
         done = CliRunner().invoke(runbook.runbook_command, ["NomadJobDown"], env={"NOMAD_ADDR": address})
 

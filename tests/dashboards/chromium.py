@@ -99,6 +99,10 @@ class Browser:
         await self._navigate("about:blank", "true")
         await self._navigate(url, until)
 
+    async def use_time_zone(self, name):
+        """Show the next pages in a time zone such as Europe/Berlin."""
+        await self._send("Emulation.setTimezoneOverride", {"timezoneId": name})
+
     async def _navigate(self, url, condition):
         """Go to *url*, and wait until the page is there and the JavaScript *condition* holds."""
         await self._send("Page.navigate", {"url": url})

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 from contextlib import ExitStack
+from datetime import datetime, timedelta, timezone
 from html import unescape
 from pathlib import Path
 
@@ -29,7 +30,10 @@ pytestmark = [
     pytest.mark.skipif(not newest_nomad(), reason="needs Nomad: run `make nomad`"),
 ]
 
-SCRIPT = "while [ ! -e BROKEN ]; do sleep 1; done; echo 'No space left on device' >&2; exit 7"
+SCRIPT = (
+    "while [ ! -e BROKEN ]; do sleep 1; done; seq -s ' ' 90 >&2; seq -s ' ' 90 >&2;"
+    " echo 'No space left on device' >&2; exit 7"
+)
 AGENT = """
 name = "nuc"
 disable_update_check = true
@@ -44,6 +48,15 @@ client {
 }
 """
 LOADED = 'document.readyState === "complete"'
+HIDDEN_PIXELS_OF_ERROR = "(box => box.scrollHeight - box.clientHeight)(document.querySelector('.card .error'))"
+COPIED_COMMAND = """{
+    getSelection().selectAllChildren(document.querySelector('.command'));
+    const text = getSelection().toString();
+    getSelection().empty();
+    text;
+}"""
+BROKEN_FLAGS = """[...document.querySelectorAll('.command .word')]
+    .filter(word => word.offsetHeight > 1.5 * parseFloat(getComputedStyle(word).lineHeight)).length"""
 
 
 class Scene:
@@ -214,6 +227,16 @@ def test_a_request_needs_the_password_or_a_proof_and_must_not_come_from_a_browse
     assert [403, 200] == [status(auth=login, headers={"Origin": "https://evil.invalid"}), status(auth=login)]
 
 
+async def has_one_clock(browser):
+    """Every time on an incident's page is in Tokyo's zone, also in its stored sentences and its task's events."""
+    await browser.value("document.getElementById('why').open = true")
+    text = await browser.value("document.body.innerText")
+    now = datetime.now(timezone(timedelta(hours=9)))
+    assert "Terminated" in text
+    assert "UTC" not in text
+    assert set(map(int, re.findall(r"\b(\d\d):\d\d:\d\d\b", text))) <= {now.hour, (now.hour - 1) % 24}
+
+
 def test_two_taps_acknowledge_a_page_and_every_page_fits_a_phone(scene, tmp_path):
     """Set SHOTS to a folder to keep the pictures."""
     folder = Path(os.environ.get("SHOTS", tmp_path))
@@ -227,6 +250,7 @@ def test_two_taps_acknowledge_a_page_and_every_page_fits_a_phone(scene, tmp_path
 
     async def visit():
         async with chromium.browser() as browser:
+            await browser.use_time_zone("Asia/Tokyo")
             await browser.open(scene.link("db"), width=390, is_dark=True, until=LOADED)
             await browser.shot(folder / "link.png", width=390, height=700)
             assert await browser.value(f"{button}.getBoundingClientRect().bottom") < 600
@@ -242,14 +266,21 @@ def test_two_taps_acknowledge_a_page_and_every_page_fits_a_phone(scene, tmp_path
                     await browser.open(url, width=390, is_dark=is_dark, until=LOADED)
                     await browser.shot(folder / f"{name}{'-dark' * is_dark}.png", width=390, height=870)
                     assert 390 == await browser.value("document.documentElement.scrollWidth"), name
+                    assert not re.search("UTC|`|default/|nomad/global", await browser.value("document.body.innerText"))
 
             await browser.open(scene.link("shop"), width=390, is_dark=False, until=LOADED)
             assert "No space left on device" in await browser.value("document.querySelector('.card .error').innerText")
             assert await browser.value(f"{button}.getBoundingClientRect().bottom") < 600
-            assert "UTC" not in await browser.value("document.querySelector('footer').innerText")
+            assert [0, 0] == [await browser.value(each) for each in (HIDDEN_PIXELS_OF_ERROR, BROKEN_FLAGS)]
+            assert re.fullmatch(r"nomad alloc logs -address \S+( [\w-]+)+", await browser.value(COPIED_COMMAND))
             requests.post(scene.link("shop"), {"action": "quiet"}, timeout=30)  # noqa: ASYNC210
             await browser.value("update()")
             await browser.wait("document.getElementById('quiet') !== null")
+            timeline = await browser.value("document.getElementById('timeline').innerText")
+            assert re.search("(?s)fired for shop.*Critical notification sent.*Quiet for 1 hour", timeline)
+            await has_one_clock(browser)
+            await browser.open(scene.link("shop"), width=1280, is_dark=False, until=LOADED)
+            assert await browser.value("document.getElementById('timeline').getBoundingClientRect().left") > 640
 
     try:
         chromium.fetch()
@@ -257,4 +288,4 @@ def test_two_taps_acknowledge_a_page_and_every_page_fits_a_phone(scene, tmp_path
         pytest.skip(str(error))
     asyncio.run(visit())
 
-    assert 1 == len(re.findall(r"<b>acknowledged</b>", scene.page()))
+    assert 1 == len(re.findall("badge acknowledged", scene.page()))

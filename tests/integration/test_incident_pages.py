@@ -84,7 +84,7 @@ class Scene:
         """Return which of the title, another job, the log and the server are on the pages."""
         text = "".join(visitor.get(url, timeout=60).text for url in (self.url, self.link, f"{self.url}agents"))
         assert not re.search("hunter2|q&a(?!mp)", text)
-        return [each in text for each in (escape(TITLE), "default/search", "cannot connect", "nomad-1")]
+        return [each in text for each in (escape(TITLE), ">search<", "cannot connect", "nomad-1")]
 
 
 @pytest.fixture(scope="module")
@@ -122,7 +122,7 @@ def test_a_wrong_token_is_refused_and_signing_out_ends_the_session(scene):
             visitor.post(scene.url, {"cluster": "prod", "token": each}).status_code for each in ("no", "ü\0")
         ]
         [link] = re.findall(r'href="(incident[^"]*)', visitor.post(scene.url, {"cluster": "prod", "token": ROOT}).text)
-        assert "Job default/search was submitted" in visitor.get(scene.url + unescape(link)).text
+        assert "Job search was submitted" in visitor.get(scene.url + unescape(link)).text
         cookies = visitor.cookies.copy()
         visitor.post(scene.url)
         visitor.cookies = cookies

@@ -1,14 +1,21 @@
 """The runbook pages of `outrider serve`."""
 
+import re
 from collections.abc import Mapping
+
+from markupsafe import Markup
 
 from alert_rules.runbooks.pages import runbook_names
 from compose.runbooks import as_html, filled_page, standalone_page
+from compose.serve.web.markup import unbroken
+from compose.serve.web.templates import TEMPLATES
 from compose.settings.file import Settings
 from telemetry.shared.commands import Place
 
-POLICY = "default-src 'none'; style-src 'unsafe-inline'"
+POLICY = "default-src 'none'; style-src 'self'"
 """The pages' Content-Security-Policy. It is strict because pages show labels from the URL, which anybody can craft."""
+_ROOT = "../"
+_COMMAND = re.compile(r'(<code(?: class="language-sh")?>)([^<]*)')
 
 
 def page(
@@ -26,14 +33,12 @@ def page(
         text = standalone_page(settings.rules, alert, labels, place)
     else:
         text = filled_page(settings, alert, labels, place=place)
-    return as_html(alert, text, labels), "text/html; charset=utf-8"
+    html = _COMMAND.sub(lambda code: code[1] + unbroken(code[2]), as_html(alert, text, labels))
+    body = Markup(html)  # noqa: S704 - `as_html` escapes the page
+    document = TEMPLATES.get_template("runbook.html").render(alert=alert, body=body, root=_ROOT)
+    return document, "text/html; charset=utf-8"
 
 
 def index() -> str:
     """Return the list of all runbooks as HTML. Its links are relative, so that they work behind a proxy."""
-    links = "".join(f'<li><a href="{name}.md">{name}</a>\n' for name in runbook_names())
-    return (
-        '<!doctype html>\n<meta charset="utf-8"><meta name="viewport" content="width=device-width">\n'
-        "<title>Outrider runbooks</title>\n<style>body { font: 16px/1.8 sans-serif; margin: 2em }</style>\n"
-        f"<h1>Runbooks</h1><ul>\n{links}</ul>\n"
-    )
+    return TEMPLATES.get_template("runbooks.html").render(names=runbook_names(), root=_ROOT)

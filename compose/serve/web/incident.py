@@ -17,10 +17,11 @@ from compose.serve.messages.fields import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE
 from compose.serve.web.lazy import lazy
 from compose.serve.web.summaries import Summary
+from compose.serve.web.timeline import TimelineEntry, ending_words, timeline_of
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import CauseKind
-from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, Subject
+from telemetry.alerting.records import AlertRecord, IncidentDetails, Subject
 from telemetry.nomad.diagnosis import Kind
 from telemetry.shared.address import watcher
 from telemetry.shared.commands import SUBCOMMAND, Place, command
@@ -217,7 +218,7 @@ class IncidentView:
     def state(self, record: AlertRecord) -> str:
         """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
-            return "is down again" if record.job in self._down else _end_of(record)
+            return "is down again" if record.job in self._down else ending_words(record)
         return "works again (flapping)" if self._is_over(record) else BY_NAME[record.alert].phrase
 
     def own_cause(self, record: AlertRecord) -> str:
@@ -236,14 +237,11 @@ class IncidentView:
         return [(at, job) for at, job in before if job in jobs and view.rights.reads_jobs(job[0])][:CHANGES_MAX]
 
     @property
-    def time_line(self) -> list[tuple[float, str, AlertRecord]]:
-        """Each start and end of an alert."""
-        events = (
-            (at, word, each)
-            for each in self._records
-            for at, word in ((each.opened_at, "fired"), (each.ended_at, _end_of(each)))
-        )
-        return sorted((each for each in events if each[0]), key=lambda each: each[0])
+    def time_line(self) -> list[TimelineEntry]:
+        """The starts and ends of the alerts, the messages, and the answers."""
+        view = self._view
+        exchanges = view.exchanges(self.incident) if self.incident else []
+        return timeline_of(self._records, exchanges, is_standalone=view.plan.standalone is not None)
 
     @property
     def actions(self) -> dict[str, str]:
@@ -290,12 +288,3 @@ def _directed(snapshot: JobSnapshot, place: Place) -> JobSnapshot:
             commands.append(command(place, start[0]) + line[start.end() :])
     changed = tuple(_MORE_CHANGES.sub(r"\1", line) for line in snapshot.changed)
     return replace(snapshot, next=tuple(commands), changed=changed)
-
-
-def _end_of(record: AlertRecord) -> str:
-    """Return how a record ended, in words."""
-    if record.ending is Ending.EXPIRED:
-        return "expired without a recovery"
-    return (
-        "resolved" if record.ending in {None, Ending.RECOVERED} else f"ended ({record.ending and record.ending.value})"
-    )

@@ -11,11 +11,20 @@ from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.month import RANKS, Month, rank_of
 from compose.serve.queries.callers import in_parallel
 from compose.serve.web.lazy import lazy
+from compose.serve.web.strip import WeekStrip
 from compose.serve.web.views import RegionView
+from compose.serve.web.week import strips_of
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.records import Subject
 from telemetry.explaining.changes import changes_of
-from telemetry.history.availability import KEPT_SECONDS, AvailabilityState, JobAvailability, JobRuns, Outage
+from telemetry.history.availability import (
+    KEPT_SECONDS,
+    SERVING_TYPES,
+    AvailabilityState,
+    JobAvailability,
+    JobRuns,
+    Outage,
+)
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
 from telemetry.nomad.job_bodies import NANOSECONDS
@@ -23,7 +32,7 @@ from telemetry.nomad.job_bodies import NANOSECONDS
 PAGE_JOBS = 50
 CHANGES_MAX = 4
 
-_OFF = "Outrider keeps no availability, outages or runs, because serve.history.enabled is off in outrider.yaml."
+_OFF = "Outrider keeps no availability, outages or runs, because `serve.history.enabled` is off in outrider.yaml."
 _UNREADABLE = (
     "The history cannot be read, so availability, outages and runs are unknown. The log of `outrider serve` has the"
     " reason."
@@ -40,6 +49,12 @@ class ListedJob(NamedTuple):
     month: Month
     job: JobAvailability
     alert: str
+    week: WeekStrip | None = None
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """Its namespace and ID."""
+        return self.job.namespace, self.job.job
 
     @property
     def has_bad_run(self) -> bool:
@@ -116,6 +131,15 @@ class Past:
                 found.append(ListedJob(view, month, job, alert))
         return count, found
 
+    def with_weeks(self, entries: Sequence[ListedJob]) -> list[ListedJob]:
+        """Return *entries* with a strip for each service and system job of this region."""
+        view = self.view
+        jobs = [entry.key for entry in entries if entry.view is view and entry.job.type in SERVING_TYPES]
+        if not jobs:
+            return list(entries)
+        strips = self.read(lambda job_history: strips_of(view, jobs, job_history.kept().end)) or {}
+        return [entry._replace(week=strips.get(entry.key)) if entry.view is view else entry for entry in entries]
+
 
 class JobList:
     """One page of the jobs of all regions that match the search, the worst first."""
@@ -137,6 +161,8 @@ class JobList:
         self.number = min(asked, self.pages)
         entries = sorted((each for _, own in found for each in own), key=_rank)
         self.entries = entries[(self.number - 1) * PAGE_JOBS :][:PAGE_JOBS]
+        for past in self.pasts:
+            self.entries = past.with_weeks(self.entries)
 
     def link(self, number: int) -> str:
         """Return the relative URL of another page of the same search."""
@@ -149,7 +175,8 @@ class JobView:
     def __init__(self, view: RegionView, job: Subject) -> None:
         self._view, self.job = view, job
         self.past = Past(view)
-        self.entry = next(iter(self.past.entries(1, only=job)[1]), None)
+        _, entries = self.past.entries(1, only=job)
+        self.entry = next(iter(self.past.with_weeks(entries)), None)
         self.why, self._evidence = view.why(job)
         self.runs: JobRuns | None = self.past.read(lambda job_history: job_history.runs(*job))
         found = self.past.read(

@@ -63,9 +63,9 @@ def _row_of(view: RegionView) -> RegionRow:
 
     if alarm or any(outage.tone == "critical" for outage in outages):
         tone = "critical"
-    elif outages or view.problems or view.rights.is_unverified:
+    elif any(outage.tone == "warning" for outage in outages) or view.problems or view.rights.is_unverified:
         tone = "warning"
-    elif sees_everything and not gap:
+    elif sees_everything and not (gap or outages):
         tone = "resolved"
     else:
         tone = "expired"

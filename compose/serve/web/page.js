@@ -2,16 +2,42 @@
 "use strict";
 
 const UPDATE_MILLISECONDS = 15000;
+// Sentences are stored with their times in UTC. A task's events begin with a time that has no zone.
+const IN_SENTENCE = /\b(?:(\d{4}-\d\d-\d\d) )?(\d\d:\d\d)(:\d\d)? UTC\b/g;
+const OF_EVENT = /^  (?:(\d{4}-\d\d-\d\d) )?(\d\d:\d\d)(:\d\d)(?=  )/gm;
+const VERBATIM = "code, pre:not(.changed, .events)";
 
-function showLocalTimes(root) {
-  const today = new Date().toDateString();
-  for (const element of root.querySelectorAll("time[data-at]")) {
-    const time = new Date(element.dataset.at * 1000);
-    element.title = element.textContent;
-    const date = time.toDateString() === today ? "" : `${time.toLocaleDateString()} `;
-    element.textContent = date + time.toLocaleTimeString([], { hourCycle: "h23" });
+function localTime(time, hasSeconds) {
+  const isToday = time.toDateString() === new Date().toDateString();
+  const date = isToday ? "" : `${time.toLocaleDateString("en", { month: "short", day: "numeric" })}, `;
+  return date + time.toTimeString().slice(0, hasSeconds ? 8 : 5);
+}
+
+// A time without a date gets no date. It takes the zone's offset from the time that its part of the page is about.
+function withLocalTimes(text, pattern, element) {
+  const around = new Date(element.closest("[data-around]").dataset.around * 1000);
+  return text.replace(pattern, (found, date, minute, second) => {
+    const time = new Date(`${date ?? around.toISOString().slice(0, 10)}T${minute}${second ?? ":00"}Z`);
+    if (Number.isNaN(time.getTime())) return found;
+    const indent = found.match(/^ */)[0];
+    return indent + (date ? localTime(time, second) : time.toTimeString().slice(0, second ? 8 : 5));
+  });
+}
+
+function showLocalTimes() {
+  for (const element of document.querySelectorAll("time[data-at]")) {
+    element.textContent = localTime(new Date(element.dataset.at * 1000), true);
   }
-  for (const element of root.querySelectorAll(".utc")) element.remove();
+  const main = document.querySelector("main");
+  const texts = document.createTreeWalker(main, NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    const text = texts.currentNode;
+    const element = text.parentElement;
+    if (element.closest(VERBATIM)) continue;
+    text.data = withLocalTimes(text.data, element.matches(".events") ? OF_EVENT : IN_SENTENCE, element);
+  }
+  for (const bar of main.querySelectorAll(".strip [title]")) bar.title = withLocalTimes(bar.title, IN_SENTENCE, bar);
+  document.getElementById("zone").textContent = Intl.DateTimeFormat().resolvedOptions().timeZone;
 }
 
 function addCopyButtons(root) {
@@ -53,7 +79,7 @@ async function update() {
 }
 
 function improve() {
-  showLocalTimes(document);
+  showLocalTimes();
   addCopyButtons(document);
   document.getElementById("how-to-update").textContent = "This page updates itself.";
 }

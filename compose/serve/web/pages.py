@@ -6,28 +6,22 @@ from functools import partial
 from http import HTTPStatus
 from typing import NamedTuple
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
-
 from alert_rules.alerts import BY_NAME
-from compose.inspection.report import Report
-from compose.inspection.report_formats import PASTE, tables_of
 from compose.serve.notify.answers import IncidentState
 from compose.serve.notify.links import SIGNATURE, TEST_QUERY
-from compose.serve.queries.callers import CallerRefused, in_parallel
+from compose.serve.queries.callers import in_parallel
 from compose.serve.running.plan import Key, chosen_by
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web import forms, home, times
+from compose.serve.web import times
 from compose.serve.web.incident import IncidentView
 from compose.serve.web.jobs import JobList, JobView
 from compose.serve.web.overview import Overview
-from compose.serve.web.report import DISABLED, ReportEndpoint
+from compose.serve.web.report import ReportEndpoint
 from compose.serve.web.silencing import Silencing
-from compose.serve.web.strip import days, percent, words
-from compose.serve.web.summaries import steadying_title
+from compose.serve.web.templates import TEMPLATES
 from compose.serve.web.views import RegionView
+from compose.serve.web.week import WeekView
 from telemetry.apis.job_login import CHALLENGE
-from telemetry.history.availability import FAILURES, SERVING_TYPES
-from telemetry.shared.durations import short_duration
 from telemetry.shared.http_server import Response
 
 HTML = "text/html; charset=utf-8"
@@ -36,29 +30,8 @@ POLICY = (
     " frame-ancestors 'none'"
 )
 HEADERS = {"Content-Security-Policy": POLICY, "Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
-ROWS_MAX = 100
-"""The maximum number of rows in each list on a page."""
-FIRST_ROWS = 5
-"""How many jobs fit on a phone's first screen, below an incident's cause."""
-
-_TEMPLATES = Environment(
-    loader=PackageLoader(__package__, ""), autoescape=True, undefined=StrictUndefined, trim_blocks=True
-)
-_TEMPLATES.globals.update(
-    days=days,
-    percent=percent,
-    words=words,
-    serving_types=SERVING_TYPES,
-    failures=FAILURES,
-    home=home,
-    steadying_title=steadying_title,
-    tables_of=tables_of,
-    paste=PASTE,
-    hours=forms.HOURS,
-    duration=short_duration,
-    rows=ROWS_MAX,
-    first_rows=FIRST_ROWS,
-)
+_UNKNOWN_LINK = "This link names an alert or a region that Outrider does not know."
+_INCOMPLETE_JOB_LINK = "This link must name a namespace, a job, and one region that Outrider knows."
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +57,14 @@ class SignedLink(NamedTuple):
 
     region: Key
     incident: IncidentState
+
+
+class _Content(NamedTuple):
+    """A template, its own values, and the status of the answer."""
+
+    template: str
+    values: Mapping[str, object] = {}
+    status: HTTPStatus = HTTPStatus.OK
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,9 +97,10 @@ class PageWriter:
         if SIGNATURE in query and not self.link:
             error = error or "This link has expired or is not valid, so you see only what your own rights allow."
         values = self._values(chosen) | {"views": views, "locked": locked, "error": error}
-        template, status, more = self._content(chosen, views, locked)
-        body = _TEMPLATES.get_template(template).render(values | more).encode(errors="replace")
-        return Response(status, body, HTML, HEADERS | (CHALLENGE if status is HTTPStatus.UNAUTHORIZED else {}))
+        content = self._content(chosen, views, locked)
+        body = TEMPLATES.get_template(content.template).render({**values, **content.values})
+        challenge = CHALLENGE if content.status is HTTPStatus.UNAUTHORIZED else {}
+        return Response(content.status, body.encode(errors="replace"), HTML, HEADERS | challenge)
 
     def _values(self, chosen: list[RegionView]) -> dict[str, object]:
         service, request = self.service, self.request
@@ -130,6 +112,7 @@ class PageWriter:
             "notification_problems": [*service.notification_problems(), *service.notification_gaps()],
             "signed_in": list(self.tokens),
             "keys": list(service.regions),
+            "has_several_regions": len(service.regions) > 1,
             "scope": chosen[0].name if len(chosen) == 1 else scope,
             "is_about_several": len(chosen) > 1,
             "all_clusters": list(dict.fromkeys(cluster for cluster, _ in service.regions)),
@@ -141,55 +124,69 @@ class PageWriter:
             "signed": self.link and self.link.incident,
         }
 
-    def _content(
-        self, chosen: list[RegionView], views: list[RegionView], locked: list[RegionView]
-    ) -> tuple[str, HTTPStatus, dict[str, object]]:
-        """Return the template, the status, and the template's own values."""
+    def _content(self, chosen: list[RegionView], views: list[RegionView], locked: list[RegionView]) -> _Content:
+        """*chosen* are the regions of the link. The visitor may see *views*, and must first sign in to *locked*."""
+        path, query = self.request.path, self.request.query
+        if path == "/incident" and TEST_QUERY.items() <= query.items():
+            return _Content("test_link.html")
+        if self.link and (locked or not _has_own_page(chosen[0], query, self.link.incident)):
+            return self._signed_content(chosen[0])
+        if locked and not views:
+            return _sign_in_content(locked)
+        if path == "/" and len(chosen) > 1:
+            return _Content("regions.html", {"page": Overview(views, locked)})
+        if path == "/job":
+            return self._job_content(views)
+        return self._regions_content(views) if views else _not_found(_UNKNOWN_LINK)
+
+    def _regions_content(self, views: list[RegionView]) -> _Content:
+        match self.request.path:
+            case "/":
+                return _Content("overview.html")
+            case "/agents":
+                return _Content("agents.html")
+            case "/week":
+                weeks = in_parallel(lambda view: WeekView(view, self.reports), views)
+                return _Content("week.html", {"weeks": weeks})
+            case "/jobs":
+                return _Content("jobs.html", {"page": JobList(views, self.request.query)})
+            case "/incident":
+                return self._incident_content(views)
+        return _not_found(_UNKNOWN_LINK)
+
+    def _signed_content(self, view: RegionView) -> _Content:
+        unsigned = {name: value for name, value in self.request.query.items() if name != SIGNATURE}
+        return _Content("signed.html", {"view": view, "unsigned": unsigned})
+
+    def _job_content(self, views: list[RegionView]) -> _Content:
         query = self.request.query
         job = query.get("namespace", ""), query.get("job", "")
-        match self.request.path:
-            case "/incident" if TEST_QUERY.items() <= query.items():
-                return "test_link.html", HTTPStatus.OK, {}
-            case _ if self.link and (locked or not _has_own_page(chosen[0], query, self.link.incident)):
-                unsigned = {name: value for name, value in query.items() if name != SIGNATURE}
-                return "signed.html", HTTPStatus.OK, {"view": chosen[0], "unsigned": unsigned}
-            case _ if locked and not views:
-                # The status 401 makes the browser ask for the password.
-                takes_tokens = all(in_parallel(lambda view: view.verifies_tokens, locked))
-                return "layout.html", HTTPStatus.FORBIDDEN if takes_tokens else HTTPStatus.UNAUTHORIZED, {}
-            case "/" if len(chosen) > 1:
-                return "regions.html", HTTPStatus.OK, {"page": Overview(views, locked)}
-            case "/" if views:
-                return "overview.html", HTTPStatus.OK, {}
-            case "/agents" if views:
-                return "agents.html", HTTPStatus.OK, {}
-            case "/week" if views:
-                return "week.html", HTTPStatus.OK, {"weeks": in_parallel(self._week, views)}
-            case "/jobs" if views:
-                return "jobs.html", HTTPStatus.OK, {"page": JobList(views, query)}
-            case "/job" if len(views) == 1 and all(job):
-                [view] = views
-                page = view.rights.reads_jobs(job[0]) and JobView(view, job)
-                return "job.html", HTTPStatus.OK, {"view": view, "page": page}
-            case "/job" if views and all(job):
-                return "which_job.html", HTTPStatus.OK, {"job": job}
-            case "/job":
-                error = "This link must name a namespace, a job, and one region that Outrider knows."
-            case "/incident" if views and query.get("alert") in BY_NAME:
-                incidents = in_parallel(lambda view: view.find(query), views)
-                view = next((view for view, incident in zip(views, incidents, strict=True) if incident), views[0])
-                return "incident.html", HTTPStatus.OK, {"view": view, "page": IncidentView(view, query)}
-            case _:
-                error = "This link names an alert or a region that Outrider does not know."
-        return "layout.html", HTTPStatus.NOT_FOUND, {"error": error}
+        if not (views and all(job)):
+            return _not_found(_INCOMPLETE_JOB_LINK)
+        if len(views) > 1:
+            return _Content("which_job.html", {"job": job})
+        [view] = views
+        page = JobView(view, job) if view.rights.reads_jobs(job[0]) else None
+        return _Content("job.html", {"view": view, "page": page})
 
-    def _week(self, view: RegionView) -> tuple[RegionView, Report | None, str]:
-        if not view.plan.history.enabled:
-            return view, None, DISABLED
-        try:
-            return view, self.reports.week(view.plan, (view.cluster, view.region), view.watched, view.rights), ""
-        except CallerRefused as error:
-            return view, None, str(error)
+    def _incident_content(self, views: list[RegionView]) -> _Content:
+        query = self.request.query
+        if query.get("alert") not in BY_NAME:
+            return _not_found(_UNKNOWN_LINK)
+        incidents = in_parallel(lambda view: view.find(query), views)
+        with_incident = (view for view, incident in zip(views, incidents, strict=True) if incident)
+        view = next(with_incident, views[0])
+        return _Content("incident.html", {"view": view, "page": IncidentView(view, query)})
+
+
+def _sign_in_content(locked: list[RegionView]) -> _Content:
+    takes_tokens = all(in_parallel(lambda view: view.verifies_tokens, locked))
+    # The status 401 makes the browser ask for the password.
+    return _Content("layout.html", status=HTTPStatus.FORBIDDEN if takes_tokens else HTTPStatus.UNAUTHORIZED)
+
+
+def _not_found(error: str) -> _Content:
+    return _Content("layout.html", {"error": error}, HTTPStatus.NOT_FOUND)
 
 
 def _has_own_page(view: RegionView, query: Mapping[str, str], notified: IncidentState) -> bool:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
+from typing import NamedTuple
 
 import msgspec
 
@@ -29,6 +30,7 @@ from compose.serve.evidence.tallies import record_id
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.running.plan import Key, ServePlan
 from compose.serve.running.service import WatchedRegion, WatchedRegions
+from compose.serve.web.strip import WEEK_SECONDS
 from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.causes import counted
@@ -37,6 +39,7 @@ from telemetry.apis.tokens import can_be_sent
 from telemetry.cluster.leadership import leader_changes
 from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
+from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
 from telemetry.shared.http_server import PLAIN
@@ -46,10 +49,9 @@ REPORTS_MAX = 2
 SLICES_MAX = 5_000
 SLICES_IN_ALL_MAX = 600_000
 """30 slices for each of 20,000 jobs, about 60 MB."""
-_WEEK_SECONDS = 7 * 86_400.0
 _WAIT_SECONDS = 2.0
 DISABLED = "the job history is disabled; see serve.history.enabled in outrider.yaml"
-_UNREADABLE = "the history file cannot be read; the log of `outrider serve` has the reason"
+UNREADABLE = "the history file cannot be read; the log of `outrider serve` has the reason"
 _WITHHELD = "your token is not known to belong to this cluster; give --cluster and --token, or the settings with -f"
 _FLAPPING_NOTE = re.compile(rf"{re.escape(FLAPPING)} This alert ends after [^.]*\. ?")
 """Records store the note as part of their cause."""
@@ -104,10 +106,10 @@ class ReportEndpoint:
         if not self._slots.acquire(timeout=_WAIT_SECONDS):
             raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
         try:
-            choice = _Choice(rights=rights, team="", namespace="", seconds=_WEEK_SECONDS, slices=0, slices_in_all_max=0)
+            choice = _Choice(rights=rights, team="", namespace="", seconds=WEEK_SECONDS, slices=0, slices_in_all_max=0)
             return _assembled(key, watched, plan.regions[key].exporter, choice)
         except StoreError:
-            raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE) from None
+            raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, UNREADABLE) from None
         finally:
             self._slots.release()
 
@@ -145,7 +147,7 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
             )
             report = _assembled(key, service.regions[key], plan.regions[key].exporter, choice)
         except StoreError:
-            return CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, _UNREADABLE)
+            return CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, UNREADABLE)
         except CallerRefused as error:
             is_denied = error.status is not HTTPStatus.BAD_REQUEST and not rights.is_unverified
             return CallerRefused(HTTPStatus.FORBIDDEN, _WITHHELD) if is_denied and is_withheld else error
@@ -175,36 +177,36 @@ def _expect_token(rights: Rights) -> None:
         raise CallerRefused(HTTPStatus.UNAUTHORIZED, rights.problem or text)
 
 
+class _ChosenIncident(NamedTuple):
+    """An incident, and those of its *records* that the report has."""
+
+    whole: RecordedIncident
+    records: list[AlertRecord]
+
+
 def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, choice: _Choice) -> Report:
-    slices = choice.slices
-    job_history, alert_store = watched.history, watched.exporter.region_state.alert_store
+    job_history = watched.history
     kept = job_history.kept()
-    since, until, now = kept.end - choice.seconds, kept.end, job_history.now()
-    everything = job_history.availability(since, until)
-    if slices and slices * len(everything) > choice.slices_in_all_max:
-        raise CallerRefused(
-            HTTPStatus.BAD_REQUEST, f"slices is {slices}, which is too many for this region; ask for fewer"
-        )
-    everything = job_history.availability(since, until, slices=slices) if slices else everything
-    jobs = sorted((each for each in everything if choice.has_job(each.namespace, each.team)), key=worst_first)
-    failed = [each for each in job_history.failed_runs(since, until) if choice.has_job(each.namespace, each.team)]
-    incidents = watched.incident_history.incidents(alert_store.records())
-    chosen = [
-        (each, own)
-        for each in incidents
-        if (own := [one for one in each.records if (one.ended_at or now) >= since and choice.has_record(one)])
-    ]
+    since = kept.end - choice.seconds
+    until = kept.end
+    now = job_history.now()
+
+    everything = _availability(job_history, since, until, choice)
+    jobs = sorted((job for job in everything if choice.has_job(job.namespace, job.team)), key=worst_first)
+    failed = [runs for runs in job_history.failed_runs(since, until) if choice.has_job(runs.namespace, runs.team)]
+    incidents = watched.incident_history.incidents(watched.exporter.region_state.alert_store.records())
+    chosen = _chosen_incidents(incidents, choice, since, now)
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
-    notes = [*_notes(choice, everything, jobs, failed), *(each.text for each in job_history.problems())]
-    if since < kept.start:
-        notes.insert(
-            0, f"The history begins at {date_of(kept.start)} UTC. The time before that counts as neither up nor down."
-        )
-    ended = [one.opened_at for each in incidents for one in each.records if one.ended_at]
-    if len(ended) >= KEPT_MAX and since < min(ended):
-        notes.append(f"Outrider keeps {KEPT_MAX:,} alerts. Those before {date_of(min(ended))} UTC are gone.")
-    records = [one for _, own in chosen for one in own if not one.is_of_unreachable_region]
-    readable = [each for each in everything if choice.rights.reads_jobs(each.namespace)]
+
+    notes = [
+        *_note_on_start(since, kept.start),
+        *_notes(choice, everything, jobs, failed),
+        *(problem.text for problem in job_history.problems()),
+        *_note_on_dropped_alerts(incidents, since),
+        *(f"At present, {problem}." for problem in watched.exporter.problems()),
+    ]
+    records = [record for incident in chosen for record in incident.records if not record.is_of_unreachable_region]
+    readable = [job for job in everything if choice.rights.reads_jobs(job.namespace)]
     return Report(
         cluster=place[0],
         region=place[1],
@@ -212,15 +214,49 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
         until=until,
         team=choice.team,
         namespace=choice.namespace,
-        notes=[*notes, *(f"At present, {each}." for each in watched.exporter.problems())],
-        incidents=[_incident(each, own, choice.rights, now) for each, own in chosen],
-        teams=teams_of(each for each in jobs if each.type in SERVING_TYPES),
+        notes=notes,
+        incidents=[_incident(incident.whole, incident.records, choice.rights, now) for incident in chosen],
+        teams=teams_of(job for job in jobs if job.type in SERVING_TYPES),
         jobs=jobs,
         failed_runs=failed,
         alerts=_alerts(records, since, now),
         leader_changes=leader_changes(watched.incident_history.leaders, since) if choice.has_servers else None,
         noise=_noise(watched, settings, records, readable, max(since, kept.start)),
     )
+
+
+def _availability(job_history: JobHistory, since: float, until: float, choice: _Choice) -> list[JobAvailability]:
+    """Return every job of the period. Raises CallerRefused if their slices would take too much memory."""
+    jobs = job_history.availability(since, until)
+    if not choice.slices:
+        return jobs
+    if choice.slices * len(jobs) > choice.slices_in_all_max:
+        text = f"slices is {choice.slices}, which is too many for this region; ask for fewer"
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, text)
+    return job_history.availability(since, until, slices=choice.slices)
+
+
+def _chosen_incidents(
+    incidents: Iterable[RecordedIncident], choice: _Choice, since: float, now: float
+) -> list[_ChosenIncident]:
+    chosen = []
+    for incident in incidents:
+        in_period = (record for record in incident.records if (record.ended_at or now) >= since)
+        records = [record for record in in_period if choice.has_record(record)]
+        if records:
+            chosen.append(_ChosenIncident(incident, records))
+    return chosen
+
+
+def _note_on_start(since: float, kept_from: float) -> Iterator[str]:
+    if since < kept_from:
+        yield f"The history begins at {date_of(kept_from)} UTC. The time before that counts as neither up nor down."
+
+
+def _note_on_dropped_alerts(incidents: Iterable[RecordedIncident], since: float) -> Iterator[str]:
+    openings = [record.opened_at for incident in incidents for record in incident.records if record.ended_at]
+    if len(openings) >= KEPT_MAX and since < min(openings):
+        yield f"Outrider keeps {KEPT_MAX:,} alerts. Those before {date_of(min(openings))} UTC are gone."
 
 
 def _noise(

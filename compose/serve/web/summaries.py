@@ -1,5 +1,6 @@
 """Sums up an incident for a web page, with the code that writes its messages. It checks no rights."""
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -10,7 +11,10 @@ from compose.serve.messages.fields import Message, name_of
 from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
 from telemetry.alerting.causes import counted
 from telemetry.alerting.health import BAD
-from telemetry.alerting.records import AlertRecord, RecordKey
+from telemetry.alerting.records import AlertRecord, RecordKey, SharedIncident
+
+_PRESENT = re.compile(r" (is|are) (?=down\b|unreachable\b)|(?<= that )needs?(?= it\b)")
+_PAST = {" is ": " was ", " are ": " were ", "need": "needed", "needs": "needed"}
 
 
 class Summary(NamedTuple):
@@ -59,16 +63,35 @@ class SummaryWriter:
 
     def _of_ended(self, incident: RecordedIncident) -> Summary:
         lead = lead_of(Mentioned(record, self.is_page(record)) for record in incident.records).record
-        return Summary(incident.records, incident.main, self._message(incident, lead, incident.records))
+        message = self._message(incident, lead, incident.records)
+        effect = self._ended_title(incident, lead, message)
+        return Summary(incident.records, incident.main, replace(message, effect=effect))
+
+    def _ended_title(self, incident: RecordedIncident, lead: AlertRecord, message: Message) -> str:
+        """Return a title that cannot be taken for the present."""
+        past = in_the_past(message.effect)
+        if past != message.effect or lead.is_of_missed_outage:
+            return past
+        shared = incident.first.shared_incident
+        end = self._writer(shared).end(lead, incident.records).end if shared else message.end
+        return end.outcome if end and end.is_recovery else f"Ended: {message.effect}"
 
     def _message(self, incident: RecordedIncident, lead: AlertRecord, records: Sequence[AlertRecord]) -> Message:
         shared = incident.first.shared_incident
         if shared is None:
             return self._message_of(lead)
-        return SharedWriter(shared=shared, message_of=self._message_of, restated=self.restated).about(lead, records)
+        return self._writer(shared).about(lead, records)
+
+    def _writer(self, shared: SharedIncident) -> SharedWriter:
+        return SharedWriter(shared=shared, message_of=self._message_of, restated=self.restated)
 
     def _message_of(self, record: AlertRecord) -> Message:
         return self.describer.messages.message(record, self.describer.place, self.describer.instance)
+
+
+def in_the_past(title: str) -> str:
+    """Return "db was down" for "db is down". A title about another fault stays as it is."""
+    return _PRESENT.sub(lambda verb: _PAST[verb[0]], title)
 
 
 def steadying_title(records: Sequence[AlertRecord]) -> str:

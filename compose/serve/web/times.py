@@ -5,12 +5,12 @@ from markupsafe import Markup
 from compose.inspection.why.answer import clock_time
 from telemetry.shared.durations import short_duration
 
-_TIME = Markup('<time data-at="{:.0f}">{}</time>')
+_TIME = Markup('<time data-at="{}">{}</time>')
 
 
 def clock(at: float, now: float, zone: str = "") -> Markup:
     """Return the time of day, with the date unless that is today."""
-    return _TIME.format(at, clock_time(at, now) + zone)
+    return _TIME.format(int(at), clock_time(at, now) + zone)
 
 
 def moment(at: float, now: float) -> Markup:

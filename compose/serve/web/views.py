@@ -2,7 +2,7 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from urllib.parse import urlencode
 
 from alert_rules.queries.series import judges_of, subject_of
@@ -10,6 +10,7 @@ from compose.inspection.consul import last_read_of
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
+from compose.serve.evidence.exchanges import StoredExchange
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.incidents.describing import Describer
@@ -35,6 +36,7 @@ from telemetry.nomad.bodies import ListedClient
 
 FIRED_SECONDS = 300.0
 """How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
+_URGENCY = {"critical": 0, "warning": 1}
 HIDDEN_LOGS = "The servers' log lines are hidden, because your token does not have `agent:read`."
 
 
@@ -128,6 +130,11 @@ class RegionView:
         )
         return [RecordedIncident(records) for records in shown if records]
 
+    def pages_of(self, jobs: Collection[Subject]) -> list[AlertRecord]:
+        """Return the records of NomadJobDown about *jobs*, which the visitor may read. It does not ask Nomad."""
+        records = (record for incident in self._all for record in incident.records)
+        return [record for record in records if record.alert == JOB_DOWN.name and record.job in jobs]
+
     @property
     def hides_open_alerts(self) -> bool:
         """Whether an alert is open that the visitor may not see."""
@@ -142,9 +149,9 @@ class RegionView:
 
     @property
     def open_rows(self) -> list[OutageRow]:
-        """The outages that have not ended, the critical ones first."""
+        """The outages that have not ended, the most severe first."""
         found = (row for row in self.rows if not row.main.ended_at)
-        return sorted(found, key=lambda row: self.tone(row.whole) != "critical")
+        return sorted(found, key=lambda row: _URGENCY.get(self.tone(row.whole), len(_URGENCY)))
 
     def named(self, query: Mapping[str, str]) -> list[RecordedIncident]:
         """Return the incidents that a link can mean, the newest first.
@@ -204,7 +211,12 @@ class RegionView:
 
     def step(self, summary: Summary) -> str:
         """Return what to do. That can name the cause, so it needs the same rights."""
-        return summary.message.step.replace("`", "") if self.rights.cause(summary.lead) else ""
+        return summary.message.step if self.rights.cause(summary.lead) else ""
+
+    def exchanges(self, incident: RecordedIncident) -> list[StoredExchange]:
+        """Return the messages and answers of *incident*. They name no job, so every reader of a part sees them all."""
+        whole = self._all_by_record[id_of(incident.first)]
+        return self.watched.incident_history.exchanges(whole.records, self.watched.delivery.feed.sent.uncollected)
 
     def server_logs(self, records: Sequence[AlertRecord]) -> tuple[str, ...]:
         """Return what the servers logged after *records* had opened; nothing if that has not been read."""
@@ -233,7 +245,7 @@ class RegionView:
         if self.answers is None or not records:
             return ""
         if all(record.owner[1] == INFO for record in records):
-            return "severity info, so nobody is notified"
+            return "nobody is notified"
         if all(map(self.answers.quiet_until, records)):
             return "silenced"
         state = self.notified(incident)
@@ -283,9 +295,12 @@ class RegionView:
         return server in self.status.quorum.having(ServerAnswer.LEADER)
 
     def servers(self) -> list[tuple[str, str]]:
-        """Return the name and the state of each server."""
-        servers, seen = self.status.quorum.servers, self.status.seen
-        return [(name, state(each, seen.get(name, LastSeen()))) for name, each in servers.items()]
+        """Return the name and the state of each server. A log index matters only for a recovery."""
+        quorum, seen = self.status.quorum, self.status.seen
+        return [
+            (name, state(server, seen.get(name, LastSeen()), has_index=bool(quorum.is_leaderless)))
+            for name, server in quorum.servers.items()
+        ]
 
     @property
     def need(self) -> str:
@@ -293,15 +308,18 @@ class RegionView:
         return need(self.status.quorum) if self.status.quorum.is_leaderless else ""
 
     def tone(self, incident: RecordedIncident) -> str:
-        """Return the style "critical", "warning" or "resolved". An end without a recovery is "expired"."""
+        """Return the style "critical", "warning" or "resolved". Info, and an end without a recovery, is "expired"."""
         state = self.state(incident)
         return state if state in {"critical", "warning", "resolved"} else "expired"
 
     def state(self, incident: RecordedIncident) -> str:
         """Return the first word of the incident's latest title, in lower case."""
-        pages = [self.is_page(record) for record in incident.records if not record.ended_at]
-        if pages:
-            return "critical" if any(pages) else "warning"
+        open_records = [record for record in incident.records if not record.ended_at]
+        if any(map(self.is_page, open_records)):
+            return "critical"
+        if open_records:
+            severities = set(map(self.watched.delivery.messages.severity, open_records))
+            return INFO if severities == {INFO} else "warning"
         last = {record.key: record for record in sorted(incident.records, key=lambda record: record.opened_at)}
         outcomes = (each for each in incident.records if each.ending is not Ending.REPLACED or last[each.key] is each)
         endings = (record.ending for record in outcomes if record.ending is not Ending.RECOVERED)

@@ -211,5 +211,5 @@ def test_the_noise_has_only_what_the_token_may_read(serving):
     assert "payroll" not in text
     assert ("web", 16, 9) == (source["name"], source["messages"], source["alerts"])
     week = serving.get("/week").text
-    assert "<h2>Noise</h2>" in week
+    assert "The noisiest was prod/web, with 9 alerts and 16 messages." in week
     assert "payroll" not in week

@@ -47,8 +47,8 @@ class Direct:
 
     def __init__(self, process, file, alertmanager):
         self.table = IncidentTable(MESSAGES, stored.decoded(file) if file else (), audience.own_group)
-        feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
-        posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds)
+        self.feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
+        posting = Posting(self.feed, reaches_alertmanager=lambda: not self._sender.failing_seconds)
         posting.instance, posting.other_instances, posting.alertmanagers = process.name, process.peers, ["only"]
         self._sender = AlertmanagerSender(posting, "only", _Route(process, alertmanager), Statuses(), process.host)
 
