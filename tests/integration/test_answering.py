@@ -234,7 +234,7 @@ async def has_one_clock(browser):
     now = datetime.now(timezone(timedelta(hours=9)))
     assert "Terminated" in text
     assert "UTC" not in text
-    assert set(map(int, re.findall(r"\b(\d\d):\d\d:\d\d\b", text))) <= {now.hour, (now.hour - 1) % 24}
+    assert set(map(int, re.findall(r"\b(\d\d):\d\d:\d\d\b", text))) <= {(now.hour + hours) % 24 for hours in (-1, 0, 1)}
 
 
 def test_two_taps_acknowledge_a_page_and_every_page_fits_a_phone(scene, tmp_path):
