@@ -2,12 +2,13 @@
 
 import math
 
+from compose.serve.alertmanager.answering.silencer import AnswerSilencer
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
+from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents import news
 from compose.serve.notify import attempt, memory, notifier, schedule
 from compose.serve.notify.schedule import RetrySchedule
-from compose.serve.notify.silences import LocalSilence
 from telemetry.alerting.health import BAD, UNKNOWN, Good
 from telemetry.alerting.read_times import ReadTimes
 from telemetry.exporting import present
@@ -157,3 +158,7 @@ def the_follower_never_takes_over(monkeypatch):
             begin_if_free(views, now)
 
     monkeypatch.setattr(PeerViews, "_begin_if_free", staying)
+
+
+def acknowledgements_outlast_the_end(monkeypatch):
+    monkeypatch.setattr(AnswerSilencer, "keep", lambda *_, **__: None)

@@ -7,8 +7,8 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME
-from compose.serve.notify.answers import IncidentState
-from compose.serve.notify.links import SIGNATURE, TEST_QUERY
+from compose.serve.answering.answers import IncidentState
+from compose.serve.answering.links import SIGNATURE, TEST_QUERY
 from compose.serve.queries.callers import in_parallel
 from compose.serve.running.plan import Key, chosen_by
 from compose.serve.running.service import WatchedRegions
