@@ -136,3 +136,11 @@ def test_an_outage_is_planned_only_if_a_silence_covered_all_of_it(pages, tmp_pat
     pages.watched.incident_history = IncidentHistory(tmp_path / "incidents@c@global.json")
 
     assert {"web": {41: style}} == strips(pages.get("week"))
+
+
+def test_alertmanager_is_not_asked_about_an_alert_that_began_without_a_silence(tmp_path):
+    asked = []
+
+    IncidentHistory(tmp_path / "f").take([down("web", HOUR)], {}, NOW, quiet_until=asked.append)
+
+    assert [] == asked

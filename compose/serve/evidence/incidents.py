@@ -55,14 +55,9 @@ def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
     return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots)
 
 
-def _silenced(
-    still_open: list[AlertRecord], quiet_until: Callable[[AlertRecord], float], exchanges: list[StoredExchange]
-) -> set[RecordId]:
-    """Return the records that a silence covers. An answer to a page can be a silence too, but is no planned work."""
+def _answered_incidents(records: list[AlertRecord], exchanges: list[StoredExchange]) -> set[object]:
     answered = {record for exchange in exchanges if exchange.person for record in exchange.records}
-    answered_incidents = {incident_key(record) for record in still_open if record_id(record) in answered}
-    unanswered = (record for record in still_open if incident_key(record) not in answered_incidents)
-    return {record_id(record) for record in unanswered if record.job and quiet_until(record)}
+    return {incident_key(record) for record in records if record_id(record) in answered}
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +127,14 @@ class IncidentHistory:
         all_logs = [logs for logs in (*self._stored.server_logs, *server_logs) if logs.opening in openings]
         all_exchanges = [*self._stored.exchanges, *map(stored_exchange, exchanges)]
         tallies = updated_tallies(self._stored.tallies, kept_records, sent, pools or {})
-        silenced = _silenced(still_open, quiet_until, all_exchanges) if quiet_until else set()
+        answered = _answered_incidents(still_open, all_exchanges)
+
+        def is_silenced(record: AlertRecord) -> bool:
+            """An answer to a page can be a silence too, but is no planned work."""
+            if quiet_until is None or not record.job or incident_key(record) in answered:
+                return False
+            return bool(quiet_until(record))
+
         self._stored = _StoredIncidents(
             ended=ended,
             submissions=sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
@@ -140,7 +142,7 @@ class IncidentHistory:
             unreachable=next((each for each in still_open if each.is_of_unreachable_region), None),
             server_logs=all_logs[-SERVER_LOGS_MAX:],
             leaders=with_sighting(self._stored.leaders, leader, now),
-            tallies=with_planned(tallies, still_open, silenced, now),
+            tallies=with_planned(tallies, still_open, is_silenced, now),
             exchanges=exchanges_about(all_exchanges, set(map(record_id, kept_records)))[-EXCHANGES_MAX:],
         )
         if self._stored != self._written or is_missing(self._file):

@@ -1,6 +1,6 @@
 """What the report on noise and the web pages need to know about an alert, and its record does not say. Pure."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 from msgspec.structs import replace
@@ -51,15 +51,18 @@ def updated_tallies(
 
 
 def with_planned(
-    tallies: Iterable[AlertTally], still_open: Iterable[AlertRecord], silenced: Collection[RecordId], now: float
+    tallies: Iterable[AlertTally],
+    still_open: Iterable[AlertRecord],
+    is_silenced: Callable[[AlertRecord], bool],
+    now: float,
 ) -> list[AlertTally]:
-    """Return *tallies* with `is_planned` up to date. *silenced* are the open records that a silence covers *now*."""
+    """Return *tallies* with `is_planned` up to date. *is_silenced* may ask Alertmanager, so it is called last."""
     found = {tally.record: tally for tally in tallies}
     for record in still_open:
         key = record_id(record)
         tally = found.get(key, AlertTally(key))
         is_new = now - record.opened_at <= _PLANNED_SECONDS
-        is_planned = key in silenced and (tally.is_planned or is_new)
+        is_planned = (tally.is_planned or is_new) and is_silenced(record)
         if is_planned != tally.is_planned:
             found[key] = replace(tally, is_planned=is_planned)
     return list(found.values())
