@@ -114,3 +114,17 @@ def test_the_link_of_an_ended_incident_claims_no_message(start, is_refused):  # 
 
 def _refuse(*_, **__):
     raise NotSent("it answers with HTTP status 500", SendOutcome.TRY_AGAIN)
+
+
+def test_an_acknowledgement_through_alertmanager_is_shown_and_outlasts_the_incident(start, tmp_path):  # noqa: F811
+    outage = start(Delivery.DIRECT)
+    outage.watched.delivery._feed = outage.world.first.delivery.feed
+    outage.watched.delivery.answers = outage.world.first.delivery.answers
+    link = outage.first_link()
+    assert "critical unanswered" in outage.get(link)
+
+    outage.answer(link, "root", {"action": "acknowledge"})
+
+    assert all("badge acknowledged" in outage.get(page) for page in ("", link))
+    restart(outage.repair("db", "api", "worker").run(400), tmp_path)
+    assert ["Acknowledged by a Nomad token"] == lines(outage.get(link), "answer")
