@@ -50,8 +50,8 @@ class Direct:
     def __init__(self, process, file, alertmanager):
         incidents, self._links = stored.decoded_with_links(file) if file else ((), {})
         self.table = IncidentTable(MESSAGES, incidents, audience.own_group)
-        feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
-        posting = Posting(feed, reaches_alertmanager=lambda: not self._sender.failing_seconds, links=self._links)
+        self.feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
+        posting = Posting(self.feed, reaches_alertmanager=lambda: not self._sender.failing_seconds, links=self._links)
         posting.links.are_signed = True
         posting.instance, posting.other_instances, posting.alertmanagers = process.name, process.peers, ["only"]
         route = _Route(process, alertmanager)
