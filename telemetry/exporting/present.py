@@ -5,6 +5,7 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.opening import restated
@@ -146,6 +147,8 @@ class Present:
         finding = self._workload.present_page(record.subject) if self._workload else None
         if finding is None:
             return self._without_culprit(record)
+        if finding.cause is None and _was_broken_by_variable(record):
+            return record  # The change is a fact, but only recent failures are compared with the variables.
         shared = record.shared_incident
         has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}
         return replace(restated(record, finding), shared_incident=shared if has_same_cause else None)
@@ -185,6 +188,13 @@ class Present:
 
     def _groups(self, job: Subject) -> dict[str, Group]:
         return self._workload.groups_of(job) if self._workload else {}
+
+
+def _was_broken_by_variable(record: AlertRecord) -> bool:
+    """A job that has only followed another one does not count, because that one may work again."""
+    details = record.shared_incident.details if record.shared_incident else None
+    is_own_fault = record.details is not None and record.details.caused_by in {(), record.job}
+    return details is not None and details.kind == CauseKind.VARIABLE.name and is_own_fault
 
 
 def sees_jobs(region_state: RegionState, now: float) -> bool:

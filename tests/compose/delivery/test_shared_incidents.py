@@ -7,8 +7,9 @@ import pytest
 from telemetry.alerting import alerts
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
+from telemetry.alerting.records import Brief
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, World, name_of
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, World, name_of
 from tests.compose.notify import world as with_notify
 
 
@@ -162,3 +163,14 @@ def test_the_return_of_a_client_is_no_news_while_its_jobs_are_recovering():
     world.wait(90).up("a", "b").wait(100)
 
     assert ["CRITICAL", "resolved"] == world.phone.states
+
+
+def test_a_changed_variable_stays_the_cause_when_its_evidence_is_gone():
+    """Variables are compared only with the failures of the last two minutes, and not after a restart."""
+    cause = Cause(CauseKind.VARIABLE, "app/db", START, namespace="default")
+    world = World().down("a", "b", "c", cause=cause, brief=Brief(step=cause.step)).wait(30)
+    world.serve.workload.present_page = lambda subject: Finding(subject, "Exit code 1.")
+
+    steps = {alert.annotations["next_step"] for alert in world.wait(120).alertmanager.firing()}
+
+    assert {"Check the new value of app/db."} == steps
