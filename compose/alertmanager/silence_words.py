@@ -22,8 +22,8 @@ from compose.alertmanager.maintenance import AT_RISK, NEVER_SILENCED
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Target
 
-ACKNOWLEDGED_BY = "Acknowledged by "
-"""The start of the comment of a silence that is an acknowledgement."""
+ACKNOWLEDGED_BY, QUIET_BY = "Acknowledged by ", "Quiet for 1 hour, by "
+"""The start of the comment of a silence that is a person's answer to an incident."""
 
 _ALERTNAME, _SEVERITY, _NAMESPACE, _JOB, _GROUP = "alertname", "severity", "namespace", "exported_job", "task_group"
 _JOB_DOWN = "NomadJobDown"
@@ -80,6 +80,9 @@ _ByLabel = Mapping[str, Matcher]
 def coverage_of(silence: Silence, settings: Settings) -> Coverage:
     """Return what *silence* covers."""
     matchers = {matcher.name: matcher for matcher in silence.matchers}
+    is_answer = silence.comment.startswith((ACKNOWLEDGED_BY, QUIET_BY))
+    if is_answer and (words := _several_jobs(matchers)):
+        return _other(words + _place_words(_place_of(matchers, settings), settings, names_region=False))
     has_repeated_label = len(matchers) < len(silence.matchers)
     reading = None if has_repeated_label else _reading_of(matchers, settings)
     if reading is None:
@@ -89,8 +92,8 @@ def coverage_of(silence: Silence, settings: Settings) -> Coverage:
     further = [matcher for matcher in silence.matchers if matcher.name not in read]
     words = reading.coverage.words + _place_words(place, settings, names_region=reading.names_region)
     if reading.coverage.kind is CoverageKind.OTHER:
-        if silence.comment.startswith(ACKNOWLEDGED_BY):
-            # It has every label of one alert, so the further matchers exclude nothing that the words name.
+        if is_answer:
+            # Its further matchers only keep it to the alerts that the person has seen.
             return _other(words)
         further = [matcher for matcher in further if not _is_implied(matcher, matchers, settings)]
     everywhere = _missing_place_words(matchers, settings, reading)
@@ -240,6 +243,23 @@ def _one_alert(alert: str, matchers: _ByLabel, settings: Settings) -> _Reading:
     if region := _place_of(matchers, settings).get(REGION):
         return _Reading(_other(f"{alert} of region {region}"), (_ALERTNAME,), names_region=True)
     return _Reading(_other(alert), (_ALERTNAME,))
+
+
+def _several_jobs(matchers: _ByLabel) -> str:
+    """Return the words for the answer to a shared incident, or "" if it names fewer than two jobs or alerts."""
+
+    def values(label: str) -> list[str]:
+        matcher = matchers.get(label, Matcher(label, ""))
+        # An empty alternative stands for the alerts without the label.
+        return _literals_in(replace(matcher, value=matcher.value.removeprefix("|")) if matcher.is_regex else matcher)
+
+    alerts, namespaces, jobs = values(_ALERTNAME), values(_NAMESPACE), values(_JOB)
+    if not alerts or not jobs or len(alerts) == len(jobs) == 1:
+        return ""
+    prefix = f"{namespaces[0]}/" if len(namespaces) == 1 else ""
+    names = ", ".join(prefix + job for job in jobs[:_ALTERNATIVES_SHOWN])
+    more = f" and {len(jobs) - _ALTERNATIVES_SHOWN} more" if len(jobs) > _ALTERNATIVES_SHOWN else ""
+    return f"{' and '.join(alerts)} of {'jobs' if len(jobs) > 1 else 'job'} {names}{more}"
 
 
 def _agents_named(name: str, matchers: _ByLabel, settings: Settings) -> list[tuple[AgentRole, Target]]:

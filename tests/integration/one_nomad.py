@@ -11,7 +11,10 @@ from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.tools import newest_nomad
 
-SCRIPT = "while [ ! -e BROKEN ]; do sleep 1; done; echo 'No space left on device' >&2; exit 7"
+SCRIPT = (
+    "while [ ! -e BROKEN ]; do sleep 1; done; seq -s ' ' 90 >&2; seq -s ' ' 90 >&2;"
+    " echo 'No space left on device' >&2; exit 7"
+)
 AGENT = """
 name = "nuc"
 disable_update_check = true

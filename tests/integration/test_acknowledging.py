@@ -117,6 +117,29 @@ async def tap_twice(html):
         await browser.wait("document.getElementById('acknowledged') !== null")
 
 
+def assert_maintenance_works(running):
+    """The buttons need a token and the form of our own page. The home page lists the silence, and can end it."""
+    home = running.urls[0]
+    visitor = requests.Session()
+    assert visitor.post(home, {"cluster": "demo", "token": ROOT}, timeout=30).ok
+    form_token = re.search(r'name="form_token" value="(\w+)"', visitor.get(f"{home}/agents", timeout=30).text)[1]
+    own = {"cluster": "demo", "region": "global", "form_token": form_token}
+    form = own | {"action": "silence-job", "namespace": "default", "job": "other", "hours": "1"}
+    refused = [
+        requests.post(home, form, timeout=30),
+        visitor.post(home, form | {"form_token": ""}, timeout=30),
+        visitor.post(home, form, headers={"Sec-Fetch-Site": "cross-site"}, timeout=30),
+    ]
+    assert ([403] * 3, 2) == ([answer.status_code for answer in refused], len(running.api.silences()))
+
+    listed = visitor.post(home, form, timeout=30).text
+    assert "Silenced: job other" in listed
+    assert "Silenced" not in requests.get(home, timeout=30).text
+    silence_id = re.search(r'name="id" value="([\w-]+)"', listed)[1]
+    assert "Silenced:" not in visitor.post(home, own | {"action": "end-silence", "id": silence_id}, timeout=30).text
+    assert len(running.api.silences()) == 2
+
+
 @pytest.mark.parametrize(("program", "copies"), CASES)
 def test_two_taps_stop_the_repeats_until_the_end_or_the_death_of_serve(program, copies, tmp_path):
     try:
@@ -138,6 +161,8 @@ def test_two_taps_stop_the_repeats_until_the_end_or_the_death_of_serve(program, 
         assert (running.states("db"), running.states("shop")) == (["CRITICAL"], ["CRITICAL"])
         for url in running.urls:
             assert 'id="acknowledged"' in requests.get(link_in(first).replace(running.urls[0], url), timeout=30).text
+
+        assert_maintenance_works(running)
 
         running.nomad.repair("db")
         wait_until(lambda: len(running.mails("db")) > 1, 120, "the end arrives")

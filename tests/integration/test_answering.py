@@ -15,13 +15,13 @@ from pathlib import Path
 import pytest
 import requests
 
-from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
 from compose.lab.drill.randomized.phone import Phone, serve_options
 from compose.lab.local.settings import default_agent_command
 from tests.dashboards import chromium
 from tests.harness.agents import ROOT
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
+from tests.integration.one_nomad import OneNomad, assert_forgeries_fail
 from tests.tools import newest_nomad
 
 pytestmark = [
@@ -30,23 +30,6 @@ pytestmark = [
     pytest.mark.skipif(not newest_nomad(), reason="needs Nomad: run `make nomad`"),
 ]
 
-SCRIPT = (
-    "while [ ! -e BROKEN ]; do sleep 1; done; seq -s ' ' 90 >&2; seq -s ' ' 90 >&2;"
-    " echo 'No space left on device' >&2; exit 7"
-)
-AGENT = """
-name = "nuc"
-disable_update_check = true
-acl { enabled = true }
-ports { http = HTTP, rpc = RPC, serf = SERF }
-consul { auto_advertise = false, server_auto_join = false, client_auto_join = false }
-client {
-  options = {
-    "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault"
-    "driver.allowlist"     = "raw_exec"
-  }
-}
-"""
 LOADED = 'document.readyState === "complete"'
 HIDDEN_PIXELS_OF_ERROR = "(box => box.scrollHeight - box.clientHeight)(document.querySelector('.card .error'))"
 COPIED_COMMAND = """{
@@ -64,44 +47,22 @@ class Scene:
 
     def __init__(self, stack, folder):
         self.folder = folder
-        http, rpc, serf, port, phone_port, ntfy_port = free_ports(6)
-        self.nomad, self.url = f"http://127.0.0.1:{http}", f"http://127.0.0.1:{port}"
-        config = AGENT.replace("HTTP", str(http)).replace("RPC", str(rpc)).replace("SERF", str(serf))
-        (folder / "agent.hcl").write_text(config)
-        self._start(stack, [newest_nomad(), "agent", "-dev", "-bind=127.0.0.1", f"-config={folder}/agent.hcl"])
-        wait_until(self._bootstrap, 60, "Nomad has a leader")
+        self.nomad = OneNomad(stack, folder)
+        port, phone_port, ntfy_port = free_ports(3)
+        self.url = f"http://127.0.0.1:{port}"
         self.phone = Phone(phone_port, time.monotonic)
         stack.enter_context(self.phone.running())
         options = [f"--listen=127.0.0.1:{port}", f"--state-dir={folder}/state", *serve_options(phone_port)]
         self.ntfy = f"http://127.0.0.1:{ntfy_port}" if shutil.which("ntfy") else ""
         if self.ntfy:
             (folder / "ntfy.yml").write_text("")
-            self._start(stack, ["ntfy", "serve", "-c", "ntfy.yml", f"--listen-http=127.0.0.1:{ntfy_port}"])
+            self.nomad.start(["ntfy", "serve", "-c", "ntfy.yml", f"--listen-http=127.0.0.1:{ntfy_port}"])
             options.append(f"--notify=ntfy://127.0.0.1:{ntfy_port}/ops")
         (folder / "password").write_text("open sesame")
         serve = {"address": f"127.0.0.1:{port}", "password_file": str(folder / "password")}
         (folder / "o.yaml").write_text(json.dumps({"serve": serve}))
-        self._start(stack, [*default_agent_command(), "serve", "-f", "o.yaml", *options], NOMAD_TOKEN=ROOT)
+        self.nomad.start([*default_agent_command(), "serve", "-f", "o.yaml", *options], NOMAD_TOKEN=ROOT)
         self._break()
-
-    def _start(self, stack, command, **variables):
-        log = stack.enter_context((self.folder / "log").open("a"))
-        environment = os.environ | {"NOMAD_ADDR": self.nomad} | variables
-        process = stack.enter_context(
-            subprocess.Popen(command, cwd=self.folder, env=environment, stdout=log, stderr=log)
-        )
-        stack.callback(process.terminate)
-
-    def _bootstrap(self):
-        try:
-            return requests.post(f"{self.nomad}/v1/acl/bootstrap", json={"BootstrapSecret": ROOT}, timeout=5).ok
-        except requests.ConnectionError:
-            return False
-
-    def put(self, path, body):
-        answer = requests.put(self.nomad + path, json=body, headers={"X-Nomad-Token": ROOT}, timeout=30)
-        assert answer.ok, answer.text
-        return answer.json() if answer.content else None
 
     def _break(self):
         once = {
@@ -109,15 +70,13 @@ class Scene:
             "ReschedulePolicy": {"Attempts": 0, "Unlimited": False},
         }
         for name in ("db", "shop", "importer"):
-            script = SCRIPT.replace("BROKEN", str(self.folder / f"broken-{name}"))
-            body = with_group(with_task(job(name, command=("/bin/sh", "-c", script)), Name="app"), **once)
-            self.put("/v1/jobs", with_job(body, Datacenters=["*"], Update=NOT_DEPLOYED))
+            self.nomad.run(name, **once)
         time.sleep(45)  # A job that has never served does not page.
         self.silenced = self.silence("--job", "importer", "--for", "1h", "--comment", "a <new> disk")
         for name in ("importer", "db"):
-            (self.folder / f"broken-{name}").touch()
+            self.nomad.fail(name)
         time.sleep(35)  # Three jobs that fail together would share an incident.
-        (self.folder / "broken-shop").touch()
+        self.nomad.fail("shop")
         wait_until(lambda: len(self.phone.messages) >= 2, 120, "both pages arrive")
 
     def silence(self, *arguments):
@@ -134,8 +93,8 @@ class Scene:
 
     def visitor(self, name, rules):
         """Return a browser that is signed in with a token that has these *rules*."""
-        self.put(f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
-        token = self.put("/v1/acl/token", {"Name": name, "Type": "client", "Policies": [name]})["SecretID"]
+        self.nomad.put(f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
+        token = self.nomad.put("/v1/acl/token", {"Name": name, "Type": "client", "Policies": [name]})["SecretID"]
         visitor = requests.Session()
         assert visitor.post(self.url, {"cluster": "nomad", "token": token}, timeout=30).ok
         return visitor
@@ -181,18 +140,7 @@ def test_a_link_shows_only_its_message_and_a_get_changes_nothing(scene):
 
 
 def test_a_forged_link_shows_and_changes_nothing(scene):
-    own, other = scene.link("shop"), scene.link("db")
-    swapped = f"{own.partition('&signature=')[0]}&signature={other.partition('&signature=')[2]}"
-    for link in (swapped, own[:-4] + "aaaa", own.partition("&signature=")[0]):
-        answers = requests.get(link, timeout=30), requests.post(link, {"action": "acknowledge"}, timeout=30)
-
-        assert 403 == answers[1].status_code
-        assert not any("is down" in answer.text or "Exit code" in answer.text for answer in answers)
-    assert (
-        403
-        == requests.post(own, {"action": "silence-job", "namespace": "default", "job": "db"}, timeout=30).status_code
-    )
-    assert "Acknowledged" not in requests.get(own, timeout=30).text
+    assert_forgeries_fail(scene.link("shop"), scene.link("db"))
 
 
 def test_only_a_token_that_may_change_the_job_silences_it(scene):

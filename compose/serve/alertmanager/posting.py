@@ -361,6 +361,10 @@ class Posting:
             if not are_decided and _last_change(theirs) <= _last_change(self._table.incidents.values()):
                 return
             self._copied = content
+            for incident in theirs:
+                known = self._table.incidents.get(incident.key)
+                if told_of(incident).changed_at > (told_of(known).changed_at if known else 0.0):
+                    self.feed.sent.add_of_peer(incident, told_of(incident))
             before = self._firing()
             self._replace(theirs)
             if self._firing() != before:

@@ -257,6 +257,7 @@ class AlertmanagerSender:
         self.silencer.read_for(self.api, listed)
         with feed.lock:
             self._posting.learn(self.silencer.without_answers(listed))
+            self.silencer.note_new_answers()
             self._copied_changes = copied_changes
             self._holdings.compare(started_at, listed, feed.clock.wall())
 

@@ -32,6 +32,8 @@ class IncidentState(NamedTuple):
     records: list[AlertRecord]
     quiet_until: float
     acknowledgement: Acknowledgement | None = None
+    loses_end: bool = False
+    """Whether a silence in Alertmanager would hide its end."""
 
 
 class Answers(Protocol):

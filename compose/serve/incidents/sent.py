@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from compose.serve.incidents.news import News
+from compose.serve.incidents.incident import Incident, Told
+from compose.serve.incidents.news import News, members_of
 from telemetry.alerting.records import AlertRecord
 from telemetry.shared.clock import Clock
 
@@ -52,6 +53,14 @@ class SentMessages:
         records = [member.record for member in (*news.down, *news.over) if not member.is_only_named]
         self._exchanges.append(Exchange(records, _kind_of(news), self._clock.wall(), is_page=news.is_page))
         self._count(news)
+
+    def add_of_peer(self, incident: Incident, told: Told) -> None:
+        """Note the last message of *incident*, which the other process has sent. Only that one counts it."""
+        named = [*told.down, *(name for name, at in told.over.items() if at == told.changed_at)]
+        records = [member.record for member in members_of(incident, named) if not member.is_only_named]
+        kind = MessageKind.FIRST if told.changed_at == told.first_at else MessageKind.UPDATE
+        kind = kind if told.down else MessageKind.END
+        self._exchanges.append(Exchange(records, kind, told.changed_at, is_page=told.is_page))
 
     def _count(self, news: News) -> None:
         """Count a message for one alert only, so that the counts add up: the most severe one that has news."""

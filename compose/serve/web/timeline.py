@@ -43,7 +43,7 @@ def timeline_of(
         if each.kind in _ANSWERS
     ]
     messages = _messages(exchanges, "sent" if is_standalone else "sent to Alertmanager")
-    return sorted((*alerts, *messages, *answers), key=lambda entry: entry.at)
+    return sorted((*alerts, *messages, *dict.fromkeys(answers)), key=lambda entry: entry.at)
 
 
 def ending_words(record: AlertRecord) -> str:

@@ -7,6 +7,7 @@ import pytest
 
 from alert_rules.alertmanager.configuration import alertmanager_config
 from compose.alertmanager.api import Matcher
+from compose.alertmanager.silence_words import coverage_of
 from compose.serve.alertmanager.answering.groups import group_of
 from compose.serve.alertmanager.answering.upkeep import VALID_SECONDS
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
@@ -240,6 +241,31 @@ def test_an_answer_fails_aloud_while_alertmanager_is_away():
     with pytest.raises(NotAnswered, match="nothing was changed"):
         answer(world)
     assert "no Alertmanager answered" in world.serve.answers.problem
+
+
+def test_both_processes_list_the_messages_and_the_acknowledgement():
+    world = paged("a", "b", cause=LOST, serves=2)
+    answer(world, serve=world.serves[-1])
+    world.wait(60).up("a").wait(REPEAT + 50).up("b").wait(60)
+    for serve in world.serves:
+        exchanges = dict.fromkeys((each.at, each.kind.value) for each in serve.posting.feed.sent.hand_over_exchanges())
+        assert [kind for _, kind in sorted(exchanges)] == ["first", "acknowledged", "update", "end"]
+
+
+def test_only_a_quiet_hour_promises_the_end():
+    world = paged("web")
+    query = answer(world, "quiet")
+    assert not world.serve.answers.of_link(query).loses_end
+    world.serve.answers.add(new_silence(SilenceKind.JOB, ("default", "web"), world.now, 600, "ada"))
+    assert world.serve.answers.of_link(query).loses_end
+
+
+@pytest.mark.parametrize("how", ["acknowledge", "quiet"])
+def test_the_command_names_the_jobs_of_an_answer(how):
+    world = paged("a", "b", cause=LOST)
+    answer(world, how)
+    words = coverage_of(silences(world)[0], parse_settings(SIGNED)).words
+    assert words == "NomadJobDown of jobs default/a, default/b"
 
 
 def test_a_team_acknowledges_only_its_own_copy():

@@ -131,7 +131,9 @@ def test_the_chat_of_the_stories_prints_the_title_and_the_lists_of_the_template(
 def test_an_alert_that_times_out_in_alertmanager_does_not_read_as_a_recovery(tmp_path):
     world = with_alertmanager.World().down("db").wait(10)
     world.serve.is_running = False
-    world.now += alerts.RETENTION_SECONDS
+    for _ in range(24):
+        world.now += alerts.RETENTION_SECONDS / 24
+        world.wait(1)
 
     text = rendered(AMTOOLS[0], tmp_path, world.wait(100).alertmanager.notifications[-1].data)
 

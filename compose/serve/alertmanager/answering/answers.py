@@ -113,13 +113,14 @@ class AlertmanagerAnswers:
         known = self._fresh()
         with self._feed.lock:
             state, incident = self._open(key, known)
-            comment = silenced.acknowledged_comment(person, self.now())
+            now = self.now()
+            comment = silenced.acknowledged_comment(person, now)
             upkeep = self._upkeep(known)
             lacking = [each for each in upkeep.groups.answered_with(incident) if not self._given(each, known, upkeep)]
             added = [upkeep.new_acknowledgement(each, person, comment) for each in lacking]
         if added:
             self._change(added=added)
-            self._note(state, AnswerKind.ACKNOWLEDGED, person)
+            self._note(state, AnswerKind.ACKNOWLEDGED, person, now)
 
     def undo_acknowledgement(self, key: str, person: str) -> None:
         """Let an incident repeat again. Raises NotAnswered."""
@@ -130,7 +131,7 @@ class AlertmanagerAnswers:
             given = [answer.silence for each in together for answer in _acknowledgements_of(each, known)]
         if given:
             self._change(ended=given)
-            self._note(state, AnswerKind.UNDONE, person)
+            self._note(state, AnswerKind.UNDONE, person, self.now())
 
     def quiet(self, key: str, person: str) -> None:
         """Silence an incident for the next hour. Raises NotAnswered."""
@@ -142,15 +143,16 @@ class AlertmanagerAnswers:
             messages = self._feed.table.messages
             wanted = dict.fromkeys(found for each in together for found in silenced.quiet_matchers(each, messages))
             starts_at = moment(upkeep.earliest_start(incident))
-        ends_at = moment(self.now() + known.ahead_seconds + QUIET_SECONDS)
-        comment = silenced.quiet_comment(person, self.now(), state.notified.told.subject)
+        now = self.now()
+        ends_at = moment(now + known.ahead_seconds + QUIET_SECONDS)
+        comment = silenced.quiet_comment(person, now, state.notified.told.subject)
         added = [
             Silence(matchers=matchers, starts_at=starts_at, ends_at=ends_at, created_by=person, comment=comment)
             for matchers in wanted
         ]
         earlier = [answer.silence for answer in known.answers if answer.is_quiet and answer.silence.matchers in wanted]
         self._change(added=added, ended=earlier)
-        self._note(state, AnswerKind.QUIET, person)
+        self._note(state, AnswerKind.QUIET, person, now)
 
     def add(self, silence: LocalSilence) -> None:
         """Add the silences that `outrider silence` adds for the same subject. Raises NotAnswered."""
@@ -216,9 +218,9 @@ class AlertmanagerAnswers:
         finally:
             self._reader.fresh(self._api)
 
-    def _note(self, state: IncidentState, kind: AnswerKind, person: str) -> None:
+    def _note(self, state: IncidentState, kind: AnswerKind, person: str, now: float) -> None:
         log.info("answered how=%s title=%r by=%r", kind.value, state.notified.told.title, person)
-        self._feed.sent.add_answer(state.records, kind, person, self.now())
+        self._feed.sent.add_answer(state.records, kind, person, silenced.answer_time(now))
 
     def _plan(self, silence: LocalSilence) -> Plan:
         messages = self._feed.table.messages
@@ -270,6 +272,7 @@ class AlertmanagerAnswers:
         members = [(each, member) for each in together for member in each.members.values()]
         members = [(each, member) for each, member in members if member.is_open and not member.has_left]
         given = [self._given(each, known, upkeep) for each in together]
+        ordinary = (part for row in known.rows if row.shown.kind is not SilenceKind.INCIDENT for part in row.parts)
         describer = self._posting.describer()
         return IncidentState(
             key=incident.key,
@@ -277,6 +280,7 @@ class AlertmanagerAnswers:
             records=[member.record for _, member in members],
             quiet_until=self._quiet_until(members, known),
             acknowledgement=given[0] if all(given) else None,
+            loses_end=any(part.covers(post.labels) for part in ordinary for post in incident.posts),
         )
 
     def _present_message(self, incident: Incident, open_members: Sequence[Membership], present: Present) -> News:

@@ -11,18 +11,17 @@ from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, CLUSTER, DECIDED_BY, FOR_TEAM, INCIDENT, REGION
 from alert_rules.queries.matchers import alternatives
 from compose.alertmanager.api import Matcher, Silence
-from compose.alertmanager.silence_words import ACKNOWLEDGED_BY
+from compose.alertmanager.silence_words import ACKNOWLEDGED_BY, QUIET_BY
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, fingerprint_of
 from compose.serve.messages.writer import Messages
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
 
 _EXTENDED = "Outrider extends this silence while the outage goes on. Expire it to get the repeats again."
-_QUIET_BY = "Quiet for 1 hour, by "
 _TIME = "%Y-%m-%d %H:%M:%S UTC"
 _PERSON_AND_TIME = r"(?P<person>.*?) at (?P<time>\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC"
 _ACKNOWLEDGED = re.compile(rf"{ACKNOWLEDGED_BY}{_PERSON_AND_TIME}\. {re.escape(_EXTENDED)}", re.DOTALL)
-_QUIET = re.compile(rf"{_QUIET_BY}{_PERSON_AND_TIME}: (?P<title>.*)", re.DOTALL)
+_QUIET = re.compile(rf"{QUIET_BY}{_PERSON_AND_TIME}: (?P<title>.*)", re.DOTALL)
 _JOB, _GROUP = "exported_job", "task_group"
 _DISTINGUISHING = (AUDIENCE, CAUSED_BY, DECIDED_BY)
 """Another alert about the same subject can have one of these labels in addition."""
@@ -70,7 +69,7 @@ def acknowledged_comment(person: str, now: float) -> str:
 
 def quiet_comment(person: str, now: float, title: str) -> str:
     """Return the comment of each silence of a quiet hour."""
-    return f"{_QUIET_BY}{person} at {_time(now)}: {title}"
+    return f"{QUIET_BY}{person} at {_time(now)}: {title}"
 
 
 def acknowledged_matchers(incident: Incident) -> Matchers:
@@ -113,9 +112,13 @@ def moment(seconds: float) -> datetime:
     return datetime.fromtimestamp(seconds, UTC)
 
 
+def answer_time(now: float) -> float:
+    """Return the time that the comment of an answer has. It is rounded up, so that it is never before the outage."""
+    return float(math.ceil(now))
+
+
 def _time(now: float) -> str:
-    """Round up, so that the answer is never earlier than the outage."""
-    return moment(math.ceil(now)).strftime(_TIME)
+    return moment(answer_time(now)).strftime(_TIME)
 
 
 def _selected(labels: Mapping[str, str], names: Collection[str]) -> Fingerprint:

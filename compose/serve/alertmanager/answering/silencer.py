@@ -14,6 +14,7 @@ from compose.serve.alertmanager.answering.silenced import SilencedAnswer, ahead_
 from compose.serve.alertmanager.answering.upkeep import RENEW_SECONDS, Upkeep, was_heard
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.incidents.incident import Incident, Post, fingerprint_of
+from compose.serve.incidents.sent import AnswerKind
 from telemetry.exporting.present import Present
 
 log = logging.getLogger("outrider.serve")
@@ -56,6 +57,16 @@ class AnswerSilencer:
         if not (self._answers or self._former):
             return listed
         return [self._without_answers(alert) if alert.status.silenced_by else alert for alert in listed]
+
+    def note_new_answers(self) -> None:
+        """Put the answers that the peer has taken on the timeline. The timeline drops copies."""
+        for silence_id in self._answers.keys() - self._former.keys() if self._is_fresh else ():
+            answer = self._answers[silence_id]
+            kind = AnswerKind.QUIET if answer.is_quiet else AnswerKind.ACKNOWLEDGED
+            members = (member for incident in self._incidents_of(answer) for member in incident.members.values())
+            records = [member.record for member in members if member.is_open and member.joined_at <= answer.at]
+            if records:
+                self._feed.sent.add_answer(records, kind, answer.person, answer.at)
 
     def repeat_forgotten(self, present: Present, started_at: str) -> None:
         """Let each incident whose end would be lost notify once more. It then says that it is late, and over."""
