@@ -89,7 +89,7 @@ class PostedLinks:
                 if links and links.ended is None and incident.is_over and not told_of(incident).down:
                     links.ended = _ended(incident, describer)
 
-    def _learn(self, key: str, query: Mapping[str, str], owners: Mapping[str, str]) -> None:
+    def _learn(self, key: str, query: Mapping[str, str], owners: dict[str, str]) -> None:
         signature = query.get(SIGNATURE, "")
         if not signature.isascii() or not signature.isalnum():
             return
@@ -103,6 +103,7 @@ class PostedLinks:
             owner.signatures.remove(signature)
         if signature not in links.signatures:
             links.signatures.append(signature)
+        owners[signature] = key
 
     def _forget(self) -> None:
         now = self._feed.clock.wall()

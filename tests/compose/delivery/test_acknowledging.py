@@ -332,6 +332,16 @@ def test_a_changed_link_opens_nothing(name, value):
     assert world.serve.answers.of_link(query | {name: value}) is None
 
 
+def test_a_link_survives_a_new_key_of_its_incident():
+    """After a split, a process takes the incidents of its peer, which has opened them under other keys."""
+    world = paged("a", "b", cause=LOST)
+    query = link_in(world)
+    [incident] = world.serve.table.incidents.values()
+    incident.key = "outrider-other"
+    world.serve.table.incidents = {incident.key: incident}
+    assert world.wait(20).serve.answers.of_link(query).key == incident.key
+
+
 def test_a_link_expires_a_day_after_the_end():
     world = paged("web")
     query = link_in(world)
