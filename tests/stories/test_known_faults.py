@@ -285,6 +285,23 @@ STORIES = {
         until=500,
         seed=420118,
     ),
+    "end_of_the_warning_about_one_server_reads_as_that_of_the_next": story(
+        Setup.TWO_SERVES,
+        Event(31.3, Kind.LEADER_DIES, "", 85.2),
+        Event(121.7, Kind.SERVER_DIES, "server-3", 202),
+        until=260,
+        seed=430199,
+    ),
+    "recovered_client_notifies_when_its_inhibitor_ends": story(
+        Setup.ONE_SERVE,
+        Event(30, Kind.CLIENTS_CUT, "edge-1", 271),
+        Event(58.2, Kind.CHECKS_FAIL, "gate", 647.7),
+        Event(80.2, Kind.STOP, "search", 376.8),
+        Event(109.6, Kind.CLIENTS_DIE, DOZEN, 243.7),
+        Event(311.7, Kind.SERVE_STOPS, "first", 89.8),
+        until=480,
+        seed=430204,
+    ),
     **{
         f"deployment_{seconds}_s_after_a_planned_restart_loses_its_grace": story(
             Setup.ONE_SERVE,

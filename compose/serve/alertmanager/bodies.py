@@ -122,7 +122,11 @@ class AlertWriter:
             message = describer.of_end(outgoing.incident, member, outgoing.speaks_for)
         if not outgoing.post.is_firing and message.end is None:
             # An alert with other labels has taken its place. Without an end, it would read as expired.
-            return replace(message, end=end_of([msgspec.structs.replace(record, ending=Ending.REPLACED)], message.name))
+            message = replace(
+                message, end=end_of([msgspec.structs.replace(record, ending=Ending.REPLACED)], message.name)
+            )
+            if record.opened_at <= outgoing.post.starts_at:
+                return message  # The outage is the same.
         if message.end and any(describer.present.health(each.record) is BAD for each in _called_over(outgoing)):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message.as_late() if outgoing.is_late else message

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from compose.serve.incidents.incident import Incident, Member, MemberId, Told, member_id
+from compose.serve.incidents.inhibitions import inhibitors_of
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.records import Ending
@@ -265,12 +266,18 @@ def _wait_seconds(
         return None
     if (seconds := audience.update_seconds(incident)) is not None:
         return 0.0 if news.is_loud else seconds
-    is_early = has_new_receivers or _has_early_join(joins, incident, told)
     changed_at = told.changed_at
+    if any(_was_inhibited(member, changed_at) for member in standings.over):
+        return 0.0  # Otherwise Alertmanager notifies of it as firing, as soon as its inhibitor has ended.
+    is_early = has_new_receivers or _has_early_join(joins, incident, told)
     is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
     # When a silence ends, Alertmanager owes a message. It must have news, also if the job recovers before it is sent.
     is_overdue |= any(member.unmuted_at for member in standings.over)
     return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
+
+
+def _was_inhibited(member: Member, since: float) -> bool:
+    return bool(inhibitors_of(member)) and (member.is_muted or member.unmuted_at > since)
 
 
 def _awaits_the_end(news: News, incident: Incident, present: Present) -> bool:
