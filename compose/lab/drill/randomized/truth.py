@@ -177,7 +177,7 @@ class GroupTruth:
     def _certain(self, serves: dict[str, Spans], recovers: dict[str, Spans], limits: frozenset[Limit]) -> list[Outage]:
         """Return the outages, given when each allocation counts as serving, and when it may count as a recovery."""
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
-        serving = self._serving(serves, failing)
+        serving = self._serving(serves, failing) | self._unknown(serves)
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         # A group that broke before the monitoring started need not page.
         proof = self._surely_serving.within(self._record.watched, math.inf)
@@ -187,6 +187,12 @@ class GroupTruth:
         serving |= Spans((start, start + STEADY - MARGIN) for start, end in reported if end - start >= STEADY)
         grace = self._grace_with_unread_check if Limit.UNREAD_CHECK in limits else self.most_grace
         return self._outages(self.released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, grace)
+
+    def _unknown(self, serves: dict[str, Spans]) -> Spans:
+        """Limit 3: return when an allocation may have served on a disconnected client. Its checks have no result."""
+        if not self.job.disconnects:
+            return Spans()
+        return union(spans & self._away.get(self._allocs[alloc][0].client, Spans()) for alloc, spans in serves.items())
 
     def _possible(self) -> list[Outage]:
         released = Spans((act.made, act.undoing) for act in self.acts if act.kind in _UNWANTED)

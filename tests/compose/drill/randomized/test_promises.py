@@ -241,6 +241,18 @@ def test_a_lost_allocation_is_down_and_a_disconnected_one_is_unknown():
     assert [FALSE] == broken([life(0)], [page(150), over(290)], jobs=jobs, **paused)
 
 
+@pytest.mark.parametrize(("fails_until", "expected"), [(240, [Limit.DEAD_CLIENT]), (400, [MISSED])])
+def test_no_check_fails_on_a_dead_client_whose_allocation_is_unknown(fails_until, expected):
+    """After an election, Nomad lists the client as ready. The check must page once the client is back."""
+    jobs = (replace(WEB, disconnects=True, groups=(Group(name="frontend", services=("web",)),)),)
+    acts = [
+        act(Kind.CLIENT_KILLED, 100, 250, target="client-1"),
+        of_web(Kind.CHECK_FAILS, 130, fails_until, part="web"),
+    ]
+
+    assert expected == broken([life(0, 100), life(251)], acts=acts, jobs=jobs)
+
+
 @pytest.mark.parametrize(
     ("kind", "warning"),
     [(Kind.EXPORTER_KILLED, "OutriderExporterDown"), (Kind.TOKEN_REVOKED, "OutriderJobsUnwatched")],
