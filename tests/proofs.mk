@@ -123,14 +123,14 @@ dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's ow
 install-standalone: $(TESTS) needs-firewall nomad-version ## The README's `serve --notify`, from a wheel and as an ordinary user: 50 jobs, a dead job and two reboots.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.standalone "$$program"
 
-install-existing: $(TESTS) tools nomad-version ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
+install-existing: $(TESTS) tools nomad-version ## The steps of docs/start/install.md for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 
 install-clusters: $(TESTS) tools needs-firewall nomad-version ## Production and staging in five commands. Printed commands, pasted into the wrong shell, change nothing there.
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' clusters \
 		$(BIN)/python -m tests.install.clusters "$$program"
 
-install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root nomad-version ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec AGENTS=nomad
+install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root nomad-version ## The steps of docs/start/deploy.md: pages without a quorum, updates, job files. DRIVERS=exec AGENTS=nomad
 	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do for agent in $(AGENTS); do \
 		$(BIN)/python -m tests.install.deployed --driver $$driver $$([ $$agent = outrider ] || echo --nomad "$$program") $(ARGS) || exit 1; done; done
 

@@ -153,9 +153,9 @@ def test_an_alert_links_to_a_panel_of_the_mixin(alert):
 
 
 def test_the_manual_shows_what_is_generated():
-    page, readme = ((ROOT / name).read_text(encoding="utf-8") for name in ("docs/start/mixin.md", "README.md"))
+    page = (ROOT / "docs/start/mixin.md").read_text(encoding="utf-8")
     blocks = [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)]
-    [shown] = yaml.safe_load(re.findall(r"```yaml\n(- alert.*?)```", readme, re.DOTALL)[0])
+    [shown] = yaml.safe_load(re.findall(r"```yaml\n(- alert.*?)```", page, re.DOTALL)[0])
 
     assert yaml.safe_load(mixin_files(SHIPPED)[PROMETHEUS_FILE]) in blocks
     assert shown == {key: " ".join(ALERTS["NomadQuorumLost"][key].split()) for key in shown}

@@ -1,4 +1,4 @@
-"""What the README's commands say when a step goes wrong: a slow reload, a missing token, a second start."""
+"""What the commands of docs/start/install.md say when a step goes wrong: a slow reload, a missing token, a second start."""
 
 import json
 import socket

@@ -1,6 +1,7 @@
 """What the README and the pages that it leads to say is so."""
 
 import re
+import tomllib
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from alert_rules.rule_set import rule_set
 from compose.lab.drill.judge import promised
 from compose.lab.drill.matrix import find
 from compose.settings.file import load_settings, parse_settings
+from tests.install.stage import manual_commands
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
@@ -40,6 +42,27 @@ def test_every_example_of_settings_is_accepted():
         if "receivers" in names:
             kept = kept.partition("receivers:")[0]
         assert "production" == parse_settings(kept + example).cluster
+
+
+@pytest.mark.parametrize(
+    ("heading", "page", "commands"),
+    [
+        ("Watch a real Nomad", "README.md", "install alert serve"),
+        ("Install as a Nomad job", "docs/start/deploy.md", "install build deploy check"),
+        ("With a Prometheus and an Alertmanager", "docs/start/install.md", "install configure serve build check"),
+    ],
+)
+def test_the_proofs_of_the_installations_find_their_commands(heading, page, commands):
+    """Only the gate runs them, so a moved heading would be noticed late."""
+    found = [re.search(r"(?:pipx|docker|outrider) (\w+)", line)[1] for line in manual_commands(heading, page)]
+
+    assert commands.split() == found
+
+
+def test_the_image_that_the_manual_builds_has_this_version():
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+
+    assert f"docker build -t outrider:{version} " in (ROOT / "docs/start/deploy.md").read_text("utf-8")
 
 
 def test_the_times_are_the_promised_ones():

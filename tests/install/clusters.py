@@ -30,7 +30,7 @@ from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.harness.versions import versions_line
 from tests.install.existing import PROMETHEUS
 from tests.install.regions import start_cluster, until
-from tests.install.stage import readme_commands
+from tests.install.stage import manual_commands
 from tests.integration.test_check import OF_THE_MACHINE
 
 SERVE = "http://127.0.0.1:4650"
@@ -151,7 +151,7 @@ def commands_in(*texts):
 
 
 def install(company):
-    commands = readme_commands("Install", "docs/operate/clusters.md")
+    commands = manual_commands("Install", "docs/operate/clusters.md")
     assert 5 == len(commands), commands
     for example in commands:
         command = example.replace("10.0.0.1", "127.0.0.1").replace(" /etc/", f" {company.folder}/")

@@ -1,4 +1,4 @@
-"""Follows the README's `outrider deploy` on a cluster with ACLs and TLS, and then takes the servers away.
+"""Follows the manual's `outrider deploy` on a cluster with ACLs and TLS, and then takes the servers away.
 
 `make install-deploy` runs it with Docker and with exec, on a real Nomad and on our agent. It needs root.
 """
@@ -30,7 +30,7 @@ from tests.harness.waiting import wait_until
 from tests.install import stage
 from tests.integration import paging
 
-HEADING = "As a Nomad job"
+RECIPE = ("Install as a Nomad job", "docs/start/deploy.md")
 CLIENT = "client-1"
 AFTER_RESTART_SECONDS = 150
 """Alertmanager's start delay and one group interval: a false "resolved" would have been sent by then."""
@@ -348,7 +348,7 @@ def prove(folder, chosen):
         del operator.env["NOMAD_ADDR"]
         chroot = host_programs(folder) if chosen.driver == "exec" else {"/bin": "/bin"}
         configure_client(cluster, chosen.driver, chroot, has_default_retries=chosen.default_retries)
-        install, image, deploy, check = stage.readme_commands(HEADING)
+        install, image, deploy, check = stage.manual_commands(*RECIPE)
         began = time.monotonic()
         operator.install(f"{install} && {image}" if chosen.driver == "docker" else install)
         installed = time.monotonic()

@@ -1,4 +1,4 @@
-"""The README's way for a Prometheus and an Alertmanager that exist, word for word, on a real Nomad with ACLs and TLS.
+"""The manual's way for a Prometheus and an Alertmanager that exist, word for word, on a real Nomad with ACLs and TLS.
 
 Run it with `make install-existing`; with ARGS=--scrapes-nomad, that Prometheus has a job for Nomad already.
 ARGS="--source wheel" or "--source git" installs Outrider from a wheel or from a git URL.
@@ -15,8 +15,8 @@ from tests.harness.versions import versions_line
 from tests.harness.waiting import wait_until
 from tests.install.stage import (
     Operator,
+    manual_commands,
     prove_clean,
-    readme_commands,
     secured_cluster,
 )
 from tests.integration.paging import prove_dead_job_pages, prove_lost_quorum_pages
@@ -97,7 +97,7 @@ def was_team_paged(cluster):
 
 
 def main(nomad, *, scrapes_nomad, source):
-    install, *commands = readme_commands("With a Prometheus and an Alertmanager")
+    install, *commands = manual_commands("With a Prometheus and an Alertmanager", "docs/start/install.md")
     assert 1 + len(commands) <= COMMANDS_MAX, commands
     assert not any(sign in command for command in commands for sign in ("&&", ";", "|")), "one command a line"
     with tempfile.TemporaryDirectory() as scratch, secured_cluster(Path(scratch, "cluster"), nomad) as cluster:

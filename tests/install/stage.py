@@ -1,4 +1,4 @@
-"""What the proofs of the README share: a Nomad with ACLs and TLS, an operator's shell, and a clean `check`."""
+"""What the proofs of the installations share: a Nomad with ACLs and TLS, an operator's shell, and a clean `check`."""
 
 import json
 import os
@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 COMMAND_SECONDS = 600
 
 
-def readme_commands(heading, page="README.md"):
+def manual_commands(heading, page):
     """Return the commands of the first `sh` block below *heading* in *page*, without comments."""
     text = (ROOT / page).read_text(encoding="utf-8")
     block = re.search(rf"^#+ {re.escape(heading)}\n.*?```sh\n(.*?)```", text, re.DOTALL | re.MULTILINE)[1]
@@ -40,7 +40,7 @@ def secured_cluster(folder, nomad, **chosen):
 class Operator:
     """A shell in an empty folder, with Nomad's variables and a management token. It knows nothing of the checkout.
 
-    *examples* maps the README's example addresses and paths to those of this run. Nothing else in a command changes.
+    *examples* maps the manual's example addresses and paths to those of this run. Nothing else in a command changes.
     """
 
     def __init__(self, folder, cluster, examples):

@@ -22,7 +22,7 @@ from compose.lab.drill.randomized.firewall import own_network
 from compose.lab.drill.randomized.phone import Phone
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from tests.harness.waiting import wait_until
-from tests.install.stage import ROOT, readme_commands
+from tests.install.stage import ROOT, manual_commands
 
 JOBS = 50
 NOBODY = 65534
@@ -77,7 +77,7 @@ class Machine:
         self.processes["nomad"] = psutil.Popen(command, stdout=subprocess.DEVNULL)
 
     def start_serve(self):
-        command = readme_commands("Watch a real Nomad")[-1].replace(
+        command = manual_commands("Watch a real Nomad", "README.md")[-1].replace(
             "ntfys://ntfy.example.com", f"ntfy://127.0.0.1:{PHONE_PORT}"
         )
         home = self.folder / "home"
@@ -108,7 +108,7 @@ class Machine:
     def create_tokens(self):
         """Run the manual's commands."""
         self.management_token = wait_until(lambda: self.ask("/v1/acl/bootstrap", {}), 60, "ACLs")[1]["SecretID"]
-        script = "\n".join(readme_commands("A read-only token", "docs/start/standalone.md"))
+        script = "\n".join(manual_commands("A read-only token", "docs/start/standalone.md"))
         variables = {"PATH": str(self.nomad.parent), "NOMAD_TOKEN": self.management_token}
         printed = subprocess.check_output(["/bin/sh", "-ec", script], env=variables, text=True)
         self.read_token = re.search(r"Secret ID +=\s(\S+)", printed)[1]

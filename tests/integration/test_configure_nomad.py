@@ -1,4 +1,4 @@
-"""The README's steps on a real Nomad, with and without ACL and TLS: configure, build, check, and a page."""
+"""The manual's steps on a real Nomad, with and without ACL and TLS: configure, build, check, and a page."""
 
 import json
 import os
