@@ -137,16 +137,20 @@ another group. The step records the time of each open alert, and a single 0 at i
 
 ## Recorded series
 
+You may build your own alerts and panels on these series. Later releases keep their names and their meaning.
+
 | series | one for each | meaning |
 |---|---|---|
 {series_rows}
 
-Each of the following series records a part of one alert's expression. These series can change with their alert, so do not
-use them in your own queries.
+### Steps of rules
+
+These series are steps of a rule, and can change with it. Do not use them in your own queries. The same applies to every
+series that only the relay or the mixin records.
 
 | series | meaning |
 |---|---|
-{part_rows}
+{step_rows}
 """
 
 
@@ -156,6 +160,8 @@ def document(settings: RuleSettings) -> str:
     alerts = rule_set(settings).alerting_rules
     rules = [rule for group in groups for rule in group.rules]
     series = {rule.record.name: rule.record for rule in rules if isinstance(rule, RecordingRule)}
+    steps = {name: each.meaning for name, each in series.items() if each.is_step}
+    steps |= {rule.series: rule.why for rule in rules if isinstance(rule, Part)}
     return _TEXT.format(
         alerts=len(alerts),
         records=len(rules) - len(alerts),
@@ -165,8 +171,9 @@ def document(settings: RuleSettings) -> str:
         series_rows="\n".join(
             f"| `{name}` | {', '.join(label for label in each.labels if label != 'cluster')} | {each.meaning} |"
             for name, each in series.items()
+            if not each.is_step
         ),
-        part_rows="\n".join(f"| `{rule.series}` | {rule.why} |" for rule in rules if isinstance(rule, Part)),
+        step_rows="\n".join(f"| `{name}` | {meaning} |" for name, meaning in steps.items()),
     )
 
 

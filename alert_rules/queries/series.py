@@ -1,7 +1,7 @@
 """Catalogue entries for the series that our recording rules write, so that rules and panels can use them.
 
 By default, a series has only the labels `cluster` and `region`. It exists for every configured region, even if nothing
-is scraped.
+is scraped. It is a step of a rule, unless `is_step=False` promises users that its name and meaning stay.
 """
 
 import re
@@ -28,6 +28,7 @@ def _recorded(
     unit: Unit = Unit.COUNT,
     labels: tuple[str, ...] = _REGION,
     present: Presence = Presence.ALWAYS,
+    is_step: bool = True,
 ) -> Metric:
     return Metric(
         name=name,
@@ -39,16 +40,19 @@ def _recorded(
         meaning=meaning,
         source=_SOURCE,
         absent=Absent.RULE,
+        is_step=is_step,
     )
 
 
+_public = partial(_recorded, is_step=False)
+
 # Sizes.
 
-SERVERS_EXPECTED = _recorded(
+SERVERS_EXPECTED = _public(
     "outrider:servers_expected", "The number of servers that outrider.yaml expects in the region."
 )
-SERVERS_QUORUM = _recorded("outrider:servers_quorum", "The majority of the expected servers.")
-SERVER_UP = _recorded(
+SERVERS_QUORUM = _public("outrider:servers_quorum", "The majority of the expected servers.")
+SERVER_UP = _public(
     "outrider:server_up",
     "`up` of each server that is still a target.",
     unit=Unit.BOOLEAN,
@@ -65,9 +69,10 @@ SERVER_VANISHED = _of_server(
     "outrider:server_vanished",
     "1 for each server that has left service discovery and has not been replaced.",
     unit=Unit.BOOLEAN,
+    is_step=False,
 )
-SERVERS_UP = _recorded("outrider:servers_up", "Servers whose last scrape succeeded.")
-SERVERS_BLIND = _recorded(
+SERVERS_UP = _public("outrider:servers_up", "Servers whose last scrape succeeded.")
+SERVERS_BLIND = _public(
     "outrider:servers_blind",
     "Servers that answer scrapes but export no Raft series, plus leaders whose leader-only counters are missing.",
 )
@@ -112,7 +117,7 @@ OWN_IS_LEADER = _recorded(
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
-OWN_CONTACT = _recorded(
+OWN_CONTACT = _public(
     "outrider:own_contact_seconds",
     "`outrider_raft_last_contact_seconds` of each server, from Outrider's agent or `serve`.",
     unit=Unit.SECONDS,
@@ -135,26 +140,27 @@ OWN_VOTERS_HEALTHY = _recorded(
 # Leadership.
 
 _server_flag = partial(_of_server, unit=Unit.BOOLEAN, labels=_INSTANCE)
-SERVER_LEADS = _server_flag("outrider:server_leads", "1 if a server is the leader, and otherwise 0.")
+SERVER_LEADS = _server_flag("outrider:server_leads", "1 if a server is the leader, and otherwise 0.", is_step=False)
 SERVER_FOLLOWS = _server_flag(
-    "outrider:server_follows", "1 if a server receives heartbeats from a leader, and otherwise 0."
+    "outrider:server_follows", "1 if a server receives heartbeats from a leader, and otherwise 0.", is_step=False
 )
-LEADER_HEARD = _recorded(
+LEADER_HEARD = _public(
     "outrider:leader_heard",
     "1 for each server that is the leader or receives heartbeats from the leader.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
-LEADER = _recorded(
+LEADER = _public(
     "outrider:leader",
     "1 for the leader. After a failover, the former leader can also have a series for two scrapes.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.LEADER_ONLY,
 )
-LEADER_SIGNALS = _recorded(
-    "outrider:leader_signals", "Servers that are the leader or receive its heartbeats; 0 without a leader."
+LEADER_SIGNALS = _public(
+    "outrider:leader_signals",
+    "Servers that are the leader or receive its heartbeats; 0 without a leader.",
 )
 REGION_FORMS = _recorded(
     "outrider:region_forms",
@@ -169,12 +175,12 @@ LEADERLESS_SECONDS = _recorded(
     unit=Unit.SECONDS,
     present=Presence.WHEN_CONFIGURED,
 )
-ELECTIONS = _recorded(
+ELECTIONS = _public(
     "outrider:elections",
     "Elections won within `windows.events`.",
     present=Presence.AFTER_FIRST_EVENT,
 )
-LEASE_LOSSES = _recorded(
+LEASE_LOSSES = _public(
     "outrider:lease_losses",
     "Times a leader lost its lease within `windows.events`. Counted in the same way as `outrider:elections`.",
     present=Presence.AFTER_FIRST_EVENT,
@@ -182,7 +188,7 @@ LEASE_LOSSES = _recorded(
 
 # Voters.
 
-FAILURE_TOLERANCE = _recorded(
+FAILURE_TOLERANCE = _public(
     "outrider:failure_tolerance",
     "Voters that can fail without a loss of the quorum; absent without a leader.",
     present=Presence.LEADER_ONLY,
@@ -191,17 +197,17 @@ VOTERS_STUCK = _recorded(
     "outrider:voters_stuck",
     "Servers that receive heartbeats but apply no entries, while the other servers do.",
 )
-VOTERS_HEALTHY = _recorded(
+VOTERS_HEALTHY = _public(
     "outrider:voters_healthy",
     "The leader, and the voters that answer it; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
-VOTERS_QUORUM = _recorded(
+VOTERS_QUORUM = _public(
     "outrider:voters_quorum",
     "The majority of the current voters. It shrinks when autopilot removes voters.",
     present=Presence.LEADER_ONLY,
 )
-AUTOPILOT_HEALTHY = _recorded(
+AUTOPILOT_HEALTHY = _public(
     "outrider:autopilot_healthy",
     "1 while autopilot on the current leader reports every server as healthy; absent without a leader.",
     unit=Unit.BOOLEAN,
@@ -217,26 +223,26 @@ SERVER_LEFT = _recorded(
 
 # Raft performance.
 
-COMMIT_MILLISECONDS = _recorded(
+COMMIT_MILLISECONDS = _public(
     "outrider:commit_milliseconds",
     "Mean time from dispatch to commit on the live leader; absent while nothing is written.",
     unit=Unit.MILLISECONDS,
     present=Presence.LEADER_ONLY,
 )
-CONTACT_MILLISECONDS = _recorded(
+CONTACT_MILLISECONDS = _public(
     "outrider:contact_milliseconds",
     "Mean time since the current leader last had contact with its voters.",
     unit=Unit.MILLISECONDS,
     present=Presence.LEADER_ONLY,
 )
-RAFT_BUSY_RATIO = _recorded(
+RAFT_BUSY_RATIO = _public(
     "outrider:raft_busy_ratio",
     "Saturation of a server's main Raft thread or its FSM thread, whichever is higher.",
     unit=Unit.RATIO,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
-RAFT_LAG_ENTRIES = _recorded(
+RAFT_LAG_ENTRIES = _public(
     "outrider:raft_lag_entries",
     "Log entries that a server has not applied, although they are older than two scrapes plus ten seconds.",
     unit=Unit.INDEX,
@@ -263,11 +269,12 @@ ZONE_CLIENTS = _recorded(
     labels=(*_REGION, "datacenter"),
     present=Presence.WHEN_CONFIGURED,
 )
-CLIENTS_TARGETED = _recorded("outrider:clients_targeted", "Clients that Prometheus scrapes.")
-CLIENTS_DOWN = _recorded(
-    "outrider:clients_down", "Clients whose last scrape failed. Clients that were ineligible before do not count."
+CLIENTS_TARGETED = _public("outrider:clients_targeted", "Clients that Prometheus scrapes.")
+CLIENTS_DOWN = _public(
+    "outrider:clients_down",
+    "Clients whose last scrape failed. Clients that were ineligible before do not count.",
 )
-CLIENT_SILENT = _recorded(
+CLIENT_SILENT = _public(
     "outrider:client_silent",
     "1 for each client whose last scrape failed; absent for other clients.",
     unit=Unit.BOOLEAN,
@@ -281,7 +288,7 @@ CLIENT_STOPPED_DRAINED = _recorded(
     labels=_INSTANCE,
     present=Presence.AFTER_FIRST_EVENT,
 )
-CLIENTS_GONE = _recorded(
+CLIENTS_GONE = _public(
     "outrider:clients_gone",
     "Times that a client's scrapes began to fail within `windows.events`, plus the clients that stayed down or were"
     " removed.",
@@ -291,21 +298,21 @@ CLIENTS_UNSCRAPED = _recorded(
     "Clients that Nomad lists as ready, minus those that answer scrapes; absent while no scrape of such a client fails.",
     present=Presence.AFTER_FIRST_EVENT,
 )
-HEARTBEATS_ACTIVE = _recorded(
+HEARTBEATS_ACTIVE = _public(
     "outrider:heartbeats_active",
     "Clients that have a heartbeat timer on the current leader; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
-CLIENTS_UNHEARD = _recorded(
+CLIENTS_UNHEARD = _public(
     "outrider:clients_unheard",
     "Clients that answer scrapes but are not registered with the leader; 0 without a leader.",
 )
-HEARTBEATS_MISSED = _recorded(
+HEARTBEATS_MISSED = _public(
     "outrider:heartbeats_missed",
     "Heartbeats that clients missed within `windows.recent`.",
     present=Presence.AFTER_FIRST_EVENT,
 )
-NODES_DRAINING = _recorded(
+NODES_DRAINING = _public(
     "outrider:nodes_draining",
     "Clients that are draining, from Outrider's agent or `serve`.",
     present=Presence.WHEN_CONFIGURED,
@@ -321,15 +328,20 @@ TASK_MEMORY = _of_task(
     "Highest memory usage of a task across its allocations. If Nomad reports no RSS, this includes the file cache."
     " Recorded once a minute.",
     unit=Unit.BYTES,
+    is_step=False,
 )
 TASK_MEMORY_RESERVED = _of_task(
-    "outrider:task_memory_reserved_bytes", "Memory that a task reserves. Recorded once a minute.", unit=Unit.BYTES
+    "outrider:task_memory_reserved_bytes",
+    "Memory that a task reserves. Recorded once a minute.",
+    unit=Unit.BYTES,
+    is_step=False,
 )
 TASK_MEMORY_RATIO = _of_task(
     "outrider:task_memory_ratio",
     "Highest memory usage of a task across its allocations, divided by its limit. Absent at 0.5 or less, and if the"
     " driver sets no limit or reports no RSS. Recorded once a minute.",
     unit=Unit.RATIO,
+    is_step=False,
 )
 TASK_MEMORY_FILLING = _of_task(
     "outrider:task_memory_filling_ratio",
@@ -341,6 +353,7 @@ TASK_THROTTLED_PERIODS = _of_task(
     "outrider:task_throttled_periods",
     "CPU quota periods in which a task was throttled, out of the 1,200 periods in two minutes. Absent at 0. Recorded"
     " once a minute.",
+    is_step=False,
 )
 POOL_SHORTAGE = _recorded(
     "outrider:pool_shortage_ratio",
@@ -353,14 +366,18 @@ POOL_SHORTAGE = _recorded(
 
 # The scheduler, as the live leader reports it. Other servers report 0.
 
-EVALUATIONS_READY = _recorded(
+EVALUATIONS_READY = _public(
     "outrider:evaluations_ready", "Evaluations that wait for a worker.", present=Presence.WHEN_CONFIGURED
 )
-EVALUATIONS_UNACKED = _recorded(
-    "outrider:evaluations_unacked", "Evaluations that workers are processing.", present=Presence.WHEN_CONFIGURED
+EVALUATIONS_UNACKED = _public(
+    "outrider:evaluations_unacked",
+    "Evaluations that workers are processing.",
+    present=Presence.WHEN_CONFIGURED,
 )
-EVALUATIONS_BLOCKED = _recorded(
-    "outrider:evaluations_blocked", "Evaluations that wait for capacity.", present=Presence.WHEN_CONFIGURED
+EVALUATIONS_BLOCKED = _public(
+    "outrider:evaluations_blocked",
+    "Evaluations that wait for capacity.",
+    present=Presence.WHEN_CONFIGURED,
 )
 _of_waiting_job = partial(_recorded, present=Presence.AFTER_FIRST_EVENT, labels=(*_REGION, "namespace", "exported_job"))
 JOB_WAITING = _of_waiting_job(
@@ -369,15 +386,15 @@ JOB_WAITING = _of_waiting_job(
     " without a job stands for them.",
     unit=Unit.BOOLEAN,
 )
-PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
-JOB_MISSING = _recorded(
+PLAN_QUEUE = _public("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
+JOB_MISSING = _public(
     "outrider:job_missing",
     "Desired allocations of a job that are not running; absent at 0. Without `serve`, it counts queued and"
     " starting allocations. For periodic and dispatched runs, it counts only queued allocations.",
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
 )
-GROUP_OOM_KILLS = _recorded(
+GROUP_OOM_KILLS = _public(
     "outrider:group_oom_kills",
     "Lower bound of a group's out-of-memory kills within the last hour; absent in a region with `serve`.",
     labels=("cluster", "region", "namespace", "exported_job", "task_group"),
@@ -388,6 +405,7 @@ CERTIFICATE_LEFT = _of_certificate(
     "outrider:certificate_left_seconds",
     "Time until an agent's certificate or its authority expires. Recorded once a minute.",
     labels=(*_INSTANCE, "of"),
+    is_step=False,
 )
 CERTIFICATE_RENEWED = _of_certificate(
     "outrider:certificate_renewed_seconds", "Time until a certificate expires, in the five minutes after its renewal."
@@ -401,7 +419,7 @@ CERTIFICATE_LIFETIME = _of_certificate(
     "outrider:certificate_lifetime_seconds",
     "The lifetime of an agent's certificate, as far as it is known. Recorded once a minute.",
 )
-SCHEDULING_MILLISECONDS = _recorded(
+SCHEDULING_MILLISECONDS = _public(
     "outrider:scheduling_milliseconds",
     "Mean duration of a scheduler run, by scheduler; absent while nothing is scheduled.",
     unit=Unit.MILLISECONDS,

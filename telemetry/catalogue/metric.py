@@ -136,6 +136,8 @@ class Metric:
     """The oldest version of Nomad that is known to export it."""
     absent: Absent | None = None
     """Why Outrider does not export the metric, or None if it does. Rules may still use it; the live check skips it."""
+    is_step: bool = False
+    """Whether it is recorded only as a step of a rule. Users must not build on it, because it changes with that rule."""
 
     def __post_init__(self) -> None:
         for name in self.names:

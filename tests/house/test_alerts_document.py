@@ -1,5 +1,6 @@
 """The page of alerts is what the rules say."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 from alert_rules.choices.settings import SHIPPED_DIRECT, Delivery, ExpectedRegion
 from alert_rules.output import rules_page
 from alert_rules.output.alerts_page import document
+from alert_rules.queries.series import RECORDED
 from alert_rules.rule_set import reliable_seconds, rule_set
 
 PAGE = Path(__file__).parents[2] / "docs/reference/alerts.md"
@@ -21,6 +23,16 @@ def test_the_page_of_alerts_is_current():
 def test_the_page_of_the_rule_file_is_current():
     """`make generated` writes docs/reference/rules.md."""
     assert rules_page.PAGE.read_text(encoding="utf-8") == rules_page.document(SHIPPED_DIRECT)
+
+
+def test_dashboards_and_runbooks_read_no_step_of_a_rule():
+    """People copy their queries."""
+    root = PAGE.parents[2]
+    files = [*root.glob("compose/generated/dashboards/*.json"), *root.glob("alert_rules/runbooks/*.md")]
+    read = {name for file in files for name in re.findall(r"outrider:\w+", file.read_text("utf-8"))}
+
+    assert "outrider:leader" in read
+    assert set() == read - {each.name for each in RECORDED if not each.is_step}
 
 
 @pytest.mark.parametrize("delivery", Delivery)

@@ -47,8 +47,12 @@ HELPER_SERIES = re.compile(
 """Recorded series with which the rules inhibited, numbered incidents, or decided what `outrider serve` decides."""
 
 
+WITH_HELPERS = {"28eb2f2", "6adc53b", "2e06d74f", "d34599e1", "d8d04147", "df76fb2c"}
+"""The releases before 0.6.0. Some of their recorded series are gone. No series of a later release has an excuse."""
+
+
 def is_helper(name):
-    """Return whether *name* is a recorded series that may go. The changelog lists those that the plain rules do not need."""
+    """Return whether *name* is a recorded series that went by 0.6.0. Its changelog lists those that the plain rules do not need."""
     return bool(HELPER_SERIES.fullmatch(name)) or any(fnmatchcase(name, each) for each in removed_series())
 
 
@@ -134,14 +138,15 @@ def today(release):
     return surface(RELEASES[release]["inputs"])
 
 
-def gone(released, found):
+def gone(release, released, found):
     """Return the names of *released* that *found* lacks, by their owner."""
     assert released
-    released = {
-        owner: [name for name in names if not is_helper(str(name))]
-        for owner, names in released.items()
-        if not is_helper(owner)
-    }
+    if release in WITH_HELPERS:
+        released = {
+            owner: [name for name in names if not is_helper(str(name))]
+            for owner, names in released.items()
+            if not is_helper(owner)
+        }
     lost = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
     return {owner: names for owner, names in lost.items() if names}
 
@@ -150,20 +155,28 @@ def gone(released, found):
 @pytest.mark.parametrize("release", RELEASES)
 def test_everything_that_a_release_named_is_still_there(release, kind):
     """Commands and flags, settings, routes, metrics and their labels, rules and alerts, links, and generated paths."""
-    assert {} == gone(RELEASES[release][kind], today(release)[kind])
+    assert {} == gone(release, RELEASES[release][kind], today(release)[kind])
+
+
+def test_the_changelog_excuses_no_series_of_0_6_0(monkeypatch):
+    monkeypatch.setattr(f"{__name__}.removed_series", lambda: ["outrider:*"])
+    rules = RELEASES["90deab4c"]["rules"]
+    without_leader = rules | {"record": [name for name in rules["record"] if name != "outrider:leader"]}
+
+    assert {"record": ["outrider:leader"]} == gone("90deab4c", rules, without_leader)
 
 
 @pytest.mark.parametrize("release", WITH_API)
 def test_every_word_of_a_setting_and_every_path_of_a_server_is_still_there(release):
     """Such as `backend: mimir`, and /runbooks."""
-    assert {} == gone(RELEASES[release]["details"], details(RELEASES[release]["inputs"]["settings"]))
+    assert {} == gone(release, RELEASES[release]["details"], details(RELEASES[release]["inputs"]["settings"]))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", WITH_API)
 def test_every_other_build_still_has_its_paths_and_rules(release):
     """The other back ends, the merges, and the files of `outrider.api`."""
-    assert {} == gone(RELEASES[release]["builds"], builds(*RELEASES[release]["inputs"]["build"]))
+    assert {} == gone(release, RELEASES[release]["builds"], builds(*RELEASES[release]["inputs"]["build"]))
 
 
 def test_the_api_has_the_names_of_its_page():
