@@ -48,14 +48,14 @@ take five minutes.
   when its only machine is switched off, Prometheus pages within 50 s.
 - A `serve` that has seen no leader since its start waits two minutes, because the servers may be booting. Prometheus can page sooner.
 - With [`serve --notify`](../start/standalone.md), a region in which nothing answers pages after about 30 s.
-- [The relay](../operate/delivery.md#the-relay) also has more limits.
+- [The relay](../operate/relay.md#limits) also has more limits.
 
 ### Limits
 
 1. **A page needs a running Alertmanager,** unless you use `serve --notify`. Only the dead man's switch reports a dead one.
    Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back.
    An outage that is over by then does not page. If Nomad's task events show it, you get [one warning](../on-call/incidents.md#outages-that-outrider-could-not-see)
-   within 100 s, except with the relay. Failing checks and a lack of room leave no events.
+   within 100 s. Failing checks and a lack of room leave no events.
    A restart of `serve` begins the wait of a warning about a server or client again.
    Alertmanager drops an alert that ends while its own receiver is failing, and sends the other messages late.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in

@@ -99,41 +99,7 @@ one outage never arrives after the start of the next.
 
 ## The relay
 
-With `delivery: relay`, or without that setting, Prometheus fires a rule for each alert of `serve`. The fall-back is part of
-the same rule, and fires only while no `serve` evaluates the alert. It has the labels of a first incident, so the switch sends no
-new notification.
-
-These fall-backs may be the only detector, so they use recorded steps instead of `for`, and survive a restart of Prometheus:
-
-| step | is 1 while |
-|---|---|
-| `outrider:NAME_by_metrics` | the metrics show the fault |
-| `outrider:NAME_fallback` | the alert fires. It reads its own last value, so do not reorder the rules of such a file. |
-
-Their NomadManyClientsDown also waits until the leader has missed the heartbeats, and counts one lost client fewer for each
-recent drain. For six minutes after a failover, it counts failed scrapes instead.
-
-`outrider serve` exports one `outrider_alert` series for each open alert. The value is the last time at which `serve`
-found the condition true. **The alert fires until a newer evaluation by `serve` no longer includes it.**
-
-One recording rule, called the step below, decides that. Each group has a copy of it, such as `outrider:open_jobs`, so that no page waits for
-another group. The step records the time of each open alert, and a single 0 at its end.
-
-| part of the step | reason |
-|---|---|
-| `outrider_alert[10m]` | The step stops writing ten minutes after `serve` dies. It writes no 0 then. |
-| `outrider_alert_judged_seconds[1h]` | The last evaluation by any `serve` ends each alert with an earlier time. If no process has evaluated for an hour, an alert that a process still exports fires again. |
-| `X > 0 < Y` | This selects the alerts with a time before that evaluation. `serve` exports -1 for an alert that has expired. |
-| `offset 12s` | Two `serve` processes are scraped at different moments. An alert that ended during a restart of Prometheus fires once more, so that its "resolved" is sent. |
-| `idelta(...) > 0` | An alert stays open while `serve` keeps confirming it, even if remote write delays the samples. |
-| `chosen` | The default severity applies unless the job's owner chose one. |
-| `0 * (...)` | This is the end: a newer evaluation omits the alert, or its default severity has changed. |
-
-| part of an alert | reason |
-|---|---|
-| `last_over_time(...[1d]) > 0` | The alert stays open for a day after the step's last sample, also if Prometheus cannot write. |
-| `topk without (text)` | If two `serve` processes report the same alert, it fires once, with the newer text. |
-| `__name__` | This label passes the text to the description. `serve` has written its sentences and quoted its commands. The title or the affected jobs follow after a tab. The ruler drops the label from the alert. |
+`delivery: relay` generates [other rules](../operate/relay.md#the-rules).
 
 ## Recorded series
 

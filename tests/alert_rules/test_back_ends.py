@@ -191,6 +191,4 @@ def test_the_manual_gives_the_promised_times(stack, text):
     alerts = ("NomadQuorumLost", "NomadJobDown", "NomadClientDown")
     times = " | ".join(f"{reliable_seconds(rules(text).alert(alert), settings(text)):.0f}" for alert in alerts)
 
-    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "docs/operate/back-ends.md").read_text(
-        encoding="utf-8"
-    )
+    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "docs/operate/relay.md").read_text(encoding="utf-8")

@@ -28,7 +28,7 @@ def step_to_direct(facts: Facts, settings: Settings | None) -> Iterator[str]:
     steps.append("set `delivery: direct`")
     yield (
         "the alerts of `outrider serve` go through Prometheus. For faster pages that do not depend on Prometheus, edit"
-        f" outrider.yaml: {', and '.join(steps)}. Then apply the settings, as in docs/operate/delivery.md"
+        f" outrider.yaml: {', and '.join(steps)}. Then apply the settings, as in docs/operate/relay.md"
     )
 
 

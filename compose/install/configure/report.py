@@ -53,7 +53,7 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     if found.delivery and found.delivery.obstacle:
         yield (
             f"note: the alerts of `outrider serve` go through Prometheus, because {found.delivery.obstacle}."
-            " docs/operate/delivery.md shows how to send them directly"
+            " docs/operate/relay.md shows how to send them directly"
         )
     if found.others and found.alertmanager and not found.alertmanager.follows_routes:
         yield f"note: {', '.join(found.alertmanager.notified)} is notified for every cluster, as chosen with --receiver"

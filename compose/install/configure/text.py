@@ -288,7 +288,7 @@ def _delivery(found: Found) -> Iterator[Block]:
     if (delivery := found.delivery) is None:
         return
     if delivery.obstacle:
-        about = f"The alerts of `outrider serve` go through Prometheus, because {delivery.obstacle}. See docs/operate/delivery.md."
+        about = f"The alerts of `outrider serve` go through Prometheus, because {delivery.obstacle}. See docs/operate/relay.md."
         yield Block("delivery", Delivery.RELAY.value, about)
         return
     yield Block("delivery", Delivery.DIRECT.value, "`outrider serve` sends its alerts to Alertmanager itself.")

@@ -20,7 +20,7 @@ class Flaw(Enum):
 class Limit(Enum):
     """A known limit that can mislead a person. A finding that one of them excuses is graded "limit".
 
-    The numbers are those of docs/reference/alerts.md. The relay's limits are in docs/operate/delivery.md.
+    The numbers are those of docs/reference/alerts.md. The relay's limits are in docs/operate/relay.md.
     """
 
     DEAD_CLIENT = "Nomad still reported the tasks of a lost client as running (limit 3)"

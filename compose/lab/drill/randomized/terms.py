@@ -22,7 +22,7 @@ def outages(spans: Iterable[Span]) -> list[Outage]:
 
 
 def on_stack(terms: Terms, record: Record) -> Terms:
-    """Return *terms* with the delays of the relay, and those of a slower stack (docs/operate/back-ends.md)."""
+    """Return *terms* with the delays of the relay, and those of a slower stack (docs/operate/relay.md)."""
     return replace(
         terms,
         within=terms.within + record.slower,
