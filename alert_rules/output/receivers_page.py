@@ -78,8 +78,8 @@ Limits:
   of names, and Slack for about 6,000. In an incident, each list has room for 1,400 characters in Slack, and 700 in the other four.
 - Prometheus resends a resolved alert for 15 minutes. During that time, a notification can repeat at each interval if it
   has a firing alert and at least two resolved alerts. This happens when only some jobs of a list have recovered.
-- If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".
-  NomadJobDown keeps its labels until it ends.
+- If a job's team or severity changes while an alert on metrics fires, the receiver for the old value gets "resolved".
+  An alert of `serve` keeps its labels until it ends.
 - Alertmanager gives a receiver one interval, and at least 10 s, to accept a notification. Then it tries again.
 - Slack cannot escape `*`, `_`, `~` and backticks, so it may format a name in the text. Titles and commands are exact.
   A receiver may also make a link of a name that looks like a URL or a Telegram user.
