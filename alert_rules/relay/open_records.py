@@ -4,6 +4,23 @@ The step writes a record's time while `serve` exports it, and 0 once when it end
 only that 0 resolves an alert: a dead `serve`, a restart, failed writes and lost staleness markers do not.
 
 Each group has its own copy of the step, because a rule sees another group's series one evaluation late.
+
+The parts of the step:
+
+- `outrider_alert[10m]`: the step stops writing ten minutes after `serve` dies. It writes no 0 then.
+- `outrider_alert_judged_seconds[1h]`: the last evaluation by any `serve` ends each alert with an earlier time. If no
+  process has evaluated for an hour, an alert that a process still exports fires again.
+- `X > 0 < Y` selects the alerts with a time before that evaluation. `serve` exports -1 for an alert that has expired.
+- `offset $overlap`: two processes are scraped at different moments. An alert that ended during a restart of Prometheus
+  fires once more, so that its "resolved" is sent.
+- `chosen`: the default severity applies unless the job's owner chose one.
+- `0 * (...)` is the end: a newer evaluation omits the alert, or its default severity has changed.
+
+The parts of an alert:
+
+- `topk without (text)`: if two processes report the same alert, it fires once, with the newer text.
+- The label `__name__` passes the text to the description, and the ruler drops it from the alert. `serve` has written its
+  sentences and quoted its commands. The title or the affected jobs follow after a tab.
 """
 
 from collections.abc import Iterable, Mapping
