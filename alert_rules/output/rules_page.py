@@ -84,7 +84,7 @@ after its agent last answered.
 One fault sends one notification. For example, NomadQuorumLost inhibits NomadServerDown in the same region.
 Alertmanager does that, so Prometheus lists both alerts. The inhibiting alert keeps firing a little longer, so that the
 inhibited alerts usually resolve first. If an inhibited warning ends more than 15 minutes before the inhibiting alert, you get no
-"resolved" for the warning.
+"resolved" for the warning. But while a page inhibits an alert of `serve`, its end waits for that page's end.
 
 `serve` also opens no alert for a fault that another alert reports, such as a warning about a group that is down.
 Prometheus never lists such an alert.
