@@ -93,6 +93,9 @@ drill-random: newer-tools nomad-version ## Random jobs, operations and faults on
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || true
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
+busy: $(TESTS) needs-firewall nomad-version ## Builds, previews and planned restarts on a real Nomad: real outages are reported and ended, and little else is sent. SEED=7
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.integration.busy.prove "$$program" $(SEED)
+
 drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
 	@compose/fetch-nomad 1.7.3 consul >/dev/null
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --random $(SEED) --nomad "$$program" && \
