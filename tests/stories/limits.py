@@ -84,9 +84,14 @@ class Limits:
             undelivered=(useless - blind) | when(Kind.ALERTMANAGER_STOPS).moved(0, RECOVERY) | failing,
             held=held,
             dropping=held | self.without_state | (away & union(cut.values())),
-            losing_ends=self.forgetting | (_NEVER if self._is_notifying else muted),
+            losing_ends=self.forgetting | self._acknowledged(held) | (_NEVER if self._is_notifying else muted),
             silenced=silenced,
         )
+
+    def _acknowledged(self, held):
+        """Limit 8: return when Alertmanager's receiver failed, and an acknowledgement silenced the updates that waited."""
+        answered = self._observer.when(Kind.ACKNOWLEDGE)
+        return Spans(span for span in held if answered.within(*span))
 
     def _failing(self, job):
         """Return when the service took no message about *job*, with the pause before the next attempt."""

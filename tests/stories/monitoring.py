@@ -165,14 +165,17 @@ class Monitoring:
         return True
 
     def _acknowledge(self, event):
-        """That excuses nothing. If the event has a duration, the person then undoes it."""
+        """If the event has a duration, the person then undoes it."""
         person = self.world.person
         links = {message.key: message.link for message in person.received}
         queries = [query_in(links[key]) for key in sorted(person.open)]
         process = Random(event.at).choice(list(self.processes.values()))
-        self.answers[event.kind] += self._answer(process, "acknowledge", queries)
+        count = self._answer(process, "acknowledge", queries)
+        self.answers[event.kind] += count
+        self.active[event.kind, event.target] += count
         yield event.seconds
         if event.seconds:
+            self.active[event.kind, event.target] -= count
             self.answers[UNDONE] += self._answer(process, "undo_acknowledgement", queries)
 
     def _answer(self, process, button, queries):

@@ -159,7 +159,14 @@ class _JobHistory:
         return self._when(Fact.CRASHES) - self._serving - without_events
 
     def _is_excused(self, outage):
-        return self._may_look_like_a_repeat(outage) or self._may_seem_never_to_have_worked(outage)
+        excuses = self._may_look_like_a_repeat, self._may_seem_never_to_have_worked, self._was_acknowledged_unsent
+        return any(excuse(outage) for excuse in excuses)
+
+    def _was_acknowledged_unsent(self, outage):
+        """Limit 8: a person has seen the job on the incident's page, and acknowledged it while the receiver failed."""
+        answers = [at for at, _ in self._observer.when(Kind.ACKNOWLEDGE) if outage.start + STEADY <= at <= outage.end]
+        failing = (span for span in self._obstacles.held if span[0] <= outage.start + _within(JOB_DOWN))
+        return any(start <= at <= end for start, end in failing for at in answers)
 
     def _may_seem_never_to_have_worked(self, outage):
         """Limit 12: without its state, `serve` may find no proof that a job's second version has worked."""

@@ -26,10 +26,11 @@ class Mentioned(NamedTuple):
 def lead_of(mentioned: Iterable[Mentioned]) -> Mentioned:
     """Return the one whose effect and cause come first: a page before a warning, and a cause before its effects."""
 
-    def rank(each: Mentioned) -> tuple[bool, bool, bool, bool, Subject]:
+    def rank(each: Mentioned) -> tuple[bool, bool, bool, bool, bool, Subject]:
         record = each.record
         is_cause = not record.job or record.job == record.culprit
-        return not each.is_page, not each.is_bad, bool(record.ended_at), not is_cause, record.subject
+        is_effect = record.details is not None and record.details.caused_by not in {(), record.job}
+        return not each.is_page, not each.is_bad, bool(record.ended_at), not is_cause, is_effect, record.subject
 
     return min(mentioned, key=rank)
 

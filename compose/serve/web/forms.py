@@ -63,4 +63,5 @@ def _submit(silencing: Silencing, form: Mapping[str, str]) -> None:
 
 def _sentence(error: Exception) -> str:
     text = str(error).replace("`", "").removesuffix(".")
-    return f"{text[:1].upper()}{text[1:]}."
+    period = "" if text.endswith("?") else "."
+    return f"{text[:1].upper()}{text[1:]}{period}"

@@ -290,6 +290,16 @@ def test_a_quiet_hour_hides_joins_and_relapses_but_not_the_end():
     assert world.up("other").wait(3_200).got()[3:] == ["/other", "a/"]
 
 
+def test_a_quiet_hour_covers_the_relapse_of_a_job_that_was_only_named():
+    world = paged("a", "b", cause=LOST)
+    [incident] = world.serve.table.incidents.values()
+    incident.posts = [post for post in incident.posts if post.labels["exported_job"] == "a"]
+    answer(world, "quiet")
+    relapse = {"alertname": "NomadJobDown", "cluster": "demo", "region": "global", "namespace": "default"}
+    covered = [any(each.covers(relapse | {"exported_job": job}) for each in silences(world)) for job in "abc"]
+    assert covered == [True, True, False]
+
+
 def test_a_quiet_hour_does_not_hide_the_next_lost_quorum():
     world = World(text=SIGNED).wait(10)
     world.findings[QUORUM_LOST][""] = lost = Finding((), "Two servers are down.")

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -141,7 +142,8 @@ class AlertmanagerAnswers:
             upkeep = self._upkeep(known)
             together = upkeep.groups.answered_with(incident)
             messages = self._feed.table.messages
-            wanted = dict.fromkeys(found for each in together for found in silenced.quiet_matchers(each, messages))
+            found = (silenced.quiet_matchers(each, self._posting.labels, messages) for each in together)
+            wanted = dict.fromkeys(chain.from_iterable(found))
             starts_at = moment(upkeep.earliest_start(incident))
         now = self.now()
         ends_at = moment(now + known.ahead_seconds + QUIET_SECONDS)
@@ -241,6 +243,7 @@ class AlertmanagerAnswers:
         return Upkeep(
             present=self._posting.present(),
             groups=AlertGroups(self._feed.table.incidents.values()),
+            labels_of=self._posting.labels,
             times=self._settings.rules.times,
             ahead_seconds=known.ahead_seconds,
         )

@@ -3,7 +3,7 @@
 import math
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple
 
@@ -13,7 +13,8 @@ from alert_rules.queries.matchers import alternatives
 from compose.alertmanager.api import Matcher, Silence
 from compose.alertmanager.silence_words import ACKNOWLEDGED_BY, QUIET_BY
 from compose.serve.alertmanager.audience import told_of
-from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, fingerprint_of
+from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, Member, fingerprint_of
+from compose.serve.incidents.news import members_of
 from compose.serve.messages.writer import Messages
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
 
@@ -27,6 +28,7 @@ _DISTINGUISHING = (AUDIENCE, CAUSED_BY, DECIDED_BY)
 """Another alert about the same subject can have one of these labels in addition."""
 
 Matchers = tuple[Matcher, ...]
+LabelWriter = Callable[[Incident, Member], Mapping[str, str]]
 
 
 class SilencedAnswer(NamedTuple):
@@ -72,26 +74,40 @@ def quiet_comment(person: str, now: float, title: str) -> str:
     return f"{QUIET_BY}{person} at {_time(now)}: {title}"
 
 
-def acknowledged_matchers(incident: Incident) -> Matchers:
-    """Return the matchers of the alerts that fire for *incident*. There is one for each of their labels."""
-    firing = [post.labels for post in incident.posts if post.is_firing]
-    names = set(_DISTINGUISHING).union(*firing)
-    return tuple(_any_of(name, {labels.get(name, "") for labels in firing}) for name in sorted(names))
+def alerts_of(incident: Incident, labels_of: LabelWriter) -> list[Mapping[str, str]]:
+    """Return the labels of each alert that a person has heard of. A shared incident does not post all at once.
+
+    Its ended alerts count too. If its receiver was failing, their "resolved" would otherwise go out alone.
+    """
+    if not incident.shared:
+        return [post.labels for post in incident.posts if post.is_firing]
+    told = told_of(incident)
+    named = members_of(incident, (*told.down, *told.over))
+    return [*(post.labels for post in incident.posts), *(labels_of(incident, member) for member in named)]
 
 
-def quiet_matchers(incident: Incident, messages: Messages) -> list[Matchers]:
+def acknowledged_matchers(incident: Incident, labels_of: LabelWriter) -> Matchers:
+    """Return the matchers of the alerts of *incident*. There is one for each of their labels."""
+    alerts = alerts_of(incident, labels_of)
+    names = set(_DISTINGUISHING).union(*alerts)
+    if incident.shared:
+        names.remove(CAUSED_BY)  # A member loses its cause when that is over, and its alert does not.
+    return tuple(_any_of(name, {labels.get(name, "") for labels in alerts}) for name in sorted(names))
+
+
+def quiet_matchers(incident: Incident, labels_of: LabelWriter, messages: Messages) -> list[Matchers]:
     """Return the matchers of the silences that cover *incident*, the jobs that join it, and each relapse."""
-    firing = [post.labels for post in incident.posts if post.is_firing]
+    alerts = alerts_of(incident, labels_of)
     label = messages.settings.dialect.label
     place = _selected(
-        firing[0], {label(CLUSTER), label(REGION), *messages.external_labels.keys() - messages.own_labels}
+        alerts[0], {label(CLUSTER), label(REGION), *messages.external_labels.keys() - messages.own_labels}
     )
     limits = [Matcher(DECIDED_BY, ""), Matcher(AUDIENCE, FOR_TEAM, is_equal=incident.is_for_team)]
     if not told_of(incident).is_page:
         limits.append(Matcher("severity", Severity.CRITICAL.value, is_equal=False))
     # One silence for each alert and namespace. A single one would also match a job's namesake in another namespace.
     jobs_by_fault = defaultdict[Fingerprint, set[str]](set)
-    for labels in firing:
+    for labels in alerts:
         names = {"alertname", *messages.subject_names.get(labels["alertname"], ())} - {_JOB, _GROUP}
         jobs_by_fault[place | _selected(labels, names)].add(labels.get(_JOB, ""))
     found = [(*_equal_to(fault), _any_of(_JOB, jobs), *limits) for fault, jobs in jobs_by_fault.items()]

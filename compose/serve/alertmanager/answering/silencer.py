@@ -156,7 +156,11 @@ class AnswerSilencer:
         table = self._feed.table
         groups = AlertGroups(table.incidents.values())
         return Upkeep(
-            present=present, groups=groups, times=table.messages.settings.times, ahead_seconds=self._ahead_seconds
+            present=present,
+            groups=groups,
+            labels_of=self._posting.labels,
+            times=table.messages.settings.times,
+            ahead_seconds=self._ahead_seconds,
         )
 
     def _incidents_of(self, answer: SilencedAnswer) -> Iterator[Incident]:

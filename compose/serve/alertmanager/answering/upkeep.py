@@ -11,7 +11,7 @@ from alert_rules.choices.settings import Severity, Times
 from alert_rules.model.spec import OUTAGE
 from compose.alertmanager.api import Silence
 from compose.serve.alertmanager.answering.groups import AlertGroups
-from compose.serve.alertmanager.answering.silenced import SilencedAnswer, acknowledged_matchers, moment
+from compose.serve.alertmanager.answering.silenced import LabelWriter, SilencedAnswer, acknowledged_matchers, moment
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS
 from compose.serve.answering.answers import in_force
@@ -35,6 +35,7 @@ class Upkeep:
 
     present: Present
     groups: AlertGroups
+    labels_of: LabelWriter
     times: Times
     ahead_seconds: float
 
@@ -46,7 +47,7 @@ class Upkeep:
         """Return the silence that acknowledges *incident*."""
         starts_at = self.earliest_start(incident)
         return Silence(
-            matchers=acknowledged_matchers(incident),
+            matchers=acknowledged_matchers(incident, self.labels_of),
             starts_at=moment(starts_at),
             ends_at=moment(starts_at + VALID_SECONDS),
             created_by=person,
