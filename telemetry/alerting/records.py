@@ -152,6 +152,8 @@ class CauseDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True
     """The cause without the mark `CAUSE_MARK`, for web pages and reports. Empty if the cause has no mark."""
     caused_by: Subject = ()
     """The job that was down first, if that is the cause."""
+    is_indirect: bool = False
+    """Whether its cause has reached the job through another job."""
     last_jobs: tuple[Subject, ...] | None = None
     """The last known jobs of an unreachable region. None for every other cause."""
     brief: Brief = NO_BRIEF
@@ -261,6 +263,11 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def key(self) -> RecordKey:
         """Its alert and subject."""
         return RecordKey(self.alert, self.subject)
+
+    @property
+    def follows_another_job(self) -> bool:
+        """Whether its job has failed only because another job has."""
+        return self.details is not None and (self.details.is_indirect or self.details.caused_by not in {(), self.job})
 
     @property
     def culprit(self) -> Subject:

@@ -193,8 +193,7 @@ class Present:
 def _was_broken_by_variable(record: AlertRecord) -> bool:
     """A job that has only followed another one does not count, because that one may work again."""
     details = record.shared_incident.details if record.shared_incident else None
-    is_own_fault = record.details is not None and record.details.caused_by in {(), record.job}
-    return details is not None and details.kind == CauseKind.VARIABLE.name and is_own_fault
+    return details is not None and details.kind == CauseKind.VARIABLE.name and not record.follows_another_job
 
 
 def sees_jobs(region_state: RegionState, now: float) -> bool:

@@ -29,7 +29,7 @@ def lead_of(mentioned: Iterable[Mentioned]) -> Mentioned:
     def rank(each: Mentioned) -> tuple[bool, bool, bool, bool, bool, Subject]:
         record = each.record
         is_cause = not record.job or record.job == record.culprit
-        is_effect = record.details is not None and record.details.caused_by not in {(), record.job}
+        is_effect = record.follows_another_job
         return not each.is_page, not each.is_bad, bool(record.ended_at), not is_cause, is_effect, record.subject
 
     return min(mentioned, key=rank)

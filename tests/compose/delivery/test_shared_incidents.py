@@ -174,3 +174,14 @@ def test_a_changed_variable_stays_the_cause_when_its_evidence_is_gone():
     steps = {alert.annotations["next_step"] for alert in world.wait(120).alertmanager.firing()}
 
     assert {"Check the new value of app/db."} == steps
+
+
+def test_a_message_begins_with_the_job_that_the_variable_has_broken_itself():
+    cause = Cause(CauseKind.VARIABLE, "app/db", START, namespace="default")
+    world = World().down("db", cause=cause).down("api", "shop", cause=replace(cause, through=("default", "db")))
+
+    leads = [
+        alert.labels["exported_job"] for alert in world.wait(30).alertmanager.firing() if "leads" in alert.annotations
+    ]
+
+    assert ["db"] == leads
