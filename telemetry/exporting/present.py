@@ -80,6 +80,10 @@ class Present:
             return Good(self.now, Ending.EXPIRED)
         return health
 
+    def is_down_again(self, record: AlertRecord) -> bool:
+        """Return whether the subject of an ended *record* is bad. That of a missed outage is the whole job."""
+        return self.health(record) is BAD or (record.is_of_missed_outage and self.has_outage(record.job))
+
     def missed_outages(self) -> list[AlertRecord]:
         """Return the records about unseen outages that wait for a message."""
         due = self._workload.missed.due if self._workload and self._sees_jobs else ()
@@ -147,7 +151,8 @@ class Present:
         finding = self._workload.present_page(record.subject) if self._workload else None
         if finding is None:
             return self._without_culprit(record)
-        if finding.cause is None and _was_broken_by_variable(record):
+        has_no_other_cause = finding.cause is None or finding.cause.job == record.job
+        if has_no_other_cause and _was_broken_by_variable(record):
             return record  # The change is a fact, but only recent failures are compared with the variables.
         shared = record.shared_incident
         has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}

@@ -156,7 +156,10 @@ class _JobHistory:
         without_events = (
             self._when(Fact.FAILS_CHECKS) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
         )
-        return self._when(Fact.CRASHES) - self._serving - without_events
+        # Nomad keeps ten events. Those of a stop push out the crashes that nobody has read yet.
+        stops = [at for at, _ in self._replaced]
+        displaced = Spans((start, at) for start, end in self._blind for at in stops if start < at < end)
+        return self._when(Fact.CRASHES) - self._serving - without_events - displaced
 
     def _is_excused(self, outage):
         excuses = self._may_look_like_a_repeat, self._may_seem_never_to_have_worked, self._was_acknowledged_unsent

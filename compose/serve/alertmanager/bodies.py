@@ -127,7 +127,7 @@ class AlertWriter:
             )
             if record.opened_at <= outgoing.post.starts_at:
                 return message  # The outage is the same.
-        if message.end and any(describer.present.health(each.record) is BAD for each in _called_over(outgoing)):
+        if message.end and any(describer.present.is_down_again(each.record) for each in _called_over(outgoing)):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message.as_late() if outgoing.is_late else message
 

@@ -11,7 +11,6 @@ from compose.serve.incidents.news import News
 from compose.serve.incidents.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.messages.fields import DOWN_AGAIN, LATE_AND_OVER, Message, minute, name_of
 from compose.serve.messages.shared import shortened
-from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
 from telemetry.shared.durations import short_duration
 
@@ -42,7 +41,7 @@ class NotificationWriter:
         else:
             state = NotificationState.EXPIRED if message.end.word == Ending.EXPIRED.word else NotificationState.RESOLVED
             word, headline = message.end.word, message.end.outcome
-            if any(self.describer.present.health(member.record) is BAD for member in shown):
+            if any(self.describer.present.is_down_again(member.record) for member in shown):
                 headline = f"{DOWN_AGAIN} {headline}"
             lines = self._ended(message, message.end.detail, others)
         more = f", and {len(others)} more" if others else ""

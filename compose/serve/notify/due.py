@@ -73,8 +73,11 @@ class Deciding:
 
     def _with_unconfirmed(self, incident: Incident, found: News, earlier: Unconfirmed) -> News:
         """Add what the earlier messages had, as far as it is still true."""
-        called_over = (each for each in news.members_of(incident, earlier.over) if each.has_left)
+        called_over = [each for each in news.members_of(incident, earlier.over) if each.has_left]
         over = [each for each in called_over if news.is_good(incident, each, self.present)]
+        if (over or found.over) and not found.down:
+            # The end closes the incident for these too, so its title must say that they are failing again.
+            over += [each for each in called_over if each not in over and self.present.is_down_again(each.record)]
         return dataclasses.replace(
             found, over=[*found.over, *over], is_loud=found.is_loud or (earlier.is_loud and found.is_page)
         )
@@ -97,7 +100,8 @@ def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is
     told.unconfirmed = None
     if not is_confirmed:
         copies = earlier.copies + 1 if earlier and due.is_copy else 1
-        over = tuple(member_id(member.record) for member in sent.over)
+        called_over = [*(earlier.over if earlier else ()), *(member_id(member.record) for member in sent.over)]
+        over = tuple(dict.fromkeys(called_over))
         told.unconfirmed = Unconfirmed(copies=copies, is_loud=sent.is_loud, over=over)
     told.sent_at = now
     if sent.is_loud or not sent.is_page:

@@ -165,20 +165,23 @@ def test_the_return_of_a_client_is_no_news_while_its_jobs_are_recovering():
     assert ["CRITICAL", "resolved"] == world.phone.states
 
 
-def test_a_changed_variable_stays_the_cause_when_its_evidence_is_gone():
+@pytest.mark.parametrize("present_cause", [None, Cause(CauseKind.JOB, "a", START, namespace="default")])
+def test_a_changed_variable_stays_the_cause_when_its_evidence_is_gone(present_cause):
     """Variables are compared only with the failures of the last two minutes, and not after a restart."""
     cause = Cause(CauseKind.VARIABLE, "app/db", START, namespace="default")
     world = World().down("a", "b", "c", cause=cause, brief=Brief(step=cause.step)).wait(30)
-    world.serve.workload.present_page = lambda subject: Finding(subject, "Exit code 1.")
+    world.serve.workload.present_page = lambda subject: Finding(subject, "Exit code 1.", cause=present_cause)
 
-    steps = {alert.annotations["next_step"] for alert in world.wait(120).alertmanager.firing()}
+    steps = {
+        each.annotations["next_step"] for each in world.wait(120).alertmanager.firing() if "leads" in each.annotations
+    }
 
     assert {"Check the new value of app/db."} == steps
 
 
 def test_a_message_begins_with_the_job_that_the_variable_has_broken_itself():
     cause = Cause(CauseKind.VARIABLE, "app/db", START, namespace="default")
-    world = World().down("db", cause=cause).down("api", "shop", cause=replace(cause, through=("default", "db")))
+    world = World().down("db", cause=cause).down("api", "shop", cause=cause._replace(through=("default", "db")))
 
     leads = [
         alert.labels["exported_job"] for alert in world.wait(30).alertmanager.firing() if "leads" in alert.annotations
