@@ -81,8 +81,11 @@ class Present:
         return health
 
     def is_down_again(self, record: AlertRecord) -> bool:
-        """Return whether the subject of an ended *record* is bad. That of a missed outage is the whole job."""
-        return self.health(record) is BAD or (record.is_of_missed_outage and self.has_outage(record.job))
+        """Return whether the subject of an ended *record* has failed again. That of a missed outage is the whole job."""
+        latest = self.open_record(record.key)
+        has_later_alert = latest is not None and 0 < record.ended_at < latest.opened_at
+        is_bad = has_later_alert or self.health(record) is BAD
+        return is_bad or (record.is_of_missed_outage and self.has_outage(record.job))
 
     def missed_outages(self) -> list[AlertRecord]:
         """Return the records about unseen outages that wait for a message."""
