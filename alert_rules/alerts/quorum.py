@@ -452,6 +452,7 @@ CONNECTIONS_BLOCKED = decided(
     dashboard=CLUSTER,
     panels=("Server state", On(TELEMETRY, "File descriptor usage")),
     no_fault=_NO_BLOCKING_FAULT,
+    route_of_release="0.7",
 )
 
 SERVER_BLOCKED = decided(
@@ -470,6 +471,7 @@ SERVER_BLOCKED = decided(
     dashboard=CLUSTER,
     panels=("Server state", On(TELEMETRY, "File descriptor usage")),
     no_fault=_NO_BLOCKING_FAULT,
+    route_of_release="0.7",
 )
 
 ALERTS = (

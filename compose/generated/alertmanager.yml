@@ -581,5 +581,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-b7f8b037
+- name: outrider/demo/built-ce6da607
   time_intervals: []
