@@ -127,6 +127,11 @@ class Present:
         """Return whether any group of *job* is in an outage."""
         return job in self._alerts.down_jobs or any(each.status.state.is_outage for each in self._groups(job).values())
 
+    def is_second_outage(self, record: AlertRecord) -> bool:
+        """Return whether *record* calls a group down, and another group of its job is in an outage too."""
+        groups = self._groups(record.job) if record.alert == JOB_DOWN.name else {}
+        return any(group.status.state.is_outage for name, group in groups.items() if name != record.subject[-1])
+
     def is_cause_over(self, job: Subject) -> bool:
         """Return whether *job* has worked for so long that it explains no other job's outage."""
         if not self.is_seen(job) or job in self._alerts.down_jobs:

@@ -270,6 +270,8 @@ def _wait_seconds(
     if any(_was_inhibited(member, changed_at) for member in standings.over):
         return 0.0  # Otherwise Alertmanager notifies of it as firing, as soon as its inhibitor has ended.
     is_early = has_new_receivers or _has_early_join(joins, incident, told)
+    # No update calls a group over while another one of its job is down. Only this message can tell of its outage.
+    is_early |= any(present.is_second_outage(member.record) for member in standings.new)
     is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
     # When a silence ends, Alertmanager owes a message. It must have news, also if the job recovers before it is sent.
     is_overdue |= any(member.unmuted_at for member in standings.over)

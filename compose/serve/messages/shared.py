@@ -137,12 +137,15 @@ def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
 
 
 def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, has_job_in_title: bool) -> list[str]:
-    """Return the names of the jobs, those that are down first."""
-    paged = {record.job for record in records if record.alert == JOB_DOWN.name}
+    """Return the names of the jobs, those that are down first. A title about one job names only one of its groups."""
+    pages = [record for record in records if record.alert == JOB_DOWN.name]
+    paged = {record.job for record in pages}
     warned = {record.job for record in records if record.job} - paged
     note = " (warning)" if paged or not has_job_in_title else ""
     others = set(at_risk) - warned
-    return [*sorted(map(job_name, paged | others)), *sorted(job_name(job) + note for job in warned)]
+    lists_groups = has_job_in_title and len(paged) == 1 and len(pages) > 1
+    down = map(name_of, pages) if lists_groups else map(job_name, paged | others)
+    return [*sorted(set(down)), *sorted(job_name(job) + note for job in warned)]
 
 
 def _names(jobs: Sequence[Subject], *, is_open_ended: bool = False) -> str:

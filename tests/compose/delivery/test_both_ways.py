@@ -47,6 +47,21 @@ def jobs_that_come_and_go(world):
     world.wait(400).up(*"cde", "late").wait(100)
 
 
+def group_down(world, job, group):
+    finding = Finding(("default", job, group), "It failed.", cause=DRIVER, brief=Brief(is_only_group=False))
+    world.findings[alerts.JOB_DOWN][job, group] = finding
+    return world
+
+
+def two_groups_of_one_job(world):
+    group_down(group_down(world, "shop", "api"), "shop", "web").wait(100).up(("shop", "api"), ("shop", "web")).wait(100)
+
+
+def a_second_group_fails_for_three_minutes(world):
+    group_down(world.down("a", cause=DRIVER), "shop", "api").wait(20).down("b", cause=DRIVER).wait(30)
+    group_down(world, "shop", "web").wait(180).up(("shop", "web")).wait(600)
+
+
 def two_clients(world):
     for name in ("c1", "c2"):
         world.findings[alerts.CLIENT_DOWN][name] = Finding((name,), "It is down.", "1d", age_seconds=100)
@@ -73,6 +88,12 @@ TITLES = {
         "CRITICAL: a, b and 4 more are down",
         "CRITICAL: c, d and 2 more are down",
         "RESOLVED: c, d and 2 more work again",
+    ],
+    two_groups_of_one_job: ["CRITICAL: shop (group api) is down", "RESOLVED: shop (group api) works again"],
+    a_second_group_fails_for_three_minutes: [
+        "CRITICAL: a and shop are down",
+        "CRITICAL: a, b and shop are down",
+        "CRITICAL: a, b and shop are down",
     ],
     two_clients: ["WARNING: Client c1 is down, and 1 more", "RESOLVED: Client c1 is back, and 1 more"],
     a_lost_quorum: ["CRITICAL: Quorum lost: 2 of 3 servers are down", "RESOLVED: Nomad has a leader again"],
@@ -109,6 +130,15 @@ def test_an_update_calls_the_job_over_that_its_title_has_called_down():
     first, update = world.phone.got
     assert "CRITICAL: a, b and c are down" == first.title
     assert "Over: a" in update.lines, "with the name of one group, the others would stay down for the reader"
+
+
+@pytest.mark.parametrize("scenario", [two_groups_of_one_job, a_second_group_fails_for_three_minutes])
+def test_a_message_names_the_second_group_of_a_job_while_it_is_down(scenario):
+    world = with_notify.World()
+    scenario(world)
+
+    firing = [each for each in world.phone.got if each.title.startswith("CRITICAL")]
+    assert any("shop (group web)" in line for each in firing for line in each.lines)
 
 
 def title_and_lists(text):
