@@ -119,7 +119,9 @@ class _JobHistory:
     def __init__(self, name, cluster, observer, limits):
         self._name, self._observer, self._limits = name, observer, limits
         self._wanted, self._serving = self._when(Fact.WANTED), self._when(Fact.SERVES)
-        self._serving |= self._planned_gaps([at - observer.began for job, at in cluster.restarted if job == name])
+        planned = self._planned_gaps([at - observer.began for job, at in cluster.restarted if job == name])
+        self._serving |= planned
+        self._failed_restarts = self._before_failed_starts(planned)
         self._replaced = [(at - observer.began, grace) for job, at, grace in cluster.replaced if job == name]
         self._promoted = [at - observer.began for job, at in cluster.promoted if job == name]
         needed = cluster.services[name].needs
@@ -136,6 +138,11 @@ class _JobHistory:
         gaps = ((start, end) for start, end in self._wanted - self._serving if end - start <= PLANNED_GAP_SECONDS)
         planned = (gap for gap in gaps if any(abs(at - gap[0]) <= MARGIN for at in restarts))
         return Spans(gap for gap in planned if not faults.within(*gap))
+
+    def _before_failed_starts(self, gaps):
+        """A task that fails at its start has not worked, so its outage may count from the restart."""
+        faults = self._when(Fact.HAS_FAULT)
+        return Spans((start, end) for start, end in gaps if faults.within(end, end + SERVED))
 
     def truth(self):
         certain = self._certain()
@@ -235,7 +242,7 @@ class _JobHistory:
         armed = min((*served, *(start for start, _ in unreported & self._wanted)), default=math.inf)
         outages = []
         for first, last in self._wanted:
-            gaps = Spans([(first, last)]) - self._serving
+            gaps = Spans([(first, last)]) - (self._serving - self._failed_restarts)
             harmless = Spans(gap for gap in gaps if gap[1] <= armed or self._is_planned(*gap))
             outages += [Outage(start, end, min(self._surely_steady(end), last), Spans()) for start, end in harmless]
             outages += [_with_breaks(each, unreported) for each in _joined(gaps - harmless, self._surely_steady, last)]

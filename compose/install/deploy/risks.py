@@ -55,7 +55,10 @@ def losses(deploy: DeploySettings, deployed: Deployed) -> Iterator[str]:
     if deployed.job is None:
         return
     if not deploy.second_client:
-        yield "The only copy restarts. Nobody is paged for about 100 s, and a page that ends meanwhile is not resolved."
+        yield (
+            "The only copy restarts. Nobody is paged for about 100 s,"
+            " and an alert of Prometheus that ends meanwhile is not resolved."
+        )
     elif len(deployed.clients) < len(deploy.clients):
         yield "Until both copies run, a page can arrive twice, and the new copy warns that the other one is down."
     elif deploy.has_gossip_tls == gossips_in_clear(deployed.job):

@@ -35,7 +35,7 @@ def has_team_copy(table: IncidentTable, incident: Incident, member: Member) -> b
     record = member.record
     if incident.shared is None or not record.job or not (member.is_page or record.alert == JOB_DOWN.name):
         return False
-    return bool(table.messages.settings.receivers) and bool(_team_of(table, record))
+    return bool(table.messages.settings.receivers) and bool(table.messages.team(record))
 
 
 class AlertmanagerAudience:
@@ -82,7 +82,7 @@ class AlertmanagerAudience:
         """Return who gets the alert of *member* in the group of *incident*."""
         if not self._settings.receivers:
             return (member.record.key,)
-        team = "" if has_team_copy(self._table, incident, member) else _team_of(self._table, member.record)
+        team = "" if has_team_copy(self._table, incident, member) else self._table.messages.team(member.record)
         if (member.is_page, team) not in self._receivers:
             severity = Severity.CRITICAL if member.is_page else Severity.WARNING
             labels = {"cluster": self._table.messages.cluster, TEAM: team}
@@ -114,8 +114,3 @@ class AlertmanagerAudience:
         times = self._settings.times
         lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
         return max(rule.keep_firing_seconds, lag if alert in INHIBITING else 0.0)
-
-
-def _team_of(table: IncidentTable, record: AlertRecord) -> str:
-    rule = table.messages.rules.get(record.alert)
-    return record.owner[0] or (rule.labels.get(TEAM, "") if rule else "")

@@ -11,20 +11,20 @@ import msgspec
 from msgspec.structs import replace
 
 from alert_rules.alertmanager.routes import TEAM
-from alert_rules.queries.dialect import ABOUT, AUDIENCE, CAUSED_BY, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
+from alert_rules.queries.dialect import ABOUT, AUDIENCE, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
 from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
+from compose.serve.alertmanager.muting import has_outdated_cause, note_muted, withdraw_unheard
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents import news
-from compose.serve.incidents.describing import Describer
+from compose.serve.incidents.describing import Describer, lead_among
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post, fingerprint_of, member_id
+from compose.serve.incidents.incident import Fingerprint, Incident, Member, MemberId, Post, fingerprint_of, member_id
 from compose.serve.incidents.news import News
-from compose.serve.messages.writer import cause_label
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
@@ -131,12 +131,13 @@ class Posting:
         for incident in self._decided():
             told = told_of(incident)
             _note_lateness(incident, present)
+            withdraw_unheard(incident, self.others, present)
             for name in audience.unreached(incident, now):
                 del told.down[name]
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
                 self.feed.sent.add(found)
-                self._post(incident, found, now)
+                self._post(incident, found, present)
                 has_shared_news |= bool(incident.shared)
             for member in news.unheard(incident, audience, present):
                 member.has_left = True
@@ -165,7 +166,7 @@ class Posting:
         self.links.learn(listed, self.posts)
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
-            self._note_muted(incident, muted, now)
+            note_muted(incident, muted, self.others, now)
 
     def note_missing(self, incident: Incident, post: Post, url: str) -> None:
         """If every Alertmanager that had *post* lacks it, another process has ended it, and no message is left to send."""
@@ -242,15 +243,17 @@ class Posting:
         for fingerprint in self._missing_at.keys() - self.posts.keys():
             del self._missing_at[fingerprint]
 
-    def _post(self, incident: Incident, found: News, now: float) -> None:
+    def _post(self, incident: Incident, found: News, present: Present) -> None:
+        now = present.now
         firing = {post.member: post for post in incident.posts if post.is_firing}
         new = {member_id(member.record) for member in found.new}
+        needs_all = found.is_first or not incident.shared or _loses_its_lead(found, firing, present)
         for member in found.down:
             post = firing.get(member_id(member.record))
             if post is not None and post.member in new and self._is_outdated(incident, post, member):
                 post.resolved_at, post = now, None
-            # A new member may be silenced, and the alerts of the others must not notify without it.
-            is_needed = found.over or found.is_first or member_id(member.record) in new or not incident.shared
+            # A member that is new or over may be silenced, and the alerts of the others must not notify without it.
+            is_needed = needs_all or member_id(member.record) in new
             if post is None and is_needed and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
         for member in found.over:
@@ -272,7 +275,7 @@ class Posting:
     def _is_outdated(self, incident: Incident, post: Post, member: Member) -> bool:
         labels = self.labels(incident, member)
         names = _OWNER if member.record.evidence.usual_share is None else (*_OWNER, ABOUT)
-        return _has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in names)
+        return has_outdated_cause(post, member) or any(post.labels.get(name) != labels.get(name) for name in names)
 
     def _new_post(self, incident: Incident, member: Member) -> Post:
         """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
@@ -317,27 +320,6 @@ class Posting:
         if instance in self.other_instances or abs(now - stamped.signature.at) <= RENEWED_SECONDS:
             return None
         return stamped._replace(record=replace(record, ended_at=now, ending=Ending.REMOVED))
-
-    def _note_muted(self, incident: Incident, muted: Mapping[Fingerprint, bool], now: float) -> None:
-        """Nobody hears of a muted alert. When it is no longer muted, Alertmanager notifies by itself."""
-        told = told_of(incident)
-        firing = [post for post in incident.posts if post.is_firing]
-        for post in firing:
-            member = incident.members[post.member]
-            is_muted = muted.get(post.fingerprint)
-            if is_muted and self.others.is_silenced(post.fingerprint) and _has_outdated_cause(post, member):
-                member.mute(now, is_muted=False)  # The silence may cover only the cause, so a new alert must follow.
-                told.down.pop(post.member, None)
-            elif is_muted:
-                member.mute(now, is_muted=True)
-                if post.is_owed or self.others.is_silenced(post.fingerprint):
-                    told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
-            elif is_muted is False and member.is_muted:
-                member.mute(now, is_muted=False)
-                told.down.setdefault(post.member, now)
-                told.is_page |= member.is_page
-        if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
-            told.down.clear()  # No alert has carried the names of the others.
 
     def _offer(self) -> bytes:
         with self.feed.lock:
@@ -394,8 +376,12 @@ def _last_change(incidents: Iterable[Incident]) -> float:
     return max(times, default=0.0)
 
 
-def _has_outdated_cause(post: Post, member: Member) -> bool:
-    return member.is_open and post.labels.get(CAUSED_BY, "") not in {"", cause_label(member.record, member.caused_by)}
+def _loses_its_lead(update: News, firing: Collection[MemberId], present: Present) -> bool:
+    """Return whether the *firing* alerts may be unable to speak for the incident after *update* has ended some members."""
+    if not (update.over and update.down):
+        return False
+    has_posted_end = any(member_id(member.record) in firing for member in update.over)
+    return has_posted_end or member_id(lead_among(update.down, present).record) not in firing
 
 
 def _note_lateness(incident: Incident, present: Present) -> None:

@@ -116,6 +116,8 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     resolved_at: float | None = None
     is_owed: bool = False
     """Whether no Alertmanager has had it for long enough to notify. It does not end before that."""
+    is_unheard: bool = False
+    """Whether a silence has covered it from its start."""
     is_forgotten: bool = False
     """Whether it was silenced for so long that Alertmanager must notify again before it can send the end."""
     holders: dict[str, str] = {}

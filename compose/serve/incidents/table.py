@@ -161,7 +161,7 @@ class IncidentTable:
         if latest is not None and member.is_only_named and not incident.is_announced:
             return False  # No message has named it yet, so the alert store chooses its incident.
         if latest is not None and (was_open or latest.opened_at > before.ended_at or present.health(latest) is BAD):
-            is_other = _is_another_alert(before, latest, member)
+            is_other = _is_another_alert(before, latest, member, self.messages)
             if is_other or _blames_another_server(before, latest, member):
                 incident.forget(member_id(latest))
             member.record, member.is_only_named = latest, False
@@ -267,12 +267,13 @@ def _with_health(named: AlertRecord, present: Present) -> AlertRecord:
     return replace(named.with_brief(brief), ended_at=present.now, ending=health.ending)
 
 
-def _is_another_alert(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:
+def _is_another_alert(before: AlertRecord, latest: AlertRecord, member: Member, messages: Messages) -> bool:
     """A later record is news if it has another team or severity, or if a failed run has become an outage."""
     if member.is_only_named or latest.opened_at <= before.opened_at:
         return False
     has_begun_to_fail = before.evidence.usual_share is None and latest.evidence.usual_share is not None
-    return before.owner[:2] != latest.owner[:2] or has_begun_to_fail
+    routes = {(messages.team(record), messages.severity(record)) for record in (before, latest)}
+    return len(routes) > 1 or has_begun_to_fail
 
 
 def _blames_another_server(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:

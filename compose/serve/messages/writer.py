@@ -5,6 +5,7 @@ from functools import cache
 from typing import NamedTuple
 from urllib.parse import quote_plus
 
+from alert_rules.alertmanager.routes import TEAM
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER
@@ -97,6 +98,12 @@ class Messages:
         rule = self.rules.get(record.alert)
         _, chosen, _ = record.owner
         return chosen or (rule.severity.value if rule else "")
+
+    def team(self, record: AlertRecord) -> str:
+        """Return the team that the job's owner has chosen, or else that of the alert."""
+        rule = self.rules.get(record.alert)
+        chosen, _, _ = record.owner
+        return chosen or (rule.labels.get(TEAM, "") if rule else "")
 
     def labels(self, record: AlertRecord, instance: str, caused_by: Subject = ()) -> dict[str, str]:
         """Return the labels of the alert. As in Prometheus, an external label never replaces another one.

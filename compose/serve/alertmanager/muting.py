@@ -1,0 +1,59 @@
+"""Follows which alerts Alertmanager silences or inhibits. Nobody hears of those. Pure."""
+
+from collections.abc import Mapping
+
+from alert_rules.queries.dialect import CAUSED_BY
+from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.others import OtherAlerts
+from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post
+from compose.serve.messages.writer import cause_label
+from telemetry.alerting.health import BAD
+from telemetry.exporting.present import Present
+
+
+def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: OtherAlerts, now: float) -> None:
+    """Note which members are *muted*. When an alert is no longer muted, Alertmanager notifies by itself."""
+    told = told_of(incident)
+    firing = [post for post in incident.posts if post.is_firing]
+    for post in firing:
+        member = incident.members[post.member]
+        is_muted = muted.get(post.fingerprint)
+        is_silenced = others.is_silenced(post.fingerprint)
+        if is_muted is not None:
+            post.is_unheard = is_silenced and (post.is_owed or post.is_unheard)
+        if is_muted and is_silenced and has_outdated_cause(post, member):
+            member.mute(now, is_muted=False)  # The silence may cover only the cause, so a new alert must follow.
+            told.down.pop(post.member, None)
+        elif is_muted:
+            member.mute(now, is_muted=True)
+            if post.is_owed or is_silenced:
+                told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
+        elif is_muted is False and member.is_muted:
+            member.mute(now, is_muted=False)
+            told.down.setdefault(post.member, now)
+            told.is_page |= member.is_page
+    if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
+        told.down.clear()  # No alert has carried the names of the others.
+
+
+def withdraw_unheard(incident: Incident, others: OtherAlerts, present: Present) -> None:
+    """End a page that only a silence has seen, while its job seems to work. Otherwise the silence's end would send it.
+
+    The member stays, and is news if its job fails again before the recovery is proven.
+    """
+    posted = set()
+    for post in (each for each in incident.posts if each.is_firing):
+        member = incident.members[post.member]
+        is_hidden = post.is_unheard and member.is_muted and not others.fallbacks_of(post.labels)
+        if is_hidden and present.seems_to_work(member.record):
+            post.resolved_at = present.now
+        else:
+            posted.add(post.member)
+    for name, member in incident.members.items():
+        if member.is_muted and member.is_open and name not in posted and present.health(member.record) is BAD:
+            member.mute(present.now, is_muted=False)
+
+
+def has_outdated_cause(post: Post, member: Member) -> bool:
+    """Return whether the labels of *post* blame a cause that is over."""
+    return member.is_open and post.labels.get(CAUSED_BY, "") not in {"", cause_label(member.record, member.caused_by)}
