@@ -85,9 +85,11 @@ class Judge:
             if self.deadlines[subject].of_end(last.at, self._update(mention)) >= outage.start:
                 times.append(mention.first.at)
         is_over = deadline > outage.end
+        was_unseen = bool(self.deadlines[subject].truth.obstacles.blind.within(outage.stopped, outage.end))
         for incident in self.incidents:
             for each in incident.notifications:
                 is_about_it = each.at > outage.end or is_over or (subject in each.down and not each.is_late)
+                is_about_it &= was_unseen or not each.is_about_unseen
                 if each.at >= outage.stopped and each.names(subject) and is_about_it:
                     times.append(each.at)
         return min(times)
@@ -165,9 +167,17 @@ class Judge:
             deadlines = self.deadlines[subject]
             outage = deadlines.outage_that_goes_on(named_at[subject], notification.at)
             was_stopped = deadlines.truth.released.within(incident.first.at, notification.at)
-            if outage is not None and not was_stopped:
+            if outage is None or was_stopped:
+                continue
+            # A relapse that has its own open page is no longer the business of an end that does not name it.
+            is_relapse = subject not in claimed and outage.stopped > named_at[subject]
+            if not (is_relapse and self._has_other_page(subject, outage, incident, notification.at)):
                 what = f"it has been down from {outage.stopped:.0f} s"
                 yield _about(notification, Breach.FALSE_OVER, subject, what, since=outage.stopped)
+
+    def _has_other_page(self, subject: Subject, outage: Outage, incident: Incident, at: float) -> bool:
+        others = (each for each in self._mentions[subject] if all(each is not own for own in incident.mentions))
+        return any(outage.stopped <= each.first.at <= at < each.closed and not each.first.is_late for each in others)
 
     def _second_page(self, incident: Incident) -> Iterator[Violation]:
         page = incident.first

@@ -1,9 +1,13 @@
 """Each promise has a history that keeps it, and one that breaks it. The job is down from 100 to 200 s."""
 
+import math
+
 import pytest
 
+from compose.lab.judge.promises import Judge
+from compose.lab.judge.truth import Truth
 from compose.lab.judge.violations import Breach
-from tests.compose.judge.histories import DB, WEB, breaches, end, job, page, shared
+from tests.compose.judge.histories import DB, END, WEB, breaches, end, job, page, shared
 
 OUTAGE = job((100, 200))
 LONGER = job((100, 900), subject=DB)
@@ -59,3 +63,29 @@ def test_one_outage_opens_one_incident():
     got = [page(140), page(170, incident="2"), end(240), end(240, incident="2")]
 
     assert [Breach.PAGED_TWICE] == breaches([OUTAGE], got)
+
+
+@pytest.mark.parametrize(
+    ("down", "own_page", "expected"),
+    [
+        ([(100, 120), (200, 900)], [page(240, incident="2"), end(935, incident="2")], []),
+        ([(100, 120), (200, 900)], [], [Breach.FALSE_OVER]),
+        ([(100, 900)], [page(240, incident="2"), end(935, incident="2")], [Breach.FALSE_OVER]),
+    ],
+    ids=["a relapse with its own page", "a relapse without one", "the same outage"],
+)
+def test_an_end_may_leave_out_only_a_relapse_that_has_its_own_page(down, own_page, expected):
+    got = [shared(130, WEB, DB), end(335, DB), *own_page]
+
+    found = breaches([job(*down), job((100, 300), subject=DB)], got)
+
+    assert expected == [breach for breach in found if breach is Breach.FALSE_OVER]
+
+
+def test_a_warning_about_an_unseen_outage_does_not_report_an_earlier_one_that_was_seen():
+    web = job((100, 200), (300, 400), blind=(290, 410))
+    warning = page(450, is_late=True, is_about_unseen=True)
+
+    [first, *_] = Judge(Truth(subjects=[web], end=END), [warning]).duties()
+
+    assert math.inf == first.reported_at
