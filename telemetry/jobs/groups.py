@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.jobs.intervals import OPEN, Interval
+from telemetry.jobs.intervals import OPEN, Interval, union
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
 from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.group import Observations
@@ -74,6 +74,8 @@ class Group:
     """No outage before this time is news. It is 0 until the group has served."""
     unseen_down_time: tuple[Interval, ...] = ()
     """The down time after *reviewed_until* that began before the end of the last blind period."""
+    saved_down_time: tuple[Interval, ...] = ()
+    """What an earlier process had found of it, until the group works. Nomad may have dropped those events since."""
     missed: tuple[MissedOutage, ...] = ()
     """The outages that were lately found in such down time. Some may have had a page."""
     _watched_from: float = 0.0
@@ -260,15 +262,16 @@ class Group:
         """Look for down time that no evaluation has seen. The review goes on until the group works again."""
         state = self.status.state
         since = self.reviewed_until
-        down = proven_down_time(self.timeline, since) if 0 < since < resumed_at else []
+        saved = self.saved_down_time
+        down = union([*saved, *proven_down_time(self.timeline, since)]) if 0 < since < resumed_at else []
         self.unseen_down_time = tuple(
             Interval(start, resumed_at if end == OPEN else end) for start, end in down if start < resumed_at
         )
         missed = {outage.start: outage for outage in self.missed if now - outage.found_at < MISSED_SECONDS}
         if self.unseen_down_time and not state.is_outage:
-            missed = {
-                outage.start: outage for outage in missed_outages(since, resumed_at, self.situation(now))
-            } | missed
+            found = missed_outages(since, resumed_at, self.situation(now), saved)
+            missed = {outage.start: outage for outage in found} | missed
+            self.saved_down_time = ()
         self.missed = tuple(sorted(missed.values()))
         if state is GroupState.SERVING or (state is not GroupState.STARTING and not self.unseen_down_time):
             self.reviewed_until = max(since, settled_until(self.status, self.timeline))
@@ -292,6 +295,7 @@ class Group:
             self.observed.begin(index)
             self.status = _NEVER_SERVED
             self.reviewed_until = 0.0
+            self.saved_down_time = ()
 
     def _forget_collected(self) -> None:
         """Forget garbage-collected allocations, unless they show how a current problem began or goes on."""

@@ -5,6 +5,7 @@ from typing import NamedTuple
 import msgspec
 
 from telemetry.jobs.groups import Group, GroupKey
+from telemetry.jobs.intervals import Interval
 from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
 from telemetry.jobs.observations.checks import CheckSource, Instance
@@ -50,6 +51,7 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     took_over_at: float = 0.0
     reviewed_until: float = 0.0
     missed: tuple[MissedOutage, ...] = ()
+    unseen_down_time: tuple[Interval, ...] = ()
 
 
 def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] | None) -> StoredGroup:
@@ -72,7 +74,14 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
         took_over_at=observed.took_over_at,
         reviewed_until=group.reviewed_until,
         missed=group.missed,
+        unseen_down_time=_unreviewed_down_time(group),
     )
+
+
+def _unreviewed_down_time(group: Group) -> tuple[Interval, ...]:
+    """A page reports its outage itself. Once the group works, `missed` has what is left to report."""
+    is_open = group.status.state.is_outage and group.followed_at < group.status.since
+    return (group.unseen_down_time or group.saved_down_time) if is_open else ()
 
 
 def _failing_services(group: Group) -> list[FailingService]:
@@ -95,6 +104,7 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
     group.reported_at = stored.reported_at
     group.reviewed_until = stored.reviewed_until
     group.missed = stored.missed
+    group.saved_down_time = stored.unseen_down_time
 
     observed = group.observed
     for failure in stored.failing:

@@ -71,6 +71,13 @@ def outage_sentences(
     return list(filter(None, (last_ending, *sentences))) or ["No allocation runs."]
 
 
+def ending_within(timeline: Timeline, start: float, end: float) -> Sentence:
+    """Return how a task last ended between these times; "" if Nomad no longer shows that."""
+    endings = (ending for each in timeline.allocations for ending in _endings(each, timeline.spec, start))
+    within = (ending for ending in endings if start <= ending.at <= end)
+    return max(within, key=_order, default=_Ending(start, "")).sentence
+
+
 def task_failure(
     intro: str, failure: Failure, allocation: ObservedAllocation, spec: TaskGroup, group: str = ""
 ) -> Statement:

@@ -18,6 +18,15 @@ ADMIN_RECOVERS_FIRST = (
 """One incident. Its update about admin is due at about 365 s."""
 WIKI_FAILS_AND_RECOVERS = (Event(40, Kind.CRASH, "wiki", 80), Event(390, Kind.DISPATCH, "succeeds", 5))
 """The run keeps the story going until the message about wiki is due."""
+RECOVERY_STAYS_UNPROVEN = (
+    Event(30, Kind.CHECKS_FAIL, "db", 145.9),
+    Event(37.5, Kind.CHECKS_FAIL, "api", 501.9),
+    Event(46, Kind.SILENCE_JOB, "db", 293),
+    Event(206.8, Kind.SERVE_STOPS, "first", 52.2),
+    Event(250.9, Kind.SILENCE_JOB, "billing", 130.9),
+    Event(298.3, Kind.SERVE_STOPS, "first", 30),
+)
+"""The page of db is still open when its silence ends, at 339 s."""
 
 
 def story(setup, *events, until, seed=1):
@@ -360,23 +369,8 @@ STORIES = {
     ),
     "end_of_a_silence_pages_for_a_job_whose_recovery_two_restarts_have_left_unproven": story(
         Setup.ONE_SERVE,
-        Event(30, Kind.CHECKS_FAIL, "db", 145.9),
-        Event(37.5, Kind.CHECKS_FAIL, "api", 501.9),
-        Event(46, Kind.SILENCE_JOB, "db", 293),
-        Event(206.8, Kind.SERVE_STOPS, "first", 52.2),
-        Event(250.9, Kind.SILENCE_JOB, "billing", 130.9),
-        Event(298.3, Kind.SERVE_STOPS, "first", 30),
+        *RECOVERY_STAYS_UNPROVEN,
         until=420,
-        seed=460060,
-    ),
-    "job_fails_again_after_its_silenced_page_was_withdrawn": story(
-        Setup.ONE_SERVE,
-        Event(30, Kind.CHECKS_FAIL, "web", 145.9),
-        Event(46, Kind.SILENCE_JOB, "web", 293),
-        Event(206.8, Kind.SERVE_STOPS, "first", 52.2),
-        Event(298.3, Kind.SERVE_STOPS, "first", 30),
-        Event(310, Kind.CHECKS_FAIL, "web", 200),
-        until=500,
         seed=460060,
     ),
     "relapse_after_a_lost_state_seems_to_have_another_severity": story(
@@ -397,10 +391,46 @@ STORIES = {
         until=700,
         seed=710054,
     ),
+    "client_that_is_back_notifies_when_its_inhibitor_ends_just_before_the_jobs": story(
+        Setup.ONE_SERVE,
+        Event(30, Kind.CLIENTS_DIE, "edge-1", 76.7),
+        Event(39.2, Kind.CRASH, "gate", 190),
+        Event(78.6, Kind.STOP, "wiki", 378.4),
+        Event(124, Kind.CLIENTS_DIE, DOZEN, 328.1),
+        Event(251, Kind.CRASH, "gate", 147.6),
+        Event(389.6, Kind.SERVE_STOPS, "first", 195.8),
+        Event(503.6, Kind.UPDATE, "search", 120),
+        until=700,
+        seed=710098,
+    ),
+    "unseen_outage_is_forgotten_in_a_second_restart": story(
+        Setup.ONE_SERVE,
+        Event(405.3, Kind.UPDATE, "search", 400),
+        Event(468.9, Kind.SERVE_STOPS, "first", 73.5),
+        Event(489.4, Kind.CRASH, "proxy", 57.7),
+        Event(589, Kind.SERVE_STOPS, "first", 88.2),
+        Event(627.6, Kind.TEMPLATE_RESTARTS, "proxy"),
+        Event(652.8, Kind.SCALE_OUT, "encoder", 38.9),
+        until=820,
+        seed=710125,
+    ),
+    "copy_of_an_unconfirmed_reminder_lacks_its_reason": story(
+        Setup.NOTIFY,
+        Event(134.4, Kind.BUILD, "build-6743ddf4 fails", 25.8),
+        Event(266.5, Kind.SERVICE_FAILS, "HANGS", 156.6),
+        Event(287.9, Kind.SERVICE_FAILS, "FAILS", 184),
+        Event(399.9, Kind.BUILD, "build-120fc6de fails", 24.5),
+        Event(477.9, Kind.BUILD, "build-afc1f270 fails", 29.5),
+        Event(518.8, Kind.SERVE_STOPS, "first", 46.5),
+        until=600,
+        seed=700173,
+    ),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),
+        Event(151.3, Kind.CRASH, "encoder", 165.2),
         Event(152.9, Kind.CRASH, "proxy", 65.9),
+        Event(161.5, Kind.CHECKS_FAIL, "render", 103.3),
         until=200,
         seed=700042,
     ),
@@ -447,6 +477,30 @@ def test_the_story_keeps_the_promises(name):
     for violation in told.violations:
         if known_fault(told, violation).__name__ == name:
             raise KnownFault(narration(told, violation))
+
+
+@pytest.mark.slow
+def test_a_restart_after_an_unseen_outage_is_not_quoted_as_its_cause():
+    events = (
+        Event(30, Kind.SERVE_STOPS, "first", 73.5),
+        Event(50.5, Kind.CRASH, "proxy", 57.7),
+        Event(125, Kind.SERVE_STOPS, "first", 88.2),
+        Event(150, Kind.TEMPLATE_RESTARTS, "proxy", 40),
+    )
+
+    told = tell(*story(Setup.ONE_SERVE, *events, until=260))
+
+    [report] = (text for _, text in told.texts if "(late, now over) shop/proxy" in text)
+    assert "template" not in report
+
+
+@pytest.mark.slow
+def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
+    relapse = Event(310, Kind.CHECKS_FAIL, "db", 400)
+
+    told = tell(*story(Setup.ONE_SERVE, *RECOVERY_STAYS_UNPROVEN, relapse, until=360, seed=460060))
+
+    assert any(text.startswith("CRITICAL: shop/db is down") for _, text in told.texts)
 
 
 def test_every_known_fault_has_a_story():

@@ -6,6 +6,7 @@ from alert_rules.queries.dialect import CAUSED_BY
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post
+from compose.serve.incidents.news import is_good
 from compose.serve.messages.writer import cause_label
 from telemetry.alerting.health import BAD
 from telemetry.exporting.present import Present
@@ -52,6 +53,22 @@ def withdraw_unheard(incident: Incident, others: OtherAlerts, present: Present) 
     for name, member in incident.members.items():
         if member.is_muted and member.is_open and name not in posted and present.health(member.record) is BAD:
             member.mute(present.now, is_muted=False)
+
+
+def drop_inhibited_causes(incident: Incident, present: Present) -> None:
+    """End the inhibited alert of a client that is back, while the pages of its jobs carry the incident on.
+
+    Nobody hears of that end. If it waited, the end of its inhibitor could make Alertmanager repeat the last message.
+    """
+    told = told_of(incident)
+    firing = [(post, incident.members[post.member]) for post in incident.posts if post.is_firing]
+    if not any(member.is_page and not member.is_muted for _, member in firing):
+        return
+    for post, member in firing:
+        is_cause = not member.record.job and not member.is_page
+        if is_cause and member.is_muted and post.member in told.down and is_good(incident, member, present):
+            told.over[post.member] = told.down.pop(post.member)
+            member.has_left, post.resolved_at = True, present.now
 
 
 def has_outdated_cause(post: Post, member: Member) -> bool:

@@ -17,7 +17,7 @@ from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
 from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
-from compose.serve.alertmanager.muting import has_outdated_cause, note_muted, withdraw_unheard
+from compose.serve.alertmanager.muting import drop_inhibited_causes, has_outdated_cause, note_muted, withdraw_unheard
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents import news
@@ -132,6 +132,7 @@ class Posting:
             told = told_of(incident)
             _note_lateness(incident, present)
             withdraw_unheard(incident, self.others, present)
+            drop_inhibited_causes(incident, present)
             for name in audience.unreached(incident, now):
                 del told.down[name]
             if (found := news.next_message(incident, told, audience, present)) is not None:

@@ -71,6 +71,8 @@ class Unconfirmed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     copies: int = 1
     is_loud: bool = False
     over: tuple[MemberId, ...] = ()
+    reminder: str = ""
+    """The name of the `Reminder`, if they had no other news."""
 
 
 class Told(msgspec.Struct, kw_only=True, omit_defaults=True):

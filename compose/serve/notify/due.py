@@ -60,6 +60,7 @@ class Deciding:
             found = dataclasses.replace(found, is_loud=True)
         if told.unconfirmed:
             found = self._with_unconfirmed(incident, found, told.unconfirmed)
+            reminder = Reminder.__members__.get(told.unconfirmed.reminder) if is_copy else None
         return DueMessage(found, reminder if found.down else None, is_copy) if found.down or found.over else None
 
     def _reminder(self, incident: Incident, told: Told, *, is_pager: bool) -> Reminder | None:
@@ -102,13 +103,15 @@ def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is
         copies = earlier.copies + 1 if earlier and due.is_copy else 1
         called_over = [*(earlier.over if earlier else ()), *(member_id(member.record) for member in sent.over)]
         over = tuple(dict.fromkeys(called_over))
-        told.unconfirmed = Unconfirmed(copies=copies, is_loud=sent.is_loud, over=over)
+        reminder = due.reminder.name if due.reminder else ""
+        told.unconfirmed = Unconfirmed(copies=copies, is_loud=sent.is_loud, over=over, reminder=reminder)
     told.sent_at = now
     if sent.is_loud or not sent.is_page:
         told.reminded_at = now
-        told.repeats = told.repeats + 1 if due.reminder in {Reminder.NOT_ACKNOWLEDGED, Reminder.STILL_OPEN} else 0
         told.is_doubted = False
-    if due.reminder is Reminder.MAY_BE_NEW:
+        if not due.is_copy:
+            told.repeats = told.repeats + 1 if due.reminder in {Reminder.NOT_ACKNOWLEDGED, Reminder.STILL_OPEN} else 0
+    if due.reminder is Reminder.MAY_BE_NEW and not due.is_copy:
         incident.acknowledgement = None
     for member in sent.down:
         reminders.note_run(told, member.record.evidence)

@@ -6,7 +6,6 @@ Such a record has ended from the start, and names no group. So it can neither de
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.lifecycle import GAP_SECONDS
@@ -16,11 +15,10 @@ from telemetry.alerting.store import AlertStore
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.durations import GATHER_MISSED_SECONDS, MISSED_SECONDS
-from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.unseen import MissedOutage
 from telemetry.jobs.statements import Statement
 from telemetry.jobs.visibility import Visibility
-from telemetry.jobs.wording import outage_sentences
+from telemetry.jobs.wording import ending_within
 from telemetry.shared.durations import short_duration
 
 _STEP = "No repair is needed now. Find out why it failed, because that can happen again."
@@ -110,7 +108,7 @@ def _record(case: JobCase, outages: Sequence[tuple[GroupCase, MissedOutage]]) ->
     length = short_duration(sum(outage.down_seconds for outage in own))
     if any(each.tasks.unseen or each.tasks.forgotten_until for each in worst.timeline.allocations):
         length = f"at least {length}"  # Nomad has dropped older events.
-    text = f"{down} for {length}{times} while Outrider could not see it. {_failure(worst, own[0])}"
+    text = f"{down} for {length}{times} while Outrider could not see it. {_failure(worst, own)}"
     text = text.strip()[:CAUSE_LETTERS_MAX]
     end = max(outage.end for _, outage in outages)
     brief = Brief(cause=text, step=_STEP, since=round(own[0].start), recovered_at=round(end), is_only_group=True)
@@ -128,8 +126,7 @@ def _record(case: JobCase, outages: Sequence[tuple[GroupCase, MissedOutage]]) ->
     )
 
 
-def _failure(case: GroupCase, outage: MissedOutage) -> str:
-    """Return how its tasks last ended, or ""."""
-    status = replace(case.group.status, state=GroupState.STARTING, since=outage.start)
-    first = outage_sentences(case.timeline, status)[0]
-    return first.short if isinstance(first, Statement) else ""
+def _failure(case: GroupCase, outages: Sequence[MissedOutage]) -> str:
+    """Return how its tasks last ended in these *outages*, or ""."""
+    ending = ending_within(case.timeline, outages[0].start, outages[-1].end)
+    return ending.short if isinstance(ending, Statement) else ""

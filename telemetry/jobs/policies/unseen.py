@@ -33,10 +33,15 @@ def proven_down_time(timeline: Timeline, since: float) -> list[Interval]:
     return without(down, union(run for allocation in timeline.allocations for run in allocation.ran))
 
 
-def missed_outages(since: float, resumed_at: float, situation: Situation) -> list[MissedOutage]:
-    """Return the outages of a group that works again, if they began between *since* and *resumed_at*."""
+def missed_outages(
+    since: float, resumed_at: float, situation: Situation, saved: Sequence[Interval]
+) -> list[MissedOutage]:
+    """Return the outages of a group that works again, if they began between *since* and *resumed_at*.
+
+    *saved* is down time that an earlier process has proven.
+    """
     runs = situation.across_restarts().timeline.runs
-    down = without(proven_down_time(situation.timeline, since), runs)
+    down = union([*saved, *without(proven_down_time(situation.timeline, since), runs)])
     outages = (
         MissedOutage(gaps[0].start, gaps[-1].end, sum(gap.seconds for gap in gaps), situation.now)
         for gaps in _by_outage(down)
