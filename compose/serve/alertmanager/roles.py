@@ -108,15 +108,19 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
 def _still_named(incident: Incident, called_down: Sequence[Member], present: Present) -> list[Member]:
     """Until Alertmanager has sent the last message, that stays as it was decided. A repeat describes the present."""
     told = told_of(incident)
-    over_before = present.now
-    if abs(present.now - told.changed_at) < NOTIFIED_SECONDS:
-        called_down = [member for member in called_down if member_id(member.record) not in told.left_out]
-        over_before = told.changed_at
-    return [
-        each
-        for each in called_down
-        if not 0 < each.record.ended_at <= over_before or news.is_down(incident, each, present)
-    ]
+    changed_at = told.changed_at
+    is_unsent = abs(present.now - changed_at) < NOTIFIED_SECONDS
+    over_before = changed_at if is_unsent else present.now
+
+    def is_named(member: Member) -> bool:
+        name = member_id(member.record)
+        if is_unsent and name in told.left_out:
+            return False
+        if is_unsent and told.down[name] == changed_at != member.unmuted_at:
+            return True  # It is the news, whenever its record has ended. No later message would tell of a relapse.
+        return not 0 < member.record.ended_at <= over_before or news.is_down(incident, member, present)
+
+    return list(filter(is_named, called_down))
 
 
 def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:
@@ -136,4 +140,12 @@ def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> t
     changed_at = told.changed_at
     ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == changed_at]
     over = [each for each in ended if news.is_good(incident, each.member, present)] or ended
-    return [each.member for each in over], over
+    merged = [each for each in posts if _may_be_merged(each, changed_at, present)]
+    return [each.member for each in (*over, *merged)], over
+
+
+def _may_be_merged(end: Outgoing, ended_at: float, present: Present) -> bool:
+    """Return whether only an update has told of this outage, and Alertmanager may send the incident's end in its place."""
+    post = end.post
+    is_recent = 0 < ended_at - told_of(end.incident).over.get(post.member, 0.0) < NOTIFIED_SECONDS
+    return is_recent and post.is_owed and not post.is_firing and news.is_good(end.incident, end.member, present)

@@ -178,7 +178,7 @@ def _list_of_told(
 ) -> list[Member]:
     if told.is_late:
         may_end = audience.may_end(incident, member, _good_seconds(member, present))
-        return standings.over if may_end else standings.unknown
+        return standings.over if may_end and not _is_unseen(member, present) else standings.unknown
     if is_down(incident, member, present):
         return standings.still
     return standings.over if _is_over(incident, member, audience, present) else standings.unknown
@@ -240,14 +240,15 @@ def _wakes(incident: Incident, member: Member) -> bool:
 
 def _waits_to_see(told: Told, standings: Standings, present: Present) -> bool:
     """While the jobs cannot be seen, an update might call one down that works. Only a sure new failure is worth that."""
-
-    def is_unseen(member: Member) -> bool:
-        record = member.record
-        return bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
-
-    if not all(map(is_unseen, standings.new)) or (_has_page((*standings.new, *standings.still)) and not told.is_page):
+    has_sure_failure = not all(_is_unseen(member, present) for member in standings.new)
+    if has_sure_failure or (_has_page((*standings.new, *standings.still)) and not told.is_page):
         return False
-    return any(map(is_unseen, (*standings.new, *standings.still, *standings.unknown)))
+    return any(_is_unseen(member, present) for member in (*standings.new, *standings.still, *standings.unknown))
+
+
+def _is_unseen(member: Member, present: Present) -> bool:
+    record = member.record
+    return bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
 
 
 def _wait_seconds(

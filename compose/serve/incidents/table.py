@@ -42,7 +42,8 @@ class IncidentTable:
         self.messages = messages
         self.incidents = {incident.key: incident for incident in incidents}
         self._own_group = own_group
-        self._followed_at = math.inf
+        self.followed_at = math.inf
+        """No incident has had a record that opened after this time."""
         self._open_groups: dict[str, Incident] = {}
         self._memberships: dict[MemberId, Incident] = {}
         self.index()
@@ -68,7 +69,7 @@ class IncidentTable:
         opened += self._admit_missed(missed, present, by_team=by_team)
         for incident in self._unannounced(is_mine):
             self._name_failing_jobs(incident, present)
-        self._followed_at = present.now
+        self.followed_at = present.now
         return opened
 
     def index(self) -> None:
@@ -143,7 +144,7 @@ class IncidentTable:
 
     def _is_news(self, record: AlertRecord, present: Present) -> bool:
         """A stored record that this process cannot confirm may belong to an incident that has ended."""
-        is_new = record.opened_at >= self._followed_at
+        is_new = record.opened_at >= self.followed_at
         return record.alert in self.messages.rules and (is_new or present.health(record) is BAD)
 
     def _is_page(self, record: AlertRecord) -> bool:
