@@ -449,6 +449,7 @@ STORIES = {
     "first_message_drops_a_job_that_recovers_in_that_moment": (draw(730006), 500),
     "end_takes_the_place_of_the_only_update_about_two_jobs": (draw(730036), 530),
     "job_saved_before_its_evaluation_looks_like_lost_data": (draw(750009), 1100),
+    "update_is_withheld_from_a_restarted_alertmanager": (draw(750043), 1200),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),

@@ -143,7 +143,8 @@ class Holdings:
         if not all(self._has_vanished(post) or self._is_unseen(post) for post in firing):
             return False
         is_bad = any(present.health(incident.members[post.member].record) is BAD for post in firing)
-        return not (is_bad and self._posting.decides(incident))
+        has_unsent_update = any(post.is_owed and post.holders.get(self.url) == "" for post in incident.posts)
+        return not ((is_bad or has_unsent_update) and self._posting.decides(incident))
 
     def _lacks(self, outgoing: Outgoing, present: Present) -> bool:
         post, now = outgoing.post, present.now
