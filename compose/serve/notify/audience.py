@@ -11,6 +11,7 @@ from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.thresholds import INFO
+from telemetry.exporting.present import Present
 
 GATHER_SECONDS = 2.0
 """Alerts of one group that begin within this time share a message."""
@@ -53,8 +54,9 @@ class ServiceAudience:
         """Return nobody else: a service gets every alert."""
         return ()
 
-    def mute(self, incident: Incident, silences: Sequence[LocalSilence], now: float) -> None:
+    def mute(self, incident: Incident, silences: Sequence[LocalSilence], present: Present) -> None:
         """Note which members are silenced, inhibited or only `info`. One that has ended stays as it was then."""
+        now = present.now
         for name, member in incident.members.items():
             is_notified = is_told(incident, name)
             if self._table.messages.severity(member.record) == INFO:
@@ -63,6 +65,9 @@ class ServiceAudience:
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
                 is_inhibited = not is_notified and self._inhibitions.hide(member)
                 member.mute(now, is_muted=is_silenced or is_inhibited)
+            elif member.record.is_of_missed_outage and not is_notified:
+                # The service has refused this warning. A job that has a page by now must not hold back the others.
+                member.is_muted |= present.has_page(member.record.job)
             elif not is_notified and not member.has_left:
                 member.is_muted |= member.record.ended_at - member.joined_at < self.gather_seconds(incident, member)
 

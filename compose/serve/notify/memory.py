@@ -103,7 +103,7 @@ class NotifyMemory:
         deciding = self.deciding(audience)
         is_blind = feed.region_state.visibility.stale_reason(now) not in _NOT_BLIND
         for incident in self.incidents.values():
-            audience.mute(incident, self.silences, now)
+            audience.mute(incident, self.silences, present)
             if is_blind:
                 audience.escalate(incident, now)
             for member in news.unheard(incident, audience, present):
