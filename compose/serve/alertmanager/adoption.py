@@ -4,6 +4,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import AUDIENCE, FOR_TEAM
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.roles import NOTIFIED_SECONDS
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents.incident import Incident, Post, member_id
 from compose.serve.incidents.table import IncidentTable, named_record
@@ -31,6 +32,7 @@ def adopt(table: IncidentTable, alert: ListedAlert, stamped: Stamped, now: float
             incident.members.setdefault(name, table.named_member(named, record.opened_at))
             told.down.setdefault(name, stamped.announced_at)
     post = Post(labels=alert.labels, member=member_id(record), starts_at=alert.starts_at.timestamp())
+    post.is_owed = abs(now - stamped.announced_at) < NOTIFIED_SECONDS  # Its end would take back the peer's message.
     incident.posts.append(post)
     return incident, post
 
