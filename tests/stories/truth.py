@@ -7,7 +7,7 @@ from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from compose.lab.drill.randomized import terms
 from compose.lab.drill.randomized.margins import SERVED
 from compose.lab.judge import reading
-from compose.lab.judge.allowances import DELIVERY, MARGIN, STEADY, Terms, of_job
+from compose.lab.judge.allowances import DELIVERY, MARGIN, RECOVERY, STEADY, Terms, of_job
 from compose.lab.judge.spans import Spans, union
 from compose.lab.judge.truth import JOB_DOWN, Outage, Subject, SubjectTruth, Truth
 from tests.stories.cluster import NAMESPACE
@@ -23,6 +23,8 @@ CATALOG_SECONDS = 40.0
 PROBED_SECONDS = 100.0
 """Limit 3: `serve` finds a dead client within this time, even if Nomad does not mark it."""
 PLANNED_GAP_SECONDS = 10.0
+CRASHES_ON_RECORD = 4
+"""Each crash takes three of the ten events."""
 
 
 def subject_of(job):
@@ -163,10 +165,13 @@ class _JobHistory:
         without_events = (
             self._when(Fact.FAILS_CHECKS) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
         )
-        # Nomad keeps ten events. Those of a stop push out the crashes that nobody has read yet.
+        # Nomad keeps ten events. Those of a stop, or of later crashes, push out the crashes that nobody has read yet.
         stops = [at for at, _ in self._replaced]
         displaced = Spans((start, at) for start, end in self._blind for at in stops if start < at < end)
-        return self._when(Fact.CRASHES) - self._serving - without_events - displaced
+        crashes = self._when(Fact.CRASHES)
+        for start, end in self._blind:
+            displaced |= Spans(list(crashes.within(start, end - RECOVERY))[:-CRASHES_ON_RECORD])
+        return crashes - self._serving - without_events - displaced
 
     def _is_excused(self, outage):
         excuses = self._may_look_like_a_repeat, self._may_seem_never_to_have_worked, self._was_acknowledged_unsent
