@@ -61,7 +61,7 @@ class Group:
     fixed_at: float = 0.0
     """The failures before this time no longer count, because a revert has fixed them or they have been reported."""
     is_failing: bool = False
-    """Whether it has an outage, and either nothing serves or its crash loop has only just started a task."""
+    """Whether it has an outage that is no planned restart, and nothing serves or a crash loop has just started a task."""
     seems_steady: bool = False
     """Whether it has an outage although its run is steady, because the recovery is not proven yet."""
     steady_until: float = 0.0
@@ -251,9 +251,8 @@ class Group:
             self.is_failing = self.seems_steady = False
             return
         running_since = self.timeline.running_since(now)
-        self.is_failing = running_since == OPEN or (
-            bool(self.failures.streaks) and now - running_since < SERVED_SECONDS
-        )
+        is_between_crashes = bool(self.failures.streaks) and now - running_since < SERVED_SECONDS
+        self.is_failing = (running_since == OPEN or is_between_crashes) and not self.is_restarting
         self.seems_steady = is_steady(now - running_since)
         ended = (run for run in self.timeline.runs if run.end != OPEN)
         self.steady_until = max((run.end for run in ended if is_steady(run.seconds)), default=0.0)

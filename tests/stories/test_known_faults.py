@@ -453,6 +453,7 @@ STORIES = {
     "refused_late_warning_waits_for_jobs_that_have_got_a_page": (draw(750072), 420),
     "split_peers_end_each_others_late_warning_before_it_is_sent": (draw(740138), 450),
     "later_crashes_push_an_unseen_outage_out_of_the_events": (draw(750183), 760),
+    "update_calls_a_recovered_job_down_in_a_planned_restart": (draw(750215), 620),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),
