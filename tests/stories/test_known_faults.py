@@ -454,6 +454,7 @@ STORIES = {
     "split_peers_end_each_others_late_warning_before_it_is_sent": (draw(740138), 450),
     "later_crashes_push_an_unseen_outage_out_of_the_events": (draw(750183), 760),
     "update_calls_a_recovered_job_down_in_a_planned_restart": (draw(750215), 620),
+    "refused_first_message_counts_as_the_report_of_an_unseen_outage": (draw(750348), 400),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),

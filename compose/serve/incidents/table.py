@@ -136,7 +136,7 @@ class IncidentTable:
         """Open one incident for the outages that were over when `serve` could see again. Its first message is late."""
         if not missed or JOB_DOWN.name not in self.messages.rules:
             return []
-        members = (member for incident in self.incidents.values() for member in incident.members.values())
+        members = (member for incident in self.incidents.values() for member in _reported_members(incident))
         named_at = {each.record.job: each.joined_at for each in members if each.record.alert == JOB_DOWN.name}
         records = [_in_missed_incident(each, each.owner[0] if by_team else "") for each in missed]
         present.note_reported(records)
@@ -239,6 +239,13 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
     if shared is None:
         return SharedIncident(record.incident, record.about, "", record.opened_at, record.opened_at, is_page=False)
     return replace(shared, incident=record.incident, title=record.about, sent_as=None)
+
+
+def _reported_members(incident: Incident) -> Iterator[Member]:
+    """Yield the members that a message has named or will name. One without an alert needs a first message that arrived."""
+    for name, member in incident.members.items():
+        if not member.is_only_named or any(name in told.down or name in told.over for told in incident.told.values()):
+            yield member
 
 
 def _in_missed_incident(record: AlertRecord, team: str) -> AlertRecord:
