@@ -533,5 +533,18 @@ def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
     assert any(text.startswith("CRITICAL: shop/db is down") for _, text in told.texts)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("silenced_at", [150, 230], ids=["before its page", "after it"])
+@pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
+def test_the_end_of_a_silence_pages_for_a_flapping_job_only_when_it_fails_again(setup, silenced_at):
+    crashes = (Event(at, Kind.CRASH, "wiki", 70) for at in (30, 180, 450))
+    silence = Event(silenced_at, Kind.SILENCE_JOB, "wiki", 350 - silenced_at)
+
+    told = tell(*story(setup, *crashes, silence, until=520))
+
+    assert [] == [text for at, text in told.texts if 300 < at < 450]
+    assert [] == told.violations
+
+
 def test_every_known_fault_has_a_story():
     assert set() == _KNOWN.keys() - STORIES.keys()

@@ -77,7 +77,7 @@ class NotificationWriter:
         yield from lists if any(lists) else [lead.evidence]
         yield from lead.other_causes
         age = short_duration(self.describer.present.now - lead.since)
-        yield f"{reminder} It began {age} ago." if reminder else ""
+        yield f"{reminder} The fault began {age} ago." if reminder else ""
         yield f"Since: {minute(lead.since)}"
 
     def _over(self, news: News) -> list[str]:

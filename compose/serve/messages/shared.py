@@ -127,6 +127,8 @@ def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
     jobs = sorted({record.job for record in alike if record.job}, key=job_name)
     if len(jobs) > 1:
         end = end_of(alike, _names(jobs), is_plural=True)
+    elif len({record.subject for record in alike}) > 1 and first.job:
+        end = end_of(alike, job_name(first.job))
     else:
         end = end_of(alike if jobs else [first], name_of(first))
     paged = {record.job for record in records if record.alert == JOB_DOWN.name}

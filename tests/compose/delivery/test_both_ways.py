@@ -89,7 +89,7 @@ TITLES = {
         "CRITICAL: c, d and 2 more are down",
         "RESOLVED: c, d and 2 more work again",
     ],
-    two_groups_of_one_job: ["CRITICAL: shop (group api) is down", "RESOLVED: shop (group api) works again"],
+    two_groups_of_one_job: ["CRITICAL: shop (group api) is down", "RESOLVED: shop works again"],
     a_second_group_fails_for_three_minutes: [
         "CRITICAL: a and shop are down",
         "CRITICAL: a, b and shop are down",

@@ -218,7 +218,7 @@ def named(messages):
 
 def new_pages(messages):
     """Leave out the reminders, whose number depends on when the service has accepted the page."""
-    return [each for each in messages if each.is_loud and " It began " not in " ".join(each.lines)]
+    return [each for each in messages if each.is_loud and " The fault began " not in " ".join(each.lines)]
 
 
 def still_firing(messages):
