@@ -9,6 +9,7 @@ from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.links import LINK, PostedLinks
+from compose.serve.alertmanager.others import is_of_process
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.incidents.describing import Describer
@@ -34,6 +35,7 @@ class AlertWriter:
     now: float
     host_time: float
     """The same moment on this host. A proxy can misreport *now*, so a firing alert outlasts both."""
+    has_peer: bool = False
 
     def alert(self, outgoing: Outgoing) -> PostedAlert:
         """Return a firing or resolved alert."""
@@ -116,6 +118,9 @@ class AlertWriter:
             message = describer.messages.message(record, describer.place, describer.instance)
             if outgoing.incident.shared:  # A template may take any alert's link.
                 message = describer.with_link(message, outgoing.incident, member)
+            elif self.has_peer and is_of_process(record.key):  # Otherwise the peer's alert would read as a repeat.
+                source = f" Reported by {message.name}."
+                message = replace(message, cause=message.cause.removesuffix(source) + source)  # A stamp may have it.
         elif outgoing.post.is_firing:
             message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
         else:

@@ -134,7 +134,10 @@ class AlertmanagerSender:
         if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
             now = self.api.served_at
         posting = self._posting
-        return AlertWriter(describer=posting.describer(), links=posting.links, now=now, host_time=host_time)
+        has_peer = bool(posting.other_instances)
+        return AlertWriter(
+            describer=posting.describer(), links=posting.links, now=now, host_time=host_time, has_peer=has_peer
+        )
 
     def _post_inhibitors(self, writer: AlertWriter, firing: list[Outgoing]) -> list[Outgoing]:
         """Post the due inhibitors with the first of the *firing* alerts, and return the others.

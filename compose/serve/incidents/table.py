@@ -42,8 +42,10 @@ class IncidentTable:
         self.messages = messages
         self.incidents = {incident.key: incident for incident in incidents}
         self._own_group = own_group
-        self.followed_at = math.inf
-        """No incident has had a record that opened after this time."""
+        self.followed_from = math.inf
+        """Of each record that opened after this time, the table knows whether an incident has had it."""
+        self._handled: set[MemberId] = set()
+        """The open records that an incident or the relay has had."""
         self._open_groups: dict[str, Incident] = {}
         self._memberships: dict[MemberId, Incident] = {}
         self.index()
@@ -61,15 +63,15 @@ class IncidentTable:
         opened = [(incident, member) for incident, member in mine if self._update(incident, member, present)]
         for incident in self._unannounced(is_mine):
             self._drop_named(incident, present)
-        outsiders = [
-            each for each in present.open_records if member_id(each) not in self._memberships and is_mine(each)
-        ]
+        records = {member_id(each): each for each in present.open_records}
+        outsiders = [each for name, each in records.items() if name not in self._memberships and is_mine(each)]
         opened += (self.admit(each, present.now) for each in outsiders if admits and self._is_news(each, present))
         missed = [each for each in present.missed_outages() if admits and is_mine(each) and not self.incident_of(each)]
         opened += self._admit_missed(missed, present, by_team=by_team)
         for incident in self._unannounced(is_mine):
             self._name_failing_jobs(incident, present)
-        self.followed_at = present.now
+        self.followed_from = min(self.followed_from, present.now)
+        self._handled = {name for name in records if name in self._handled or name in self._memberships or not admits}
         return opened
 
     def index(self) -> None:
@@ -143,8 +145,8 @@ class IncidentTable:
         return [self.admit(each, present.now) for each in records if named_at.get(each.job, 0.0) < each.brief.since]
 
     def _is_news(self, record: AlertRecord, present: Present) -> bool:
-        """A stored record that this process cannot confirm may belong to an incident that has ended."""
-        is_new = record.opened_at >= self.followed_at
+        """An older record that this process cannot confirm may belong to an incident that has ended."""
+        is_new = record.opened_at >= self.followed_from and member_id(record) not in self._handled
         return record.alert in self.messages.rules and (is_new or present.health(record) is BAD)
 
     def _is_page(self, record: AlertRecord) -> bool:

@@ -53,7 +53,7 @@ class NotifyMemory:
             for told in (told for incident in self.incidents.values() for told in incident.told.values()):
                 told.is_doubted = bool(told.down)
         if stored.link_secret:  # The last process may have stopped just after a record had opened.
-            feed.table.followed_at = max((link.end.at for link in self.links.values() if link.end), default=0.0)
+            feed.table.followed_from = max((link.end.at for link in self.links.values() if link.end), default=0.0)
         for key, link in self.links.items():
             if link.end is None and key not in self.incidents:
                 link.end = texts.expiry_of(link.told, now)
