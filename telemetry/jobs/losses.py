@@ -42,7 +42,7 @@ def seen_jobs(
     """Return the watched and the stored jobs that only a person can remove."""
     # A group that was saved before its first evaluation has no index.
     dated = (group for group in groups if group.index or group.floor)
-    seen = {group.key[:2]: SeenJob(group.floor or group.index, max(group.index, group.floor)) for group in dated}
+    seen = {group.key[:2]: SeenJob(group.floor or group.index, group.index or group.floor) for group in dated}
     for runs in batches:
         if runs.owner and not runs.vanished_at:
             seen[runs.key] = SeenJob(runs.index, runs.index)

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 import msgspec
 
+from alert_rules.queries.dialect import INCIDENT
 from compose.alertmanager.api import ListedAlert, PostedAlert
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
@@ -13,9 +14,9 @@ from compose.serve.alertmanager.others import is_of_process
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.incidents.describing import Describer
-from compose.serve.incidents.incident import Fingerprint, Member
+from compose.serve.incidents.incident import Fingerprint, Member, Post
 from compose.serve.incidents.news import members_of
-from compose.serve.messages.fields import DOWN_AGAIN, Message, end_of, minute
+from compose.serve.messages.fields import DOWN_AGAIN, Message, end_of, minute, name_of
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
@@ -118,6 +119,8 @@ class AlertWriter:
             message = describer.messages.message(record, describer.place, describer.instance)
             if outgoing.incident.shared:  # A template may take any alert's link.
                 message = describer.with_link(message, outgoing.incident, member)
+            elif outgoing.incident.is_for_team:
+                message = self._for_team(message, record, outgoing.post)
             elif self.has_peer and is_of_process(record.key):  # Otherwise the peer's alert would read as a repeat.
                 source = f" Reported by {message.name}."
                 message = replace(message, cause=message.cause.removesuffix(source) + source)  # A stamp may have it.
@@ -135,6 +138,13 @@ class AlertWriter:
         if message.end and any(describer.present.is_down_again(each.record) for each in _called_over(outgoing)):
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message.as_late() if outgoing.is_late else message
+
+    def _for_team(self, message: Message, record: AlertRecord, post: Post) -> Message:
+        """A team's copy is about one group, and links to the incident of its first message."""
+        describer = self.describer
+        as_posted = msgspec.structs.replace(record, incident=post.labels.get(INCIDENT, ""))
+        link = describer.messages.message(as_posted, describer.place, describer.instance).link
+        return replace(message, name=name_of(record), link=link)
 
 
 def _called_over(outgoing: Outgoing) -> list[Member]:

@@ -166,11 +166,16 @@ def _leave_out_recovering(standings: Standings, present: Present) -> None:
 
 
 def health_in(incident: Incident, member: Member, present: Present) -> Health:
-    """Return the health of *member*. A shared incident lists jobs, so it calls none over while a group of it is down."""
-    health = present.health(member.record)
+    """Return the health of *member*. A message that lists jobs calls none over while a group of it is down."""
+    health, job = present.health(member.record), member.record.job
     if incident.shared and isinstance(health, Good) and health.ending is Ending.RECOVERED:
-        return UNKNOWN if member.record.job and present.has_outage(member.record.job) else health
+        return UNKNOWN if job and present.has_outage(job) and not _is_named_by_group(incident, member) else health
     return health
+
+
+def _is_named_by_group(incident: Incident, member: Member) -> bool:
+    record = member.record
+    return len(incident.members) == 1 and record.alert == JOB_DOWN.name and not record.brief.is_only_group
 
 
 def _list_of_told(

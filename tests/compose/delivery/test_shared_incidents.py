@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from compose.serve.alertmanager.links import LINK
 from telemetry.alerting import alerts
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
@@ -188,3 +189,38 @@ def test_a_message_begins_with_the_job_that_the_variable_has_broken_itself():
     ]
 
     assert ["db"] == leads
+
+
+def group_down(world, group, **fields):
+    finding = Finding(("default", "a", group), "It failed.", brief=Brief(is_only_group=False), **fields)
+    world.findings[JOB_DOWN][group] = finding
+    return world
+
+
+def test_an_incident_about_one_group_does_not_wait_for_the_page_of_another_one(world):
+    group_down(group_down(world, "api", cause=LOST).wait(100), "web").wait(100)
+
+    [end] = world.up("api").wait(20).alertmanager.notifications[2:]
+
+    assert ["a (group api) works again"] == [alert.annotations["outcome"] for alert in end.flush.resolved]
+
+
+def test_a_team_is_told_which_group_is_over(world):
+    for group in ("web", "api"):
+        group_down(world, group, cause=LOST, owner=("shop", "", ""))
+
+    world.wait(100).up("api").wait(30)
+
+    [_, update] = (each for each in world.alertmanager.notifications if each.receiver == "shop")
+    assert ["a (group api)"] == [alert.annotations["name_with_end"] for alert in update.flush.resolved]
+
+
+def test_a_teams_page_keeps_its_link_if_a_record_of_another_incident_takes_its_place():
+    world = World().down("a", team="shop", cause=LOST).wait(100)
+    world.down("a", team="shop", cause=Cause(CauseKind.DRIVER, "docker"), replaces_record=True).wait(1)
+    world.down("a", team="shop", cause=Cause(CauseKind.DRIVER, "docker")).wait(100).up("a").wait(30)
+
+    page, end = (each.flush for each in world.alertmanager.notifications if each.receiver == "shop")
+
+    links = (alert.annotations[LINK].partition("&fired=")[0] for alert in (*page.firing, *end.resolved))
+    assert 1 == len(set(links))

@@ -37,7 +37,7 @@ def of_messages(
     by_subject = {truth.subject: truth for truth in truths}
     for mention in judging.mentions:
         page, truth = mention.first, by_subject.get(mention.subject)
-        if truth is None or page.is_shared:
+        if truth is None or page.is_shared or page.is_about_unseen:  # Those are about whole jobs.
             continue
         if lacks := "; ".join(_lacks(record, judging.message_of(page), truth)):
             yield Finding(Flaw.TEXT, page.at - _PAGED_WITHIN, page.at, lacks, mention.subject, judging.receiver)
