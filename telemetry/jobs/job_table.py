@@ -53,6 +53,8 @@ class JobTable:
         self._stops: dict[JobKey, JobStop] = {}
         """The stops of the last day, which can explain why other jobs fail."""
         self._listed_at = self._lost_data_at = 0.0
+        self._purged_at: dict[JobKey, float] = {}
+        """When the lists have proven that a person purged a job."""
         indexes = (each.index for each in self._stored_runs.values() if not each.vanished_at)
         self.index = max((*(each.index for each in self._stored.values()), *indexes), default=0)
         """The highest known Raft index of the list of jobs."""
@@ -154,6 +156,9 @@ class JobTable:
         with self._lock:
             self.index = index
             self._stops = {key: stop for key, stop in self._stops.items() if stop.at > expired_until}
+            purged_at = self._purged_at | dict.fromkeys(losses.purged, now)
+            doubted = losses.lost | losses.older
+            self._purged_at = {key: at for key, at in purged_at.items() if at > expired_until and key not in doubted}
             if gone := losses.purged | losses.lost:
                 self._stored = {key: group for key, group in self._stored.items() if key[:2] not in gone}
             if has_older_index:

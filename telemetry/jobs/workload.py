@@ -437,6 +437,7 @@ class Workload(JobTable):
             stopped=cache(lambda: {each[:2] for each in self._stopped}),
             listed_at=self._listed_at,
             lost_data_at=self._lost_data_at,
+            purged_at=self._purged_at,
             defaults=self._defaults,
         )
 

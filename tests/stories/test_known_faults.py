@@ -548,5 +548,19 @@ def test_the_end_of_a_silence_pages_for_a_flapping_job_only_when_it_fails_again(
     assert [] == told.violations
 
 
+@pytest.mark.slow
+def test_a_proven_purge_ends_a_page_although_nomad_has_lost_another_job():
+    events = (
+        Event(10, Kind.PREVIEW, "pr-1 breaks", 190),
+        Event(180, Kind.TOKEN_DENIED, "", 120),
+        Event(175, Kind.RESTORE, "fresh", 300),
+        Event(260, Kind.PREVIEW, "pr-1 never-works", 300),
+    )
+
+    told = tell(*story(Setup.ONE_SERVE, *events, until=400))
+
+    assert any(text.startswith("PURGED: shop/pr-1") for _, text in told.texts)
+
+
 def test_every_known_fault_has_a_story():
     assert set() == _KNOWN.keys() - STORIES.keys()

@@ -26,6 +26,8 @@ class Register:
     stopped: Callable[[], Collection[JobKey]]
     listed_at: float
     lost_data_at: float
+    purged_at: Mapping[JobKey, float]
+    """When the lists have proven a purge. The loss of other jobs does not put that in doubt."""
     defaults: tuple[Default, ...] = ()
 
     def case_or_ending(self, record: AlertRecord, moment: Moment) -> JobCase | Clear | Gone | None:
@@ -83,7 +85,8 @@ class Register:
         """Return whether Nomad may have collected or lost the job without a person's request."""
         if record.definition.is_of_runs and not record.evidence.index:
             return True  # Records of release 0.3.0 have no evidence.
-        return record.evidence.may_vanish or record.opened_at < self.lost_data_at
+        was_purged = record.opened_at < self.purged_at.get((record.subject[0], record.subject[1]), 0.0)
+        return record.evidence.may_vanish or (record.opened_at < self.lost_data_at and not was_purged)
 
 
 def _ending_by_severity(job: JobState, record: AlertRecord) -> Ending | None:
