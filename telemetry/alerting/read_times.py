@@ -14,6 +14,8 @@ READ_TIMEOUT_SECONDS = 2.0
 """After this wait, a page opens without a read. A false page is better than a missed one. A recovery keeps waiting."""
 SETTLE_SECONDS = 15.0
 """After a server outage, client updates may be missing for this long, because clients retry every 5 to 10 s."""
+SHORT_GAP_SECONDS = 5.0
+"""A shorter gap is usually a reconnection of `serve`, which the clients have not noticed."""
 
 
 @dataclass(slots=True)
@@ -25,12 +27,12 @@ class ReadTimes:
     job_read_at: Mapping[tuple[str, ...], float] = field(default_factory=dict)
     """The same for single jobs."""
     next_page_at: float = math.inf
-    first_read_at: float | None = None
-    """When this process first had a current view of the jobs."""
+    resumed_at: float | None = None
+    """When this process had a current view of the jobs for the first time, or again after a server outage."""
 
     def may_miss_failures(self, now: float) -> bool:
-        """Return whether Nomad may still list dead tasks as running, after a server outage before this process began."""
-        return self.first_read_at is not None and 0 <= now - self.first_read_at < SETTLE_SECONDS
+        """Return whether Nomad may still list dead tasks as running. A server outage may also precede a start."""
+        return self.resumed_at is not None and 0 <= now - self.resumed_at < SETTLE_SECONDS
 
     def is_read_since(self, job: tuple[str, ...], since: float) -> bool:
         """Return whether a read that began at *since* or later has confirmed *job*."""

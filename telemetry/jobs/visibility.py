@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from telemetry.alerting.read_times import SETTLE_SECONDS, ReadTimes
+from telemetry.alerting.read_times import SETTLE_SECONDS, SHORT_GAP_SECONDS, ReadTimes
 
 STALE_SECONDS = 10.0
 """A view that nothing has confirmed for this long is not current."""
@@ -71,10 +71,13 @@ class Visibility:
 
     def confirm(self, watched: frozenset[str], now: float) -> None:
         """Record that the jobs of the *watched* namespaces are current at *now*."""
+        gap_seconds = now - self.confirmed_at
         if (self._was_cut_off or self.stale_reason(now) in _CUT_OFF) and now >= self.settled_at:
-            self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
-        if self.read_times.first_read_at is None:
-            self.read_times.first_read_at = now
+            self.settled_at = now + min(SETTLE_SECONDS, gap_seconds)
+            if gap_seconds >= SHORT_GAP_SECONDS:
+                self.read_times.resumed_at = now  # Pages wait only as long as the gap, but recoveries for every retry.
+        if self.read_times.resumed_at is None:
+            self.read_times.resumed_at = now
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
 
