@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting.advice import Advice, advice_of, description_of, fields_of
-from telemetry.alerting.alerts import BY_NAME
+from telemetry.alerting.alerts import BY_NAME, RUN_MISSED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.definition import AlertDefinition, Titles
 from telemetry.catalogue.verdicts import SUBJECTS
@@ -290,7 +290,8 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def is_of_one_off_job(self) -> bool:
         """Whether it is about a batch job that Nomad collects by itself, or about a family of them."""
-        return self.definition.is_of_runs and self.evidence.may_vanish
+        is_periodic = self.definition is RUN_MISSED  # A restore can make such a job vanish too.
+        return self.definition.is_of_runs and self.evidence.may_vanish and not is_periodic
 
     @property
     def is_of_missed_outage(self) -> bool:

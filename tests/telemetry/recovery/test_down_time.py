@@ -29,6 +29,7 @@ SEEDS = (
     1019,
     190218,
     353091,
+    751209,
     *range(FIRST_SEED, FIRST_SEED + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "0")) // 5),
 )
 """The fixed seeds restart `serve` during pages, slow deployments and recoveries."""
@@ -90,7 +91,9 @@ class Service:
                 continue
             has_crashed = any(start <= at < end - 1 for at in self.crashes)
             if (has_crashed and not unseen.within(start, end)) or all(at > start + 2 * TICK_SECONDS for at in hidden):
-                found.append((start, end))
+                # Checks have no history, so nobody can know that a replacement during a blind period never passed.
+                unjudged = (at for at in self.replaced if self.provider and start <= at <= end and unseen.has(at))
+                found.append((start, min(unjudged, default=end)))
         return Spans(found)
 
     def possible(self):
