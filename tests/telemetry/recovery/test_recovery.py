@@ -273,3 +273,10 @@ def test_runs_that_fail_every_other_time_are_two_incidents():
         assert 1 == len(world.alerts(labels))
         job.run()
         assert world.run_until(lambda: not world.alerts(labels), 60)
+
+
+def test_a_serve_without_state_keeps_the_warning_about_a_lost_periodic_job():
+    """With this seed, the process that has noticed the loss gives way to one that has not."""
+    [case] = (each for each in CASES if each.name.endswith("periodic_job_is_lost_in_a_restore"))
+
+    test_an_alert_outlives_its_evidence_and_ends_after_the_repair(case, Delivery.DIRECT, 751207)
