@@ -458,6 +458,7 @@ STORIES = {
     "page_that_only_the_follower_has_seen_is_never_sent": (draw(740486), 760),
     "warning_of_the_second_process_reads_as_a_repeat": (draw(750473), 240),
     "short_server_outage_hides_a_crash_until_after_the_recovery": (draw(751235), 600),
+    "late_report_is_lost_with_the_state": (draw(770667), 720),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),

@@ -40,7 +40,8 @@ class Deadlines:
             return deadline
         if (silenced | obstacles.dropping).within(outage.start, deadline):
             return None
-        return max(deadline, self.of_end(noticed))
+        late = max(deadline, self.of_end(noticed))
+        return None if obstacles.dropping.within(deadline, late) else late  # The late message waits in the state.
 
     def _of_unseen(self, outage: Outage) -> float | None:
         """Return when an outage must have been reported that only task events show. A later outage postpones that."""
