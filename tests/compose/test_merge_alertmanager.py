@@ -87,7 +87,7 @@ def amtool(request):
     return request.param
 
 
-OUR_ROUTES = 7
+OUR_ROUTES = 6
 """An alert without `route_of_release` adds one."""
 
 
