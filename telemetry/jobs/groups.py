@@ -75,7 +75,7 @@ class Group:
     unseen_down_time: tuple[Interval, ...] = ()
     """The down time after *reviewed_until* that began before the end of the last blind period."""
     saved_down_time: tuple[Interval, ...] = ()
-    """What an earlier process had found of it, until the group works. Nomad may have dropped those events since."""
+    """The *unseen_down_time* that an earlier process has saved. Nomad may have dropped its events."""
     missed: tuple[MissedOutage, ...] = ()
     """The outages that were lately found in such down time. Some may have had a page."""
     _watched_from: float = 0.0

@@ -156,9 +156,7 @@ class JobTable:
         with self._lock:
             self.index = index
             self._stops = {key: stop for key, stop in self._stops.items() if stop.at > expired_until}
-            purged_at = self._purged_at | dict.fromkeys(losses.purged, now)
-            doubted = losses.lost | losses.older
-            self._purged_at = {key: at for key, at in purged_at.items() if at > expired_until and key not in doubted}
+            self._note_purges(losses, now)
             if gone := losses.purged | losses.lost:
                 self._stored = {key: group for key, group in self._stored.items() if key[:2] not in gone}
             if has_older_index:
@@ -169,6 +167,13 @@ class JobTable:
                 is_outdated = not runs.vanished_at and (has_older_index or runs.key in losses.purged)
                 if is_stopped or is_outdated or 0 < runs.vanished_at <= expired_until:
                     del self._stored_runs[runs.key]
+
+    def _note_purges(self, losses: Losses, now: float) -> None:
+        """Remember each proven purge for a day, unless Nomad loses that job afterwards. The caller holds the lock."""
+        expired_until = now - alerts.RETENTION_SECONDS
+        purged_at = self._purged_at | dict.fromkeys(losses.purged, now)
+        doubted = losses.lost | losses.older
+        self._purged_at = {key: at for key, at in purged_at.items() if at > expired_until and key not in doubted}
 
     def _note_losses(self, losses: Losses, listed: Mapping[JobKey, JobStub], now: float) -> None:
         """Remember the groups that had served, and the periodic jobs, that Nomad no longer runs."""

@@ -72,7 +72,7 @@ def outage_sentences(
 
 
 def ending_within(timeline: Timeline, start: float, end: float) -> Sentence:
-    """Return how a task last ended between these times; "" if Nomad no longer shows that."""
+    """Return how a task last ended between these times; "" if Nomad has dropped those events."""
     endings = (ending for each in timeline.allocations for ending in _endings(each, timeline.spec, start))
     within = (ending for ending in endings if start <= ending.at <= end)
     return max(within, key=_order, default=_Ending(start, "")).sentence

@@ -169,7 +169,7 @@ class Judge:
             was_stopped = deadlines.truth.released.within(incident.first.at, notification.at)
             if outage is None or was_stopped:
                 continue
-            # A relapse that has its own open page is no longer the business of an end that does not name it.
+            # An end may leave out a relapse that has its own open page.
             is_relapse = subject not in claimed and outage.stopped > named_at[subject]
             if not (is_relapse and self._has_other_page(subject, outage, incident, notification.at)):
                 what = f"it has been down from {outage.stopped:.0f} s"

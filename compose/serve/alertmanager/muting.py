@@ -13,7 +13,7 @@ from telemetry.exporting.present import Present
 
 
 def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: OtherAlerts, now: float) -> None:
-    """Note which members are *muted*. When an alert is no longer muted, Alertmanager notifies by itself."""
+    """Note which members are *muted*. When a silence or an inhibition ends, Alertmanager notifies by itself."""
     told = told_of(incident)
     firing = [post for post in incident.posts if post.is_firing]
     for post in firing:
@@ -38,7 +38,7 @@ def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: Ot
 
 
 def withdraw_unheard(incident: Incident, others: OtherAlerts, present: Present) -> None:
-    """End a page that only a silence has seen, while its job seems to work. Otherwise the silence's end would send it.
+    """End a page that was silenced from its start, while its job seems to work. The silence's end would send it.
 
     The member stays, and is news if its job fails again before the recovery is proven.
     """

@@ -125,18 +125,31 @@ def _still_named(incident: Incident, called_down: Sequence[Member], present: Pre
 
 def _named(incident: Incident, posts: Sequence[Outgoing], present: Present) -> tuple[list[Member], list[Outgoing]]:
     """Return the members that the notification names, and those of their alerts that Alertmanager shows."""
+    if told_of(incident).down:
+        return _named_while_open(incident, posts, present)
+    return _named_at_end(incident, posts, present)
+
+
+def _named_while_open(
+    incident: Incident, posts: Sequence[Outgoing], present: Present
+) -> tuple[list[Member], list[Outgoing]]:
     told = told_of(incident)
-    if told.down:
-        called_down = news.members_of(incident, told.down)
-        named = _still_named(incident, called_down, present)
-        names = {member_id(member.record) for member in named}
-        if shown := [each for each in posts if each.post.is_firing and each.post.member in names]:
-            return named, shown
-        # Nothing is down any more, and the end follows soon. Until then, the members that recovered last stay named.
-        firing = [each for each in posts if each.post.is_firing and each.post.member in told.down]
-        last = max((each.member.record.ended_at for each in firing), default=0.0)
-        shown = [each for each in firing if told.is_late or each.member.record.ended_at == last]
-        return called_down if told.is_late else named or [each.member for each in shown], shown
+    called_down = news.members_of(incident, told.down)
+    named = _still_named(incident, called_down, present)
+    names = {member_id(member.record) for member in named}
+    if shown := [each for each in posts if each.post.is_firing and each.post.member in names]:
+        return named, shown
+    # Nothing is down any more, and the end follows soon. Until then, the members that recovered last stay named.
+    firing = [each for each in posts if each.post.is_firing and each.post.member in told.down]
+    last = max((each.member.record.ended_at for each in firing), default=0.0)
+    shown = [each for each in firing if told.is_late or each.member.record.ended_at == last]
+    return called_down if told.is_late else named or [each.member for each in shown], shown
+
+
+def _named_at_end(
+    incident: Incident, posts: Sequence[Outgoing], present: Present
+) -> tuple[list[Member], list[Outgoing]]:
+    told = told_of(incident)
     changed_at = told.changed_at
     ended = [each for each in posts if not each.post.is_firing and told.over.get(each.post.member) == changed_at]
     over = [each for each in ended if news.is_good(incident, each.member, present)] or ended

@@ -43,7 +43,7 @@ class IncidentTable:
         self.incidents = {incident.key: incident for incident in incidents}
         self._own_group = own_group
         self.followed_from = math.inf
-        """Of each record that opened after this time, the table knows whether an incident has had it."""
+        """An older record may have been in an incident that this table has never had."""
         self._handled: set[MemberId] = set()
         """The open records that an incident or the relay has had."""
         self._open_groups: dict[str, Incident] = {}
@@ -70,8 +70,7 @@ class IncidentTable:
         opened += self._admit_missed(missed, present, by_team=by_team)
         for incident in self._unannounced(is_mine):
             self._name_failing_jobs(incident, present)
-        self.followed_from = min(self.followed_from, present.now)
-        self._handled = {name for name in records if name in self._handled or name in self._memberships or not admits}
+        self._note_handled(records, present.now, is_relayed=not admits)
         return opened
 
     def index(self) -> None:
@@ -143,6 +142,10 @@ class IncidentTable:
         records = [_in_missed_incident(each, each.owner[0] if by_team else "") for each in missed]
         present.note_reported(records)
         return [self.admit(each, present.now) for each in records if named_at.get(each.job, 0.0) < each.brief.since]
+
+    def _note_handled(self, open_ids: Iterable[MemberId], now: float, *, is_relayed: bool) -> None:
+        self.followed_from = min(self.followed_from, now)
+        self._handled = {name for name in open_ids if is_relayed or name in self._handled or name in self._memberships}
 
     def _is_news(self, record: AlertRecord, present: Present) -> bool:
         """An older record that this process cannot confirm may belong to an incident that has ended."""
@@ -244,7 +247,7 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
 
 
 def _reported_members(incident: Incident) -> Iterator[Member]:
-    """Yield the members that a message has named or will name. One without an alert needs a first message that arrived."""
+    """Yield the members that have an alert, or that a delivered message has named."""
     for name, member in incident.members.items():
         if not member.is_only_named or any(name in told.down or name in told.over for told in incident.told.values()):
             yield member

@@ -64,7 +64,7 @@ class ServiceAudience:
             elif not member.record.ended_at or (member.record.is_of_missed_outage and not member.has_left):
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
                 is_inhibited = not is_notified and self._inhibitions.hide(member)
-                # The end of a silence must not page for a job that works, and only waits for the end of its flapping.
+                # A flapping job's alert stays open while the job works. The end of a silence must not page for it.
                 stays_muted = member.is_muted and present.seems_to_work(member.record)
                 member.mute(now, is_muted=is_silenced or is_inhibited or stays_muted)
             elif member.record.is_of_missed_outage and not is_notified:

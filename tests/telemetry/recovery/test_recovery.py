@@ -276,7 +276,7 @@ def test_runs_that_fail_every_other_time_are_two_incidents():
 
 
 def test_a_serve_without_state_keeps_the_warning_about_a_lost_periodic_job():
-    """With this seed, the process that has noticed the loss gives way to one that has not."""
+    """With this seed, a process that has not seen the loss takes over the alert."""
     [case] = (each for each in CASES if each.name.endswith("periodic_job_is_lost_in_a_restore"))
 
     test_an_alert_outlives_its_evidence_and_ends_after_the_repair(case, Delivery.DIRECT, 751207)
