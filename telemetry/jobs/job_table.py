@@ -74,6 +74,8 @@ class JobTable:
         self._registering: set[JobKey] = set()
         self._stopped: set[tuple[str, str, int]] = set()
         """The stopped jobs of the last list, with the Raft index of their version."""
+        self._reverted: set[tuple[str, str, int]] = set()
+        """The versions that a revert has stopped. Nomad may collect one before the next list."""
         self._sizes: Counter[str] = Counter()
         self._checked: dict[GroupKey, Group] = {}
         self._touched: set[JobKey] = set()
@@ -283,6 +285,7 @@ class JobTable:
                 changed.add((job.Namespace, job.ID))
         with self._lock:
             self._stopped = {_version(stub) for stub in listed if stub.Stop}
+            self._reverted = {each for each in self._reverted if each in self._stopped or each[:2] in self._jobs}
             wanted = {(stub.Namespace, stub.ID) for stub in listed if self._is_wanted(stub)}
             wanted.update(key for key, known in self._jobs.items() if known.is_family)
             gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in wanted]
@@ -468,6 +471,8 @@ class JobTable:
         runs = None if job.Type in SERVICE_TYPES else Runs()
         known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
+        if job.is_stopped_by_revert:
+            self._reverted.add((*key, job.JobModifyIndex))
         known.register(job, now, is_followed=is_followed)
         known.choose(key, self._defaults, self._elastic_pools)
         self._jobs[key] = known

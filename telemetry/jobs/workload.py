@@ -434,7 +434,7 @@ class Workload(JobTable):
             jobs=self._jobs,
             is_seen=partial(self._is_seen, visibility),
             ends=self._ends,
-            stopped=cache(lambda: {each[:2] for each in self._stopped}),
+            stopped=cache(lambda: {each[:2] for each in self._stopped - self._reverted}),
             listed_at=self._listed_at,
             lost_data_at=self._lost_data_at,
             purged_at=self._purged_at,

@@ -198,6 +198,14 @@ class Job:
         if self.reschedule_seconds:
             self.region.after(self.reschedule_seconds, reschedule)
 
+    def revert_to_stopped(self):
+        """`auto_revert` goes back to the last stopped version, which keeps its old time."""
+        stopped = next(each for each in self.versions if each["Stop"])
+        self._register("DeploymentStatusUpdate", {}, is_stopped=True, submitted=stopped["SubmitTime"])
+        for each in self.live():
+            each.stop("alloc not needed as job is stopped")
+        self.update_status()
+
     def write(self, kind, **fields):
         self.changed_at = self.region.now
         self.body |= fields | {"ModifyIndex": self.region.write("jobs")}
@@ -261,7 +269,7 @@ class Job:
         region.publish("Evaluation", "EvaluationUpdated", self.evaluation)
         self.update_status()
 
-    def _register(self, kind, changes, *, canaries=0, is_stopped=False):
+    def _register(self, kind, changes, *, canaries=0, is_stopped=False, submitted=0):
         vars(self).update(changes)
         if self.deployment and self.deployment.is_active:
             self.deployment.write("cancelled", "Cancelled due to newer version of job")
@@ -281,7 +289,7 @@ class Job:
             "Version": before.get("Version", -1) + 1,
             "CreateIndex": before.get("CreateIndex", index),
             "JobModifyIndex": index,
-            "SubmitTime": self.region.stamp(),
+            "SubmitTime": submitted or self.region.stamp(),
             "Meta": self.meta or None,
             "Periodic": schedule | {"TimeZone": "UTC"} if self.period else None,
             "ParameterizedJob": {"Payload": "optional"} if self.is_parameterized else None,
