@@ -1,7 +1,8 @@
 """An Alertmanager on a simulated clock, which follows the routes and inhibit rules that Outrider generates.
 
-Source: dispatch/dispatch.go, inhibit/inhibit.go, silence/silence.go, nflog/nflog.go and the DedupStage in notify/notify.go. Unlike the real one, it also lets
-an alert that is older than `group_wait` wait.
+Source: dispatch/dispatch.go, inhibit/inhibit.go, silence/silence.go, nflog/nflog.go and the DedupStage in notify/notify.go.
+The real one sends a new group at once if its first alert is older than `group_wait`, and at times before it has read the
+other alerts of that request. This one always loses that race in a shared incident, and lets all other groups wait.
 """
 
 import math
@@ -115,13 +116,10 @@ class Alertmanager:
         self._answer()
         for alert in alerts:
             assert alert.starts_at <= alert.ends_at
-            labels = frozenset(alert.labels.items())
-            self._alerts[labels] = alert
+            self._alerts[frozenset(alert.labels.items())] = alert
+        for alert in alerts:
             for path, options in routes_of(self._config["route"], alert.labels):
-                shared = {name: alert.labels[name] for name in options["group_by"] if alert.labels.get(name)}
-                key = repr((options["receiver"], path, shared))
-                due_at = self._clock.wall() + parse_duration(options["group_wait"])
-                self._groups.setdefault(key, _Group(options, shared, due_at)).alerts[labels] = alert
+                self._dispatch(alert, path, options)
 
     def silence(self, matchers, seconds):
         """Add a silence as a person would, even while no API is reachable."""
@@ -170,6 +168,17 @@ class Alertmanager:
         self.served_at = float(int(self._clock.wall()))
 
     # The dispatcher.
+
+    def _dispatch(self, alert, path, options):
+        now, wait = self._clock.wall(), parse_duration(options["group_wait"])
+        shared = {name: alert.labels[name] for name in options["group_by"] if alert.labels.get(name)}
+        key = repr((options["receiver"], path, shared))
+        is_new = key not in self._groups
+        group = self._groups.setdefault(key, _Group(options, shared, now + wait))
+        group.alerts[frozenset(alert.labels.items())] = alert
+        is_old = alert.starts_at.timestamp() + wait < now and self._fires(alert)
+        if is_new and is_old and alert.labels.get("together") and self._flush(key, group):
+            group.due_at = now + parse_duration(options["group_interval"])
 
     def step(self):
         now = self._clock.wall()

@@ -41,6 +41,12 @@ STORIES = {
         Event(45, Kind.CRASH, "billing", 200),
         until=130,
     ),
+    "a_page_that_has_waited_for_alertmanager_comes_twice": story(
+        Setup.ONE_SERVE,
+        Event(25, Kind.CUT_FROM_ALERTMANAGER, "first", 60),
+        *(Event(30, Kind.CRASH, job, 200) for job in ("admin", "billing", "wiki")),
+        until=130,
+    ),
     "one_outage_opens_two_incidents": story(
         Setup.ONE_SERVE,
         Event(23, Kind.CRASH, "render", 50),

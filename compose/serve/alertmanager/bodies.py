@@ -13,6 +13,7 @@ from compose.serve.alertmanager.links import LINK, PostedLinks
 from compose.serve.alertmanager.others import is_of_process
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
+from compose.serve.answering.links import FIRED_SECONDS
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.incident import Fingerprint, Member, Post
 from compose.serve.incidents.news import members_of
@@ -41,7 +42,7 @@ class AlertWriter:
     def alert(self, outgoing: Outgoing) -> PostedAlert:
         """Return a firing or resolved alert."""
         post = outgoing.post
-        starts_at = min(post.starts_at, self.now)
+        starts_at = min(self._start_of(outgoing), self.now)
         ends_at = max(self.now, self.host_time) + RETENTION_SECONDS
         if post.resolved_at is not None:
             # If this clock is a little ahead, the alerts of one group must still end together.
@@ -77,6 +78,17 @@ class AlertWriter:
         return PostedAlert(
             labels=fallback.labels, annotations=fallback.annotations, starts_at=fallback.starts_at, ends_at=ends_at
         )
+
+    def _start_of(self, outgoing: Outgoing) -> float:
+        """The alerts of a shared incident begin when they are posted, until they have been notified.
+
+        For an older alert, Alertmanager skips `group_wait`. It would send that one alone, and the same page again with
+        the others. The link's time is this start, so it must stay near the outage.
+        """
+        post, now = outgoing.post, self.describer.present.now
+        if not (outgoing.incident.shared and post.is_firing and post.is_owed):
+            return post.starts_at
+        return min(now, (outgoing.member.record.ended_at or now) + FIRED_SECONDS)
 
     def _annotations(self, outgoing: Outgoing) -> dict[str, str]:
         describer, incident = self.describer, outgoing.incident

@@ -12,6 +12,8 @@ from compose.serve.incidents.table import KEY_PREFIX
 SIGNATURE = "signature"
 TEST_QUERY = {"alert": "NomadJobDown", "namespace": "default", "exported_job": "outrider-test", "test": "yes"}
 """In the link of a test notification. It resembles a real link, so that a filter treats both alike."""
+FIRED_SECONDS = 300.0
+"""How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
 _SIGNED = ("alert", "region", "namespace", "exported_job", "instance", "datacenter", "incident", "fired", "at")
 """Not the cluster, which can be renamed, and not what a mail program adds. Each region has its own secret."""
 

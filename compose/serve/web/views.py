@@ -11,6 +11,7 @@ from compose.inspection.why.answer import Answer
 from compose.inspection.why.gather import CannotExplain, Gatherer
 from compose.inspection.why.job import explain
 from compose.serve.answering.answers import Answers, IncidentState
+from compose.serve.answering.links import FIRED_SECONDS
 from compose.serve.evidence.exchanges import StoredExchange
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
@@ -34,8 +35,6 @@ from telemetry.exporting.present import Present
 from telemetry.nomad.answers import Answer as ServerAnswer
 from telemetry.nomad.bodies import ListedClient
 
-FIRED_SECONDS = 300.0
-"""How far a link's time may lie outside its outage. The time is from the clock of Prometheus, and is a scrape late."""
 _URGENCY = {"critical": 0, "warning": 1}
 HIDDEN_LOGS = "The servers' log lines are hidden, because your token does not have `agent:read`."
 
