@@ -69,7 +69,7 @@ These are the times to the notification, if `serve` dies or hangs in the moment 
 - With one or two servers, NomadQuorumLost and NomadNoLeader wait 20 s longer, because every restart costs the quorum.
 - The fall-backs of warnings first give `serve` a minute to restart.
 - A restart of Prometheus begins the wait again.
-- A fall-back takes an agent that Prometheus cannot scrape for dead. A client that was drained before it stopped is left out for a week.
+- A fall-back takes an agent that Prometheus cannot scrape for dead. A client that was drained before it stopped, or whose replacement `serve` has seen, is left out for a week.
 
 ## When things get worse
 

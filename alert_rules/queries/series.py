@@ -272,7 +272,7 @@ ZONE_CLIENTS = _recorded(
 CLIENTS_TARGETED = _public("outrider:clients_targeted", "Clients that Prometheus scrapes.")
 CLIENTS_DOWN = _public(
     "outrider:clients_down",
-    "Clients whose last scrape failed. Clients that were ineligible before do not count.",
+    "Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.",
 )
 CLIENT_SILENT = _public(
     "outrider:client_silent",
@@ -283,7 +283,8 @@ CLIENT_SILENT = _public(
 )
 CLIENT_STOPPED_DRAINED = _recorded(
     "outrider:client_stopped_drained",
-    "For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0.",
+    "For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0."
+    " Also 1 when `serve` has just found its replacement.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.AFTER_FIRST_EVENT,

@@ -6,10 +6,11 @@ from alert_rules.queries import series as recorded
 from alert_rules.recording.phrases import OF_THE_LEADER, counted
 
 UNLESS_DRAINED = "unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1"
-"""Excludes the clients that were ineligible when they last stopped, because no work is lost."""
+"""Excludes the clients that were ineligible when they last stopped, or that a new client has replaced."""
 
 _STOPPED = 'resets(up{role="client"}[$range]) > 0'
 _INELIGIBLE = 'nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}'
+_JUST_REPLACED = "outrider_verdict_client_replaced unless outrider_verdict_client_replaced offset $range"
 _TIMERS = f"max by (cluster, region) (nomad_nomad_heartbeat_active {OF_THE_LEADER})"
 
 RULES = [
@@ -24,10 +25,12 @@ RULES = [
         f"""
         group by (cluster, region, instance) (
           {_STOPPED} and on (cluster, region, instance) last_over_time({_INELIGIBLE}[$range])
+          or label_replace({_JUST_REPLACED}, "instance", "$1", "agent", "(.+)")
         )
         or 0 * group by (cluster, region, instance) ({_STOPPED})
         """,
-        why="It has so few samples that other rules can look a week back for the last one.",
+        why="It has so few samples that other rules can look a week back for the last one."
+        " Only `serve` can tell that a client was replaced, and its verdict must outlast it.",
     ),
     Recorded(
         recorded.CLIENTS_TARGETED,

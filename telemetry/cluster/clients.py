@@ -210,6 +210,7 @@ class ClientEvaluator:
         self._find_replacements(lost, nodes.clients)
         self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
         self.replaced = {self._subject(each) for each in lost[:CLIENTS_MAX] if self.known[each.node_id].replaced_by}
+        self.replaced -= {self._subject(each) for each in self.missing}  # A replacement of the same name has died too.
 
     def _counts_as_lost(self, client: ListedClient, nodes: NodeCounts) -> bool:
         """An ineligible client was taken out on purpose, unless it still ran allocations."""

@@ -130,12 +130,22 @@ def warning_beside_serve():
 
 def drained_long_ago():
     drained = of("nomad_client_allocations_running", "c1", node_scheduling_eligibility="ineligible")
+    replaced = of("outrider_verdict_client_replaced", "e", agent="c1")
     return table(
         "outrider:clients_down",
         {client(): since(900, 0, before=1), client("c2"): 1},
         row("the client died", 1),
         row("it was drained first", 0, {drained: until(905)}),
         row("it was drained, and then eligible again", 1, {drained: until(960)}),
+        row("serve has seen its replacement, and has died", 0, {replaced: lambda ago: 1 if 600 < ago < 860 else None}),
+        row(
+            "it was replaced, came back and died",
+            1,
+            {
+                replaced: lambda ago: 1 if 600 < ago < 860 else None,
+                client(): lambda ago: int(ago > 900 or 300 < ago < 600),
+            },
+        ),
         seconds=1_000,
     )
 

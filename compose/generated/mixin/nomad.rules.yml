@@ -224,8 +224,9 @@ groups:
         and on (cluster, region, job, instance) present_over_time(outrider:client_stopped[7d])
       )
 
-  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. It has so few samples
-  # that other rules can look a week back for the last one.
+  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. Also 1 when `serve` has
+  # just found its replacement. It has so few samples that other rules can look a week back for the last one. Only
+  # `serve` can tell that a client was replaced, and its verdict must outlast it.
   - record: outrider:client_stopped_drained
     expr: |-
       group by (cluster, region, instance) (
@@ -249,7 +250,7 @@ groups:
       count by (cluster, region) (outrider:client_target_up)
       or 0 * outrider:servers_expected
 
-  # Clients whose last scrape failed. Clients that were ineligible before do not count.
+  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region) (

@@ -185,13 +185,21 @@ groups:
   interval: 5s
   rules:
 
-  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. It has so few samples
-  # that other rules can look a week back for the last one.
+  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. Also 1 when `serve` has
+  # just found its replacement. It has so few samples that other rules can look a week back for the last one. Only
+  # `serve` can tell that a client was replaced, and its verdict must outlast it.
   - record: outrider:client_stopped_drained
     expr: |-
       group by (cluster, region, instance) (
-        resets(up{cluster="demo", role="client"}[30s]) > 0
-        and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[30s])
+        (
+          resets(up{cluster="demo", role="client"}[30s]) > 0
+          and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[30s])
+        )
+        or label_replace(
+          outrider_verdict_client_replaced{cluster="demo"}
+          unless outrider_verdict_client_replaced{cluster="demo"} offset 30s,
+          "instance", "$1", "agent", "(.+)"
+        )
       )
       or 0 * group by (cluster, region, instance) (resets(up{cluster="demo", role="client"}[30s]) > 0)
 
@@ -201,7 +209,7 @@ groups:
       count by (cluster, region) (up{cluster="demo", role="client"})
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients whose last scrape failed. Clients that were ineligible before do not count.
+  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region) (

@@ -16,6 +16,7 @@ _HEARD = {of("outrider:leader_heard", "s2"): 1}
 _JUDGED = of("outrider_alert_judged_seconds", "e", alert="NomadQuorumLost")
 _NO_SERVER = dict.fromkeys((S1, S2, S3), 0)
 _LISTED = of("outrider_verdict_client_down", "e", client="c1")
+_REPLACED = of("outrider_verdict_client_replaced", "e", agent="c1")
 _READY, _DOWN = of("outrider_verdict_clients", "e"), of("outrider_verdict_clients_down", "e")
 _ELECTED = of("nomad_raft_state_leader", "s2")
 _MISSED, _TIMERS = of("nomad_nomad_heartbeat_invalidate_count"), of("nomad_nomad_heartbeat_active")
@@ -65,6 +66,8 @@ CASES = (
         row("it has just stopped", 0),
         row("it was ineligible before", 1, {_DRAINED: until(15, 0)}),
         row("it stopped long ago", None, {C1: since(45, 0, before=1)}),
+        row("serve has just found its replacement", 1, {C1: 0, _REPLACED: since(25)}),
+        row("serve found that long ago", None, {C1: 0, _REPLACED: since(35)}),
         labels={"instance": "c1"},
     ),
     *table(

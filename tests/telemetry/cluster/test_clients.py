@@ -92,6 +92,13 @@ def test_a_reinstalled_machine_is_not_down(region):
     assert ([], False, []) == alerts_of(region.listed("a", "down").listed("x", Name="a", NodePool="gpu").wait(60))
 
 
+def test_a_reinstalled_machine_that_dies_is_not_exported_as_replaced(region):
+    """The fall-back knows only its name."""
+    region.listed("a", "down").listed("x", Name="a").wait(60).listed("x", "down", Name="a").wait(60)
+
+    assert {} == region.of(verdicts.CLIENT_REPLACED)
+
+
 def test_an_elastic_pool_gets_no_warning_but_still_pages(region):
     """Capacity that is not replaced is lost."""
     region.clients.elastic_pools = ("default",)
