@@ -494,6 +494,15 @@ STORIES = {
         )
         for at, setup in ((95, Setup.NOTIFY), (115, Setup.ONE_SERVE), (135, Setup.TWO_SERVES))
     },
+    "end_of_a_silence_lets_a_late_message_call_an_open_page_over": (draw(800134), 740),
+    "inhibited_client_repeats_the_page_that_names_it": (draw(800189), 380),
+    "client_repeats_the_page_when_the_news_is_silenced": (draw(740380), 310),
+    "job_that_an_update_has_left_out_waits_five_more_minutes": (draw(800144), 710),
+    "end_of_a_silenced_job_closes_the_incident_of_the_others": (draw(803002), 360),
+    "end_of_a_silence_warns_of_a_server_that_is_back": (draw(800083), 860),
+    "silence_that_ends_without_alertmanager_hides_an_outage": (draw(800158), 1160),
+    "end_of_a_silence_calls_a_stopped_job_down": (draw(802024), 250),
+    "relapse_holds_back_the_late_message_about_the_others": (draw(803034), 290),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

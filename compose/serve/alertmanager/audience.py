@@ -41,7 +41,10 @@ def has_team_copy(table: IncidentTable, incident: Incident, member: Member) -> b
 class AlertmanagerAudience:
     """Build one for each step. *firing* has the firing posts by their incident's key and their member."""
 
-    def __init__(self, table: IncidentTable, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post]) -> None:
+    def __init__(
+        self, table: IncidentTable, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post], now: float
+    ) -> None:
+        self._now = now
         self._table = table
         self._settings = table.messages.settings
         self._others = others
@@ -62,7 +65,9 @@ class AlertmanagerAudience:
         alert = member.record.alert
         post = self._firing.get((incident.key, member_id(member.record)))
         if post is not None and self._others.is_silenced(post.fingerprint):
-            return True
+            # If the silence ended before the group is due, the end of this alert alone would close the incident.
+            is_ending = self._others.silenced_until(post.fingerprint) - self._now <= FLUSH_SECONDS
+            return post.is_unheard or not (incident.shared and is_ending)
         is_heard = member_id(member.record) in told_of(incident).down
         if post is not None and member.is_muted and not is_heard and not self._others.fallbacks_of(post.labels):
             return True  # Otherwise it would notify when its inhibitor ends.
@@ -70,7 +75,9 @@ class AlertmanagerAudience:
             return False
         if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
-        wait = self._outlasting_seconds(alert)
+        # After a silence, Alertmanager is about to call it down.
+        is_just_unmuted = abs(self._now - member.unmuted_at) <= self._settings.times.group_interval_seconds
+        wait = 0.0 if is_just_unmuted and not member.is_page else self._outlasting_seconds(alert)
         if post is not None and post.is_forgotten and not (member.is_page or incident.shared):
             wait += self._settings.times.group_interval_seconds + FLUSH_SECONDS
         if post is not None and self._others.fallbacks_of(post.labels):
@@ -90,7 +97,7 @@ class AlertmanagerAudience:
             self._receivers[member.is_page, team] = set(names) - {NOBODY}
         return self._receivers[member.is_page, team]
 
-    def unreached(self, incident: Incident, now: float) -> list[MemberId]:
+    def unreached(self, incident: Incident) -> list[MemberId]:
         """Return the named members whose own receivers have no alert that speaks for them, so that they need one.
 
         A person who has silenced that alert has heard of them, and so is reminded only when a repeat is due.
@@ -100,7 +107,7 @@ class AlertmanagerAudience:
         unposted = [name for name in told.down.keys() - posted if incident.members[name].is_open]
         if not unposted:
             return []
-        is_repeat_due = abs(now - told.changed_at) >= self._settings.times.repeat_interval_seconds
+        is_repeat_due = abs(self._now - told.changed_at) >= self._settings.times.repeat_interval_seconds
         speaking = [each for each in members_of(incident, posted) if not each.is_muted]
         speaking += (each for each in incident.members.values() if each.is_muted and not is_repeat_due)
         reached = {receiver for member in speaking for receiver in self.receivers(incident, member)}

@@ -1,5 +1,6 @@
 """Follows which alerts Alertmanager silences or inhibits. Nobody hears of those. Pure."""
 
+import math
 from collections.abc import Mapping
 
 from alert_rules.queries.dialect import CAUSED_BY
@@ -22,6 +23,10 @@ def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: Ot
         is_silenced = others.is_silenced(post.fingerprint)
         if is_muted is not None:
             post.is_unheard = is_silenced and (post.is_owed or post.is_unheard)
+            until = others.silenced_until(post.fingerprint)
+            post.silenced_until = until if math.isfinite(until) else 0.0
+        elif 0 < post.silenced_until <= now:
+            _note_unseen_end_of_silence(incident, post, now)
         if is_muted and is_silenced and has_outdated_cause(post, member):
             member.mute(now, is_muted=False)  # The silence may cover only the cause, so a new alert must follow.
             told.down.pop(post.member, None)
@@ -30,11 +35,27 @@ def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: Ot
             if post.is_owed or is_silenced:
                 told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
         elif is_muted is False and member.is_muted:
-            member.mute(now, is_muted=False)
-            told.down.setdefault(post.member, now)
-            told.is_page |= member.is_page
+            _note_unmuted(incident, post, now)
     if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
         told.down.clear()  # No alert has carried the names of the others.
+
+
+def _note_unmuted(incident: Incident, post: Post, now: float) -> None:
+    told, member = told_of(incident), incident.members[post.member]
+    member.mute(now, is_muted=False)
+    told.down.setdefault(post.member, now)
+    told.is_page |= member.is_page
+    told.is_late &= not member.is_open
+
+
+def _note_unseen_end_of_silence(incident: Incident, post: Post, now: float) -> None:
+    """Alertmanager has lost the alert, so it could not notify when the silence ended. If nobody has heard, it is news."""
+    if post.is_unheard:
+        incident.members[post.member].mute(now, is_muted=False)
+        post.is_owed, post.is_unheard = True, False
+    else:
+        _note_unmuted(incident, post, now)
+    post.silenced_until = 0.0
 
 
 def withdraw_unheard(incident: Incident, others: OtherAlerts, present: Present) -> None:

@@ -1,6 +1,7 @@
 """What an Alertmanager's list says beyond this process's own posts: Prometheus' alerts, silences and stamps. Pure."""
 
 import logging
+import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
@@ -30,16 +31,18 @@ class OtherAlerts:
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.signatures: dict[Fingerprint, Signature] = {}
         """Those of other processes."""
+        self.silence_ends: Mapping[str, float] = {}
+        """When the silences that people have added end, by their IDs."""
         self._table = table
         self._confirmed_at: dict[RecordKey, float] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._relayed: dict[Fingerprint, list[ListedAlert]] = {}
-        self._silenced: set[Fingerprint] = set()
+        self._silenced: dict[Fingerprint, Sequence[str]] = {}
         self._unreadable: set[Fingerprint] = set()
 
     def read(self, listed: Sequence[ListedAlert], instance: str) -> Iterator[tuple[ListedAlert, Stamped]]:
         """Take a new list, and yield the alerts that a `serve` of this installation has sent. There can be thousands."""
-        self._silenced = {fingerprint_of(alert.labels) for alert in listed if alert.status.silenced_by}
+        self._silenced = {fingerprint_of(alert.labels): ids for alert in listed if (ids := alert.status.silenced_by)}
         ours = [alert for alert in listed if self._has_external_labels(alert)]
         of_prometheus = [alert for alert in ours if STAMP not in alert.annotations]
         self._fallbacks = self._by_subject(alert for alert in of_prometheus if DECIDED_BY in alert.labels)
@@ -60,6 +63,10 @@ class OtherAlerts:
     def is_silenced(self, fingerprint: Fingerprint) -> bool:
         """Return whether a silence matches this alert."""
         return fingerprint in self._silenced
+
+    def silenced_until(self, fingerprint: Fingerprint) -> float:
+        """Return when the silences of this alert end: 0 if it has none, and never if one could not be read."""
+        return max((self.silence_ends.get(each, math.inf) for each in self._silenced.get(fingerprint, ())), default=0.0)
 
     def fallbacks_of(self, labels: Mapping[str, str]) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the same subject."""

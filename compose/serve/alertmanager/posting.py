@@ -109,31 +109,31 @@ class Posting:
                 table.admit(member.record, present.now, is_for_team=True)
         return present
 
-    def audience(self) -> AlertmanagerAudience:
+    def audience(self, now: float) -> AlertmanagerAudience:
         """Return the Alertmanagers as the audience of one step."""
         firing = {(incident.key, post.member): post for incident, post in self.posts.values() if post.is_firing}
-        return AlertmanagerAudience(self._table, self.others, firing)
+        return AlertmanagerAudience(self._table, self.others, firing, now)
 
     def has_news(self, present: Present) -> bool:
         """Return whether `decide` would post a message."""
-        audience = self.audience()
+        audience = self.audience(present.now)
         return any(
             news.next_message(each, told_of(each), audience, present)
             or news.unheard(each, audience, present)
-            or audience.unreached(each, present.now)
+            or audience.unreached(each)
             for each in self._decided()
         )
 
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
-        audience, now = self.audience(), present.now
+        audience, now = self.audience(present.now), present.now
         has_shared_news = False
         for incident in self._decided():
             told = told_of(incident)
             _note_lateness(incident, present)
             withdraw_unheard(incident, self.others, present)
             drop_inhibited_causes(incident, present)
-            for name in audience.unreached(incident, now):
+            for name in audience.unreached(incident):
                 del told.down[name]
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
@@ -248,13 +248,16 @@ class Posting:
         now = present.now
         firing = {post.member: post for post in incident.posts if post.is_firing}
         new = {member_id(member.record) for member in found.new}
+        # Such an alert would notify by itself if it were muted for a while, or if the real news is silenced.
+        implied = {member_id(member.record) for member in found.implied}
         needs_all = found.is_first or not incident.shared or _loses_its_lead(found, firing, present)
         for member in found.down:
-            post = firing.get(member_id(member.record))
-            if post is not None and post.member in new and self._is_outdated(incident, post, member):
+            name = member_id(member.record)
+            post = firing.get(name)
+            if post is not None and name in new and self._is_outdated(incident, post, member):
                 post.resolved_at, post = now, None
             # A member that is new or over may be silenced, and the alerts of the others must not notify without it.
-            is_needed = needs_all or member_id(member.record) in new
+            is_needed = (needs_all or name in new) and name not in implied
             if post is None and is_needed and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
         for member in found.over:

@@ -120,6 +120,8 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     """Whether no Alertmanager has had it for long enough to notify. It does not end before that."""
     is_unheard: bool = False
     """Whether a silence has covered it from its start."""
+    silenced_until: float = 0.0
+    """When its silence ends, if that is known. A restarted Alertmanager lists no alert, and so cannot say."""
     is_forgotten: bool = False
     """Whether it was silenced for so long that Alertmanager must notify again before it can send the end."""
     holders: dict[str, str] = {}

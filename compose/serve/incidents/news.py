@@ -6,7 +6,7 @@ Nothing is queued. A message that has to wait is derived again later, and so it 
 import math
 import re
 from collections.abc import Collection, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from compose.serve.incidents.incident import Incident, Member, MemberId, Told, member_id
@@ -20,6 +20,8 @@ EARLY_UPDATE_SECONDS = 30.0
 """The wait of an update about a new failure. With Alertmanager's interval, it arrives within a minute."""
 UPDATE_SECONDS = 300.0
 """The time between all other updates of a shared incident."""
+UNSENT_SECONDS = 5.0
+"""A change this soon after the last one usually reaches the same message of Alertmanager."""
 
 
 class Audience(Protocol):
@@ -62,6 +64,8 @@ class News:
     down: Sequence[Member] = ()
     new: Sequence[Member] = ()
     """The part of *down* that no message has named."""
+    implied: Sequence[Member] = ()
+    """The part of *down* that adds nothing to the rest, for any of its receivers."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
     """The ended warnings that an end leaves out, because they are inhibited, or their jobs are down or cannot be seen."""
@@ -85,8 +89,10 @@ def next_message(incident: Incident, told: Told, audience: Audience, present: Pr
         return None
     if told.down and _waits_to_see(told, standings, present):
         return None
-    news = _news(incident, told, standings, present)
-    wait = _wait_seconds(incident, told, audience, standings, news, present) if news else None
+    if (news := _news(incident, told, standings, present)) is None:
+        return None
+    news = replace(news, implied=_implied(incident, standings, audience))
+    wait = _wait_seconds(incident, told, audience, standings, news, present)
     if wait is None or abs(present.now - told.changed_at) < wait:
         return None
     joins = (*standings.new, *standings.missed)
@@ -213,7 +219,8 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
     over = [*standings.over, *standings.missed]
     is_first = not told.down
     if is_first and not new:
-        if standings.awaited or not standings.missed:
+        # One that has left was in a message that failed. Its present trouble belongs to another incident.
+        if not standings.missed or not all(member.has_left for member in standings.awaited):
             return None
         return News(down=standings.missed, new=standings.missed, is_first=True, is_late=True)
     if is_first:
@@ -262,26 +269,45 @@ def _wait_seconds(
     """Return the time from the last message to *news*, or None if it has nothing new."""
     if news.is_first or not news.down or news.is_page != told.is_page:
         return 0.0
-    reached = {receiver for member in standings.still for receiver in audience.receivers(incident, member)}
-    joins = [*standings.new, *standings.missed]
-    has_new_receivers = any(not reached.issuperset(audience.receivers(incident, member)) for member in standings.new)
-    implied = _implied(incident, standings.still)
-    if not (has_new_receivers or news.over or any(_name(member) not in implied for member in standings.new)):
+    if not news.over and set(map(id, standings.new)) <= set(map(id, news.implied)):
         return None
     if not standings.new and _awaits_the_end(news, incident, present):
         return None
     if (seconds := audience.update_seconds(incident)) is not None:
         return 0.0 if news.is_loud else seconds
+    if _notifies_anyway(told, standings, present.now):
+        return 0.0
+    is_early = bool(_for_new_receivers(incident, standings, audience)) or _is_early(incident, told, standings, present)
+    return EARLY_UPDATE_SECONDS if is_early else UPDATE_SECONDS
+
+
+def _notifies_anyway(told: Told, standings: Standings, now: float) -> bool:
+    """Alertmanager sends the group when a silence or an inhibition ends. That message must not call down what is over."""
     changed_at = told.changed_at
-    if any(_was_inhibited(member, changed_at) for member in standings.over):
-        return 0.0  # Otherwise Alertmanager notifies of it as firing, as soon as its inhibitor has ended.
-    is_early = has_new_receivers or _has_early_join(joins, incident, told)
+    is_unsent = abs(now - changed_at) < UNSENT_SECONDS
+    if is_unsent and any(member.unmuted_at == changed_at for member in (*standings.still, *standings.unknown)):
+        return bool(standings.over)
+    return any(_was_inhibited(member, changed_at) for member in standings.over)
+
+
+def _is_early(incident: Incident, told: Told, standings: Standings, present: Present) -> bool:
+    if _has_early_join([*standings.new, *standings.missed], incident, told):
+        return True
     # No update calls a group over while another one of its job is down. Only this message can tell of its outage.
-    is_early |= any(present.is_second_outage(member.record) for member in standings.new)
-    is_overdue = any(member.record.ended_at < changed_at for member in standings.over)  # It was unknown then.
+    if any(present.is_second_outage(member.record) for member in standings.new):
+        return True
+    if any(member.record.ended_at < told.changed_at for member in (*standings.over, *standings.missed)):
+        return True  # The last message has left it out, because its health was unknown.
     # When a silence ends, Alertmanager owes a message. It must have news, also if the job recovers before it is sent.
-    is_overdue |= any(member.unmuted_at for member in standings.over)
-    return EARLY_UPDATE_SECONDS if is_early or is_overdue else UPDATE_SECONDS
+    return any(member.unmuted_at for member in standings.over)
+
+
+def _for_new_receivers(incident: Incident, standings: Standings, audience: Audience) -> list[Member]:
+    """Return the new members that somebody gets who has not heard of the incident."""
+    if not standings.new:
+        return []
+    reached = {receiver for member in standings.still for receiver in audience.receivers(incident, member)}
+    return [member for member in standings.new if not reached.issuperset(audience.receivers(incident, member))]
 
 
 def _was_inhibited(member: Member, since: float) -> bool:
@@ -295,11 +321,15 @@ def _awaits_the_end(news: News, incident: Incident, present: Present) -> bool:
     return has_only_causes and all(is_recovering)
 
 
-def _implied(incident: Incident, still: Iterable[Member]) -> set[tuple[str, ...]]:
+def _implied(incident: Incident, standings: Standings, audience: Audience) -> list[Member]:
     """Return the warnings that add nothing: those about a job that is down, and about a client that is its cause."""
-    jobs = {("warning", *member.record.job) for member in still if member.record.alert == JOB_DOWN.name}
+    jobs = {("warning", *member.record.job) for member in standings.still if member.record.alert == JOB_DOWN.name}
     details = incident.shared.details if incident.shared and jobs else None
-    return jobs | {("warning", name) for name in (re.split(", | and ", details.name) if details else ())}
+    names = jobs | {("warning", name) for name in (re.split(", | and ", details.name) if details else ())}
+    needed = set(map(id, _for_new_receivers(incident, standings, audience)))
+    return [
+        member for member in (*standings.still, *standings.new) if _name(member) in names and id(member) not in needed
+    ]
 
 
 def _name(member: Member) -> tuple[str, ...]:

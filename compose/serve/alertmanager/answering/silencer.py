@@ -34,22 +34,24 @@ class AnswerSilencer:
         self._answers: dict[str, SilencedAnswer] = {}
         self._former: dict[str, SilencedAnswer] = {}
         """Those of the read before. The list of alerts is older than that of the silences, and can still name them."""
-        self._other_ids: set[str] = set()
+        self._other_ends: dict[str, float] = {}
+        """When each silence that is no answer ends, on the clock of the incidents."""
         self._ahead_seconds = 0.0
         self._is_fresh = False
         self._read_at = self._failed_at = -math.inf
 
     @property
     def is_due(self) -> bool:
-        """Whether a silence may need to be extended, however rarely the alerts are read."""
+        """Whether a silence may need to be extended, or has ended. That cannot wait for the next read of the alerts."""
         now = self._feed.clock.monotonic()
-        return bool(self._answers) and now - max(self._read_at, self._failed_at) >= RENEW_SECONDS
+        needs_renewal = bool(self._answers) and now - max(self._read_at, self._failed_at) >= RENEW_SECONDS
+        return needs_renewal or (self._has_any_ended() and not self._is_pausing)
 
     def read_for(self, api: Alertmanagers, listed: Sequence[ListedAlert]) -> None:
         """Read the silences, if an answer may be among those of the *listed* alerts."""
         self._is_fresh = False
         silence_ids = {each for alert in listed for each in alert.status.silenced_by or ()}
-        if self._answers or not silence_ids <= self._other_ids:
+        if self._answers or not silence_ids <= self._other_ends.keys() or self._has_any_ended():
             self._read(api)
 
     def without_answers(self, listed: Sequence[ListedAlert]) -> Sequence[ListedAlert]:
@@ -116,6 +118,10 @@ class AnswerSilencer:
     def _is_pausing(self) -> bool:
         return self._feed.clock.monotonic() - self._failed_at < PAUSE_SECONDS
 
+    def _has_any_ended(self) -> bool:
+        """Alertmanager then notifies of its alerts with their last texts, which must be current by then."""
+        return min(self._other_ends.values(), default=math.inf) <= self._feed.clock.wall()
+
     def _read(self, api: Alertmanagers) -> None:
         if self._is_pausing:
             return
@@ -127,7 +133,9 @@ class AnswerSilencer:
         self._ahead_seconds = ahead_seconds(api.served_at, self._feed.clock.wall())
         self._former = self._answers
         self._answers = {answer.silence.id: answer for answer in answers_in(silences)}
-        self._other_ids = {silence.id for silence in silences} - self._answers.keys()
+        others = (each for each in silences if each.id not in self._answers)
+        self._other_ends = {each.id: each.ends_at.timestamp() - self._ahead_seconds for each in others}
+        self._posting.others.silence_ends = self._other_ends
         self._is_fresh = True
         self._read_at = self._feed.clock.monotonic()
         if not self._answers:
