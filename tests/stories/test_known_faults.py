@@ -503,6 +503,8 @@ STORIES = {
     "silence_that_ends_without_alertmanager_hides_an_outage": (draw(800158), 1160),
     "end_of_a_silence_calls_a_stopped_job_down": (draw(802024), 250),
     "relapse_holds_back_the_late_message_about_the_others": (draw(803034), 290),
+    "silenced_end_of_a_named_job_posts_the_others": (draw(802009), 430),
+    "late_end_of_a_stopped_job_closes_the_incident_of_unseen_jobs": (draw(804007), 730),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

@@ -12,6 +12,7 @@ from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
 from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
 from telemetry.alerting.health import BAD, Good
+from telemetry.alerting.records import Ending
 from telemetry.exporting.present import Present
 
 RESEND_SECONDS = 60.0
@@ -174,7 +175,12 @@ class Holdings:
     def _is_true(self, end: Outgoing, present: Present) -> bool:
         """An end that this Alertmanager gets late must not arrive during the subject's next outage."""
         is_just_decided = abs(present.now - (end.post.resolved_at or 0.0)) < NOTIFIED_SECONDS
-        return is_just_decided or not end.member.has_left or isinstance(present.health(end.member.record), Good)
+        if is_just_decided or not end.member.has_left:
+            return True
+        record = end.member.record
+        # The end of a stopped job is sure. But alone, it would close the incident for the jobs that cannot be seen.
+        waits_to_see = bool(end.incident.shared and record.job) and not present.is_seen(record.job)
+        return isinstance(present.health(record), Good) and (not waits_to_see or record.ending is Ending.EXPIRED)
 
     def _is_left_over(self, end: Outgoing, present: Present) -> bool:
         """Return whether the process that decides has ended an alert, and has not told this Alertmanager."""

@@ -21,7 +21,7 @@ from compose.serve.alertmanager.muting import drop_inhibited_causes, has_outdate
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents import news
-from compose.serve.incidents.describing import Describer, lead_among
+from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Fingerprint, Incident, Member, MemberId, Post, fingerprint_of, member_id
 from compose.serve.incidents.news import News
@@ -138,7 +138,7 @@ class Posting:
             if (found := news.next_message(incident, told, audience, present)) is not None:
                 news.note(incident, told, found, now)
                 self.feed.sent.add(found)
-                self._post(incident, found, present)
+                self._post(incident, found, now)
                 has_shared_news |= bool(incident.shared)
             for member in news.unheard(incident, audience, present):
                 member.has_left = True
@@ -244,13 +244,12 @@ class Posting:
         for fingerprint in self._missing_at.keys() - self.posts.keys():
             del self._missing_at[fingerprint]
 
-    def _post(self, incident: Incident, found: News, present: Present) -> None:
-        now = present.now
+    def _post(self, incident: Incident, found: News, now: float) -> None:
         firing = {post.member: post for post in incident.posts if post.is_firing}
         new = {member_id(member.record) for member in found.new}
         # Such an alert would notify by itself if it were muted for a while, or if the real news is silenced.
         implied = {member_id(member.record) for member in found.implied}
-        needs_all = found.is_first or not incident.shared or _loses_its_lead(found, firing, present)
+        needs_all = found.is_first or not incident.shared or _loses_its_lead(found, firing)
         for member in found.down:
             name = member_id(member.record)
             post = firing.get(name)
@@ -380,12 +379,13 @@ def _last_change(incidents: Iterable[Incident]) -> float:
     return max(times, default=0.0)
 
 
-def _loses_its_lead(update: News, firing: Collection[MemberId], present: Present) -> bool:
+def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:
     """Return whether the *firing* alerts may be unable to speak for the incident after *update* has ended some members."""
     if not (update.over and update.down):
         return False
     has_posted_end = any(member_id(member.record) in firing for member in update.over)
-    return has_posted_end or member_id(lead_among(update.down, present).record) not in firing
+    can_lead = (member for member in update.down if member.is_page == update.is_page and not member.is_muted)
+    return has_posted_end or not any(member_id(member.record) in firing for member in can_lead)
 
 
 def _note_lateness(incident: Incident, present: Present) -> None:
