@@ -88,7 +88,8 @@ class ClientEvaluator:
         self._unreachable = set(self.doubted)
         self.doubted |= {node: each.doubted_at for node, each in self.known.items() if each.doubted_at is not None}
         self.evidence = ClusterEvidence(unreachable=self._unreachable_since())
-        self._term = servers.term
+        self.term = servers.term
+        """The Raft term of the last node list. It is stored, so that a stop just after an election hides no dead client."""
         self._occupied: Collection[str] = ()
         self._alive = 0
         self._reported: set[str] = set()
@@ -137,9 +138,9 @@ class ClientEvaluator:
                 dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN)), now
             )
             return
-        if self._term not in {0, self._servers.term}:
+        if self.term not in {0, self._servers.term}:
             self.doubted |= dict.fromkeys(nodes.ready[:DOUBTED_MAX], now)
-        self._term = self._servers.term
+        self.term = self._servers.term
         if nodes is not self._nodes or self._occupied != self.evidence.occupied:
             self._take(nodes, now)
         self._doubt_reported(now)

@@ -451,7 +451,7 @@ class RegionState:
                 clients=clients,
                 client_addresses=self.client_addresses,
                 drivers=drivers,
-                term=self._server_evaluator.term,
+                term=self._client_evaluator.term or self._server_evaluator.term,
                 pending=self.alert_store.stored_pending(),
             )
 
