@@ -505,6 +505,10 @@ STORIES = {
     "relapse_holds_back_the_late_message_about_the_others": (draw(803034), 290),
     "silenced_end_of_a_named_job_posts_the_others": (draw(802009), 430),
     "late_end_of_a_stopped_job_closes_the_incident_of_unseen_jobs": (draw(804007), 730),
+    "stop_just_after_an_election_hides_a_dead_client": (draw(807040), 470),
+    "copy_loses_its_news_while_the_jobs_cannot_be_seen": (draw(806043), 840),
+    "copy_skips_its_pause": (draw(801012), 325),
+    "inhibited_client_holds_back_a_late_page": (draw(807012), 380),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

@@ -189,7 +189,7 @@ def _list_of_told(
 ) -> list[Member]:
     if told.is_late:
         may_end = audience.may_end(incident, member, _good_seconds(member, present))
-        return standings.over if may_end and not _is_unseen(member, present) else standings.unknown
+        return standings.over if may_end and not is_unseen(member, present) else standings.unknown
     if is_down(incident, member, present):
         return standings.still
     return standings.over if _is_over(incident, member, audience, present) else standings.unknown
@@ -219,10 +219,7 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
     over = [*standings.over, *standings.missed]
     is_first = not told.down
     if is_first and not new:
-        # One that has left was in a message that failed. Its present trouble belongs to another incident.
-        if not standings.missed or not all(member.has_left for member in standings.awaited):
-            return None
-        return News(down=standings.missed, new=standings.missed, is_first=True, is_late=True)
+        return _late_news(incident, standings, present)
     if is_first:
         new = [*new, *(each for each in standings.awaited if health_in(incident, each, present) is BAD)]
     down = [*standings.still, *new]
@@ -235,6 +232,19 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
         return None
     is_loud = is_page and (is_first or not told.is_page or any(_wakes(incident, member) for member in new))
     return News(down=down, new=new, over=over, is_first=is_first, is_loud=is_loud)
+
+
+def _late_news(incident: Incident, standings: Standings, present: Present) -> News | None:
+    """Return the first message about outages that are all over.
+
+    It waits for no member that has left with a message that failed, and for no ended warning that is inhibited.
+    """
+    awaited = [member for member in standings.awaited if not member.has_left]
+    if not standings.missed or any(each.is_page or not is_good(incident, each, present) for each in awaited):
+        return None
+    if awaited and not _has_page(standings.missed):
+        return None
+    return News(down=standings.missed, new=standings.missed, dropped=awaited, is_first=True, is_late=True)
 
 
 def _holds_the_end(member: Member) -> bool:
@@ -252,13 +262,14 @@ def _wakes(incident: Incident, member: Member) -> bool:
 
 def _waits_to_see(told: Told, standings: Standings, present: Present) -> bool:
     """While the jobs cannot be seen, an update might call one down that works. Only a sure new failure is worth that."""
-    has_sure_failure = not all(_is_unseen(member, present) for member in standings.new)
+    has_sure_failure = not all(is_unseen(member, present) for member in standings.new)
     if has_sure_failure or (_has_page((*standings.new, *standings.still)) and not told.is_page):
         return False
-    return any(_is_unseen(member, present) for member in (*standings.new, *standings.still, *standings.unknown))
+    return any(is_unseen(member, present) for member in (*standings.new, *standings.still, *standings.unknown))
 
 
-def _is_unseen(member: Member, present: Present) -> bool:
+def is_unseen(member: Member, present: Present) -> bool:
+    """Return whether the health of *member* is unknown because its job cannot be seen."""
     record = member.record
     return bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
 

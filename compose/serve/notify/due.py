@@ -52,6 +52,8 @@ class Deciding:
         if (found is None or not found.is_loud) and told.unconfirmed is None:
             reminder = self._reminder(incident, told, is_pager=is_pager)
         is_copy = found is None and reminder is None
+        if is_copy and told.unconfirmed and self._waits_to_see(incident, told.unconfirmed):
+            return None
         if found is None and (reminder or told.unconfirmed):
             found = news.present_message(incident, told, self.audience, self.present) if told.down else News()
         if found is None:
@@ -71,6 +73,11 @@ class Deciding:
         if urgent or self.is_starting:
             return urgent
         return reminders.repeat(incident, told, audible, self.present, self.times, is_pager=is_pager)
+
+    def _waits_to_see(self, incident: Incident, earlier: Unconfirmed) -> bool:
+        """A copy can call no job over that is not seen. Without that, a quiet one would lose its news."""
+        over = news.members_of(incident, earlier.over)
+        return not earlier.is_loud and any(news.is_unseen(member, self.present) for member in over)
 
     def _with_unconfirmed(self, incident: Incident, found: News, earlier: Unconfirmed) -> News:
         """Add what the earlier messages had, as far as it is still true."""

@@ -68,6 +68,10 @@ class _Trying:
     def reason(self) -> str:
         return self.reasons[-1] if self.reasons else ""
 
+    def is_busy(self, now: float) -> bool:
+        """A copy keeps its pause, also if it is not due for a moment."""
+        return self.is_sending or (self.may_have_arrived and now < self.retry_at)
+
 
 class _RetryAfter(NamedTuple):
     """The pause that a service has asked for."""
@@ -91,7 +95,7 @@ class RetrySchedule:
 
     def begin(self, waiting: Mapping[str, Waiting], now: float) -> Attempt | None:
         """Return the next attempt, if one is due. *waiting* has the oldest incident first, but pages go before all."""
-        self._trying = {name: each for name, each in self._trying.items() if name in waiting or each.is_sending}
+        self._trying = {name: each for name, each in self._trying.items() if name in waiting or each.is_busy(now)}
         due = [name for name, message in waiting.items() if self._is_due(name, message, now)]
         if not due:
             return None
