@@ -509,6 +509,7 @@ STORIES = {
     "copy_loses_its_news_while_the_jobs_cannot_be_seen": (draw(806043), 840),
     "copy_skips_its_pause": (draw(801012), 325),
     "inhibited_client_holds_back_a_late_page": (draw(807012), 380),
+    "outdated_file_pages_for_a_job_that_only_a_message_has_named": (draw(809038), 670),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

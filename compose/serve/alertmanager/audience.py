@@ -11,7 +11,9 @@ from compose.serve.incidents.inhibitions import Inhibitions
 from compose.serve.incidents.news import members_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord
+from telemetry.exporting.present import Present
 
 AUDIENCE_ID = "alertmanager"
 FLUSH_SECONDS = 30.0
@@ -42,9 +44,9 @@ class AlertmanagerAudience:
     """Build one for each step. *firing* has the firing posts by their incident's key and their member."""
 
     def __init__(
-        self, table: IncidentTable, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post], now: float
+        self, table: IncidentTable, others: OtherAlerts, firing: Mapping[tuple[str, MemberId], Post], present: Present
     ) -> None:
-        self._now = now
+        self._present = present
         self._table = table
         self._settings = table.messages.settings
         self._others = others
@@ -66,7 +68,7 @@ class AlertmanagerAudience:
         post = self._firing.get((incident.key, member_id(member.record)))
         if post is not None and self._others.is_silenced(post.fingerprint):
             # If the silence ended before the group is due, the end of this alert alone would close the incident.
-            is_ending = self._others.silenced_until(post.fingerprint) - self._now <= FLUSH_SECONDS
+            is_ending = self._others.silenced_until(post.fingerprint) - self._present.now <= FLUSH_SECONDS
             return post.is_unheard or not (incident.shared and is_ending)
         is_heard = member_id(member.record) in told_of(incident).down
         if post is not None and member.is_muted and not is_heard and not self._others.fallbacks_of(post.labels):
@@ -76,7 +78,7 @@ class AlertmanagerAudience:
         if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
         # After a silence, Alertmanager is about to call it down.
-        is_just_unmuted = abs(self._now - member.unmuted_at) <= self._settings.times.group_interval_seconds
+        is_just_unmuted = abs(self._present.now - member.unmuted_at) <= self._settings.times.group_interval_seconds
         wait = 0.0 if is_just_unmuted and not member.is_page else self._outlasting_seconds(alert)
         if post is not None and post.is_forgotten and not (member.is_page or incident.shared):
             wait += self._settings.times.group_interval_seconds + FLUSH_SECONDS
@@ -107,11 +109,15 @@ class AlertmanagerAudience:
         unposted = [name for name in told.down.keys() - posted if incident.members[name].is_open]
         if not unposted:
             return []
-        is_repeat_due = abs(self._now - told.changed_at) >= self._settings.times.repeat_interval_seconds
+        is_repeat_due = abs(self._present.now - told.changed_at) >= self._settings.times.repeat_interval_seconds
         speaking = [each for each in members_of(incident, posted) if not each.is_muted]
         speaking += (each for each in incident.members.values() if each.is_muted and not is_repeat_due)
         reached = {receiver for member in speaking for receiver in self.receivers(incident, member)}
-        return [name for name in unposted if not reached.issuperset(self.receivers(incident, incident.members[name]))]
+        lacking = (
+            each for each in members_of(incident, unposted) if not reached.issuperset(self.receivers(incident, each))
+        )
+        # A peer, or a process whose file was not written, may have ended the incident. So only a sure failure pages.
+        return [member_id(each.record) for each in lacking if self._present.health(each.record) is BAD]
 
     def _outlasting_seconds(self, alert: str) -> float:
         """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""

@@ -109,14 +109,14 @@ class Posting:
                 table.admit(member.record, present.now, is_for_team=True)
         return present
 
-    def audience(self, now: float) -> AlertmanagerAudience:
+    def audience(self, present: Present) -> AlertmanagerAudience:
         """Return the Alertmanagers as the audience of one step."""
         firing = {(incident.key, post.member): post for incident, post in self.posts.values() if post.is_firing}
-        return AlertmanagerAudience(self._table, self.others, firing, now)
+        return AlertmanagerAudience(self._table, self.others, firing, present)
 
     def has_news(self, present: Present) -> bool:
         """Return whether `decide` would post a message."""
-        audience = self.audience(present.now)
+        audience = self.audience(present)
         return any(
             news.next_message(each, told_of(each), audience, present)
             or news.unheard(each, audience, present)
@@ -126,7 +126,7 @@ class Posting:
 
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
-        audience, now = self.audience(present.now), present.now
+        audience, now = self.audience(present), present.now
         has_shared_news = False
         for incident in self._decided():
             told = told_of(incident)

@@ -290,7 +290,7 @@ class AlertmanagerAnswers:
         """An update may be minutes away, and the link must not call a job down that works."""
         told = told_of(incident)
         if incident.shared and not told.is_late:
-            message = news.present_message(incident, told, self._posting.audience(present.now), present)
+            message = news.present_message(incident, told, self._posting.audience(present), present)
             if message and message.down:
                 return message
         posted = news.members_of(incident, sorted({post.member for post in incident.posts if post.is_firing}))
