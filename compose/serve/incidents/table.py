@@ -137,8 +137,8 @@ class IncidentTable:
         """Open one incident for the outages that were over when `serve` could see again. Its first message is late."""
         if not missed or JOB_DOWN.name not in self.messages.rules:
             return []
-        members = (member for incident in self.incidents.values() for member in _reported_members(incident))
-        named_at = {each.record.job: each.joined_at for each in members if each.record.alert == JOB_DOWN.name}
+        reports = sorted(report for incident in self.incidents.values() for report in _reported_jobs(incident))
+        named_at = {job: at for at, job in reports}
         records = [_in_missed_incident(each, each.owner[0] if by_team else "") for each in missed]
         present.note_reported(records)
         return [self.admit(each, present.now) for each in records if named_at.get(each.job, 0.0) < each.brief.since]
@@ -246,11 +246,13 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
     return replace(shared, incident=record.incident, title=record.about, sent_as=None)
 
 
-def _reported_members(incident: Incident) -> Iterator[Member]:
-    """Yield the members that have an alert, or that a delivered message has named."""
+def _reported_jobs(incident: Incident) -> Iterator[tuple[float, Subject]]:
+    """Yield each job that has a page, or that a delivered message has named, with the last time that it was called down."""
     for name, member in incident.members.items():
-        if not member.is_only_named or any(name in told.down or name in told.over for told in incident.told.values()):
-            yield member
+        was_named = any(name in told.down or name in told.over for told in incident.told.values())
+        if member.record.alert == JOB_DOWN.name and (was_named or not member.is_only_named):
+            times = (told.down.get(name, 0.0) for told in incident.told.values())
+            yield max((member.joined_at, *times)), member.record.job
 
 
 def _in_missed_incident(record: AlertRecord, team: str) -> AlertRecord:
