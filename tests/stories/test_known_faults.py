@@ -511,6 +511,7 @@ STORIES = {
     "inhibited_client_holds_back_a_late_page": (draw(807012), 380),
     "outdated_file_pages_for_a_job_that_only_a_message_has_named": (draw(809038), 670),
     "outage_that_an_update_has_named_is_reported_as_unseen": (draw(808195), 450),
+    "late_page_about_the_quorum_ends_unseen_after_a_start": (draw(810022), 480),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

@@ -189,7 +189,9 @@ def _list_of_told(
 ) -> list[Member]:
     if told.is_late:
         may_end = audience.may_end(incident, member, _good_seconds(member, present))
-        return standings.over if may_end and not is_unseen(member, present) else standings.unknown
+        # Its end can say that it has failed again, but only if that is known.
+        is_known = not is_unseen(member, present) if member.record.job else present.health(member.record) is not UNKNOWN
+        return standings.over if may_end and is_known else standings.unknown
     if is_down(incident, member, present):
         return standings.still
     return standings.over if _is_over(incident, member, audience, present) else standings.unknown
