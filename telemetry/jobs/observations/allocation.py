@@ -58,6 +58,8 @@ class Tasks(NamedTuple):
     """Nomad dropped a main task's events before this time, and they were never read. 0 if none are missing."""
     unseen: tuple[Interval, ...] = ()
     """The parts of *runs* that are only presumed, because Nomad dropped their events before they were read."""
+    unread_gaps: tuple[Interval, ...] = ()
+    """The same for the gaps between *runs*."""
 
 
 class End(NamedTuple):

@@ -140,6 +140,14 @@ def unseen_part(known: Sequence[Interval], state: TaskState) -> Interval | None:
     return part if part.seconds > 0 else None
 
 
+def unread_gap(known: Sequence[Interval], state: TaskState) -> Interval | None:
+    """Return the time after the last *known* run in which the task may have run, because Nomad has dropped its events."""
+    if not known or known[-1].end == OPEN:
+        return None
+    part = Interval(known[-1].end, dropped_until(state))
+    return part if part.seconds > 0 else None
+
+
 def runs_after(
     known: Sequence[Interval], state: TaskState, *, created_at: float, changed_at: float
 ) -> tuple[Interval, ...]:

@@ -18,6 +18,7 @@ from telemetry.jobs.observations.tasks import (
     dropped_until,
     faults_after,
     runs_after,
+    unread_gap,
     unseen_part,
     with_pauses,
 )
@@ -179,12 +180,14 @@ def _tasks(
 ) -> Tasks:
     runs = dict(known.tasks.runs)
     forgotten_until = known.tasks.forgotten_until
-    unseen = known.tasks.unseen
+    unseen, unread_gaps = known.tasks.unseen, known.tasks.unread_gaps
     for task, state in main_tasks.items():
         if task not in runs:
             forgotten_until = max(forgotten_until, dropped_until(state))
         elif part := unseen_part(runs[task], state):
             unseen = tuple(union([*unseen, part])[-HISTORY_MAX:])
+        elif part := unread_gap(runs[task], state):
+            unread_gaps = tuple(union([*unread_gaps, part])[-HISTORY_MAX:])
         runs[task] = runs_after(
             runs.get(task, ()), state, created_at=body.CreateTime / NANOSECONDS, changed_at=known.changed_at
         )
@@ -202,6 +205,7 @@ def _tasks(
         dead_sidecars=dead_sidecars(body, roles, known.faults),
         forgotten_until=forgotten_until,
         unseen=unseen,
+        unread_gaps=unread_gaps,
     )
 
 

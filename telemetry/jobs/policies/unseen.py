@@ -10,7 +10,7 @@ from typing import NamedTuple
 from telemetry.jobs.intervals import OPEN, Interval, union, without
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation
 from telemetry.jobs.policies.steadiness import is_steady
-from telemetry.jobs.timeline.model import Reason, Timeline
+from telemetry.jobs.timeline.model import Reason, StatusInterval, Timeline
 
 
 class MissedOutage(NamedTuple):
@@ -24,13 +24,21 @@ class MissedOutage(NamedTuple):
 
 def proven_down_time(timeline: Timeline, since: float) -> list[Interval]:
     """Return the periods after *since* in which the group was surely down."""
-    failures = (each for each in timeline.intervals_from(since) if each.is_failure)
+    failures = (
+        each for each in timeline.intervals_from(since) if each.is_failure and not _may_have_run(each, timeline)
+    )
     down = union(
         Interval(max(since, each.start), each.end) for each in failures if each.reason is not Reason.NOT_PLACED
     )
     if not down or (timeline.is_system and timeline.placement.is_elastic):
         return []
     return without(down, union(run for allocation in timeline.allocations for run in allocation.ran))
+
+
+def _may_have_run(gap: StatusInterval, timeline: Timeline) -> bool:
+    """A planned restart is short. If Nomad has dropped the next events, it seems to last until a later start."""
+    unread = (part for allocation in timeline.allocations for part in allocation.tasks.unread_gaps)
+    return gap.reason is Reason.RESTARTED and any(gap.start <= part.start < gap.end for part in unread)
 
 
 def missed_outages(
