@@ -47,6 +47,13 @@ STORIES = {
         *(Event(30, Kind.CRASH, job, 200) for job in ("admin", "billing", "wiki")),
         until=130,
     ),
+    "planned_restarts_whose_events_were_dropped_look_like_an_outage": story(
+        Setup.NOTIFY,
+        Event(175.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),
+        Event(176.6, Kind.QUORUM_LOST, "", 88.1),
+        until=330,
+        seed=475029,
+    ),
     "one_outage_opens_two_incidents": story(
         Setup.ONE_SERVE,
         Event(23, Kind.CRASH, "render", 50),
@@ -512,6 +519,7 @@ STORIES = {
     "outdated_file_pages_for_a_job_that_only_a_message_has_named": (draw(809038), 670),
     "outage_that_an_update_has_named_is_reported_as_unseen": (draw(808195), 450),
     "late_page_about_the_quorum_ends_unseen_after_a_start": (draw(810022), 480),
+    "restarted_serve_sends_a_notified_end_again": (draw(475058), 690),
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

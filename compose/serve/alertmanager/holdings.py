@@ -47,8 +47,6 @@ class Holdings:
         self._sent: dict[Fingerprint, _Sent] = {}
         self._seen: set[Fingerprint] = set()
         """The alerts that this process has seen there, also before a restart of the Alertmanager."""
-        self._notified_ends: set[Fingerprint] = set()
-        """The ends that one process of the Alertmanager has had for long enough to notify."""
         self._held_since: dict[Fingerprint, float] = {}
         """The owed alerts that this process of the Alertmanager has."""
 
@@ -63,7 +61,6 @@ class Holdings:
         self._seen = (self._seen | self._listed) & posts.keys()
         listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
         changes = {key: told_of(each).changed_at for key, each in self._posting.feed.table.incidents.items()}
-        self._notified_ends = {each for each in self._notified_ends if each in posts and not posts[each][1].is_firing}
         before, self._sent = self._sent, {}
         settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
         for fingerprint, (incident, post) in posts.items():
@@ -79,8 +76,8 @@ class Holdings:
                 if now - sent.at >= settle_seconds or is_overtaken:
                     del post.holders[self.url]
                 elif now - sent.at >= NOTIFIED_SECONDS:
-                    self._notified_ends.add(fingerprint)
-            elif fingerprint in self._notified_ends and changes.get(incident.key, 0.0) > (post.resolved_at or now):
+                    post.end_notified_by |= {self.url}
+            elif self.url in post.end_notified_by and changes.get(incident.key, 0.0) > (post.resolved_at or now):
                 post.holders.pop(self.url, None)  # Alertmanager has restarted, and has a later message by now.
             elif self._has_vanished(post) or (
                 post.is_firing and incident.key in listed_incidents and self._is_unseen(post)

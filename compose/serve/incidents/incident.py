@@ -126,6 +126,8 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     """Whether it was silenced for so long that Alertmanager must notify again before it can send the end."""
     holders: dict[str, str] = {}
     """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
+    end_notified_by: frozenset[str] = frozenset()
+    """The *holders* of which one process has had its end for long enough to notify."""
 
     @cached_property
     def fingerprint(self) -> Fingerprint:
