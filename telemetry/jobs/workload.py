@@ -397,7 +397,7 @@ class Workload(JobTable):
 
     def _record(self, seen: Iterable[JobKey], visibility: Visibility | None, now: float) -> None:
         """Pass the jobs that were evaluated, and those that have changed otherwise, to the history."""
-        vanished = {each.key[:2]: each for each in self._vanished}
+        vanished = {each.key[:2]: each for each in (*self._collected_while_down(now), *self._vanished)}
         keys, self._unrecorded = self._unrecorded.union(seen, vanished), set(vanished)
         if self.recorder is None:
             return
@@ -415,6 +415,12 @@ class Workload(JobTable):
                 missed_after_seconds=self.alert_store.thresholds.number(alerts.RUN_MISSED, "patience"),
             )
         )
+
+    def _collected_while_down(self, now: float) -> Iterator[VanishedGroup]:
+        """Nomad collects a job that a revert has stopped. It is down for as long as its page is open."""
+        for (namespace, job, group), record in self.alert_store.open(alerts.JOB_DOWN).items():
+            if record.evidence.may_vanish and (namespace, job) not in self._jobs:
+                yield VanishedGroup((namespace, job, group), now, record.owner)
 
     def _moment(self, now: float, evidence: ClusterEvidence) -> Moment:
         notified = self.alert_store.notified
