@@ -23,13 +23,10 @@ from telemetry.jobs.offers import JobStop
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import Skip
+from telemetry.jobs.stopped import StoppedJobs
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.vanished import VanishedGroup, VanishedGroups
 from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
-
-
-def _version(stub: JobStub) -> tuple[str, str, int]:
-    return stub.Namespace, stub.ID, stub.JobModifyIndex
 
 
 class JobTable:
@@ -72,10 +69,7 @@ class JobTable:
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
         self._registering: set[JobKey] = set()
-        self._stopped: set[tuple[str, str, int]] = set()
-        """The stopped jobs of the last list, with the Raft index of their version."""
-        self._reverted: set[tuple[str, str, int]] = set()
-        """The versions that a revert has stopped. Nomad may collect one before the next list."""
+        self._stopped = StoppedJobs()
         self._sizes: Counter[str] = Counter()
         self._checked: dict[GroupKey, Group] = {}
         self._touched: set[JobKey] = set()
@@ -208,8 +202,7 @@ class JobTable:
             wanted = (
                 stub
                 for stub in stubs
-                if not stub.ParentID
-                and (not stub.Stop or (stub.Type == "service" and _version(stub) not in self._stopped))
+                if not stub.ParentID and (not stub.Stop or (stub.Type == "service" and stub not in self._stopped))
             )
             return [stub for stub in wanted if self._needs_read(stub, now)]
 
@@ -284,8 +277,7 @@ class JobTable:
             if not job.Stop:
                 changed.add((job.Namespace, job.ID))
         with self._lock:
-            self._stopped = {_version(stub) for stub in listed if stub.Stop}
-            self._reverted = {each for each in self._reverted if each in self._stopped or each[:2] in self._jobs}
+            self._stopped.note_list(listed, self._jobs)
             wanted = {(stub.Namespace, stub.ID) for stub in listed if self._is_wanted(stub)}
             wanted.update(key for key, known in self._jobs.items() if known.is_family)
             gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in wanted]
@@ -471,8 +463,7 @@ class JobTable:
         runs = None if job.Type in SERVICE_TYPES else Runs()
         known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
-        if job.is_stopped_by_revert:
-            self._reverted.add((*key, job.JobModifyIndex))
+        self._stopped.note_version(job)
         known.register(job, now, is_followed=is_followed)
         known.choose(key, self._defaults, self._elastic_pools)
         self._jobs[key] = known

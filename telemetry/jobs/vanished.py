@@ -1,12 +1,12 @@
 """Groups that had served, and periodic jobs, that disappeared because Nomad lost data. Pure."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 
 import msgspec
 
 from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.alerting.records import AlertEvidence, Brief
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Brief
 from telemetry.alerting.results import Finding
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey
@@ -88,6 +88,14 @@ class VanishedGroups:
     def forget(self, job: JobKey) -> None:
         """Drop the groups of a job that a person has stopped or purged."""
         self._groups = {key: group for key, group in self._groups.items() if key[:2] != job}
+
+
+def collected_while_down(pages: Iterable[AlertRecord], jobs: Container[JobKey], now: float) -> Iterator[VanishedGroup]:
+    """Nomad collects a job that a revert has stopped. Its groups are down for as long as their *pages* are open."""
+    for page in pages:
+        namespace, job, group = page.subject
+        if page.evidence.may_vanish and (namespace, job) not in jobs:
+            yield VanishedGroup((namespace, job, group), now, page.owner)
 
 
 def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:

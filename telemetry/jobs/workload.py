@@ -51,7 +51,7 @@ from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.unwatched import JobCoverage
 from telemetry.jobs.upstream_changes import note_upstream_changes
-from telemetry.jobs.vanished import VanishedGroup, vanished_findings, vanished_schedules
+from telemetry.jobs.vanished import VanishedGroup, collected_while_down, vanished_findings, vanished_schedules
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
@@ -397,7 +397,8 @@ class Workload(JobTable):
 
     def _record(self, seen: Iterable[JobKey], visibility: Visibility | None, now: float) -> None:
         """Pass the jobs that were evaluated, and those that have changed otherwise, to the history."""
-        vanished = {each.key[:2]: each for each in (*self._collected_while_down(now), *self._vanished)}
+        collected = collected_while_down(self.alert_store.open(alerts.JOB_DOWN).values(), self._jobs, now)
+        vanished = {each.key[:2]: each for each in (*collected, *self._vanished)}
         keys, self._unrecorded = self._unrecorded.union(seen, vanished), set(vanished)
         if self.recorder is None:
             return
@@ -415,12 +416,6 @@ class Workload(JobTable):
                 missed_after_seconds=self.alert_store.thresholds.number(alerts.RUN_MISSED, "patience"),
             )
         )
-
-    def _collected_while_down(self, now: float) -> Iterator[VanishedGroup]:
-        """Nomad collects a job that a revert has stopped. It is down for as long as its page is open."""
-        for (namespace, job, group), record in self.alert_store.open(alerts.JOB_DOWN).items():
-            if record.evidence.may_vanish and (namespace, job) not in self._jobs:
-                yield VanishedGroup((namespace, job, group), now, record.owner)
 
     def _moment(self, now: float, evidence: ClusterEvidence) -> Moment:
         notified = self.alert_store.notified
@@ -440,7 +435,7 @@ class Workload(JobTable):
             jobs=self._jobs,
             is_seen=partial(self._is_seen, visibility),
             ends=self._ends,
-            stopped=cache(lambda: {each[:2] for each in self._stopped - self._reverted}),
+            stopped=cache(self._stopped.on_purpose),
             listed_at=self._listed_at,
             lost_data_at=self._lost_data_at,
             purged_at=self._purged_at,

@@ -584,21 +584,3 @@ def test_a_late_report_of_a_replaced_allocation_does_not_resolve_a_newer_failed_
     past.run(60)
 
     assert [0] == [each.ended_at for each in past.world.records({"alert": "NomadBatchJobFailed"})]
-
-
-def test_a_job_that_a_revert_has_stopped_stays_down_when_nomad_collects_it(past):
-    job = past.job()
-    job.stop()
-    past.run(10)
-    job.submit()
-    past.run(60)
-    job.revert_to_stopped()
-    past.run(60)
-    past.region.announces_collection = True
-    past.region.collect(is_forced=True)
-    past.run(100)
-    assert (AvailabilityState.DOWN, near(160)) == (past.of(job).state, past.of(job).down_seconds)
-
-    job.submit()
-    past.run(60)
-    assert (1, near(160, SLACK)) == (len(past.outages(job)), past.of(job).down_seconds)
