@@ -52,7 +52,7 @@ class Deciding:
         if (found is None or not found.is_loud) and told.unconfirmed is None:
             reminder = self._reminder(incident, told, is_pager=is_pager)
         is_copy = found is None and reminder is None
-        if is_copy and told.unconfirmed and self._waits_to_see(incident, told.unconfirmed):
+        if is_copy and self._waits_to_see(incident, told):
             return None
         if found is None and (reminder or told.unconfirmed):
             found = news.present_message(incident, told, self.audience, self.present) if told.down else News()
@@ -74,10 +74,12 @@ class Deciding:
             return urgent
         return reminders.repeat(incident, told, audible, self.present, self.times, is_pager=is_pager)
 
-    def _waits_to_see(self, incident: Incident, earlier: Unconfirmed) -> bool:
-        """A copy can call no job over that is not seen. Without that, a quiet one would lose its news."""
-        over = news.members_of(incident, earlier.over)
-        return not earlier.is_loud and any(news.is_unseen(member, self.present) for member in over)
+    def _waits_to_see(self, incident: Incident, told: Told) -> bool:
+        """A quiet copy would lose its news, because it can call no unseen job over. It must not hold back a repeat."""
+        earlier = told.unconfirmed
+        if earlier is None or earlier.is_loud or abs(self.present.now - told.sent_at) >= reminders.PAGE_GAPS[0]:
+            return False
+        return any(news.is_unseen(member, self.present) for member in news.members_of(incident, earlier.over))
 
     def _with_unconfirmed(self, incident: Incident, found: News, earlier: Unconfirmed) -> News:
         """Add what the earlier messages had, as far as it is still true."""
