@@ -76,7 +76,7 @@ take five minutes.
    hid the last "resolved". It affects a job that fails again within two minutes, and an outage of the
    cluster whose start `serve` did not see. Alertmanager sends no end of a silenced alert, and holds that of an inhibited one.
    A receiver that fails for over 35 s can miss an update of an acknowledged incident.
-9. **Without `serve`,** jobs, the keyring and new connections are not watched. A client that is replaced without a drain counts as lost.
+9. **Without `serve`,** jobs, the keyring and new connections are not watched. A client that is replaced without a drain meanwhile counts as lost.
    For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
    All this also applies while `serve` runs but reaches no Alertmanager.
