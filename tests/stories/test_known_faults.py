@@ -4,6 +4,7 @@ import pytest
 
 from tests.stories.cluster import SPOT_CLIENTS
 from tests.stories.events import Event, Kind, Plan, Setup
+from tests.stories.found_seeds import FOUND_SEEDS
 from tests.stories.known_faults import KNOWN_FAULTS, known_fault, new_violations
 from tests.stories.plan import draw
 from tests.stories.shrinking import narration
@@ -239,17 +240,6 @@ STORIES = {
         until=900,
         seed=60,
     ),
-    "checks_count_as_passing_while_they_are_not_read": (draw(176), 700),
-    "update_from_an_outdated_file_names_working_jobs": (draw(4515), 400),
-    "doubt_after_a_start_names_working_jobs": (draw(144147), 740),
-    "follower_posts_from_an_outdated_file": (draw(31028), 700),
-    "two_processes_decide_after_a_common_start": (draw(32027), 760),
-    "end_of_a_silenced_job_repeats_the_page_of_the_others": (draw(32072), 250),
-    "silenced_job_joins_and_repeats_the_page": (draw(33026), 350),
-    "inhibited_client_holds_the_end_of_the_jobs": (draw(33053), 630),
-    "late_page_inhibits_a_present_warning": (draw(33077), 620),
-    "restarted_alertmanager_gets_an_overtaken_end": (draw(33100), 720),
-    "alertmanager_sends_the_end_of_a_warning_in_the_next_one": (draw(32015), 220),
     "job_dies_while_the_servers_are_away": story(
         Setup.TWO_SERVES, Event(30, Kind.QUORUM_LOST, "", 150), *WIKI_FAILS_AND_RECOVERS, until=400
     ),
@@ -459,19 +449,6 @@ STORIES = {
         until=420,
         seed=720027,
     ),
-    "first_message_drops_a_job_that_recovers_in_that_moment": (draw(730006), 500),
-    "end_takes_the_place_of_the_only_update_about_two_jobs": (draw(730036), 530),
-    "job_saved_before_its_evaluation_looks_like_lost_data": (draw(750009), 1100),
-    "update_is_withheld_from_a_restarted_alertmanager": (draw(750043), 1200),
-    "refused_late_warning_waits_for_jobs_that_have_got_a_page": (draw(750072), 420),
-    "split_peers_end_each_others_late_warning_before_it_is_sent": (draw(740138), 450),
-    "later_crashes_push_an_unseen_outage_out_of_the_events": (draw(750183), 760),
-    "update_calls_a_recovered_job_down_in_a_planned_restart": (draw(750215), 620),
-    "refused_first_message_counts_as_the_report_of_an_unseen_outage": (draw(750348), 400),
-    "page_that_only_the_follower_has_seen_is_never_sent": (draw(740486), 760),
-    "warning_of_the_second_process_reads_as_a_repeat": (draw(750473), 240),
-    "short_server_outage_hides_a_crash_until_after_the_recovery": (draw(751235), 600),
-    "late_report_is_lost_with_the_state": (draw(770667), 720),
     "task_fails_at_its_start_after_a_planned_restart": story(
         Setup.ONE_SERVE,
         Event(62.6, Kind.TEMPLATE_RESTARTS, "proxy", 80),
@@ -501,25 +478,7 @@ STORIES = {
         )
         for at, setup in ((95, Setup.NOTIFY), (115, Setup.ONE_SERVE), (135, Setup.TWO_SERVES))
     },
-    "end_of_a_silence_lets_a_late_message_call_an_open_page_over": (draw(800134), 740),
-    "inhibited_client_repeats_the_page_that_names_it": (draw(800189), 380),
-    "client_repeats_the_page_when_the_news_is_silenced": (draw(740380), 310),
-    "job_that_an_update_has_left_out_waits_five_more_minutes": (draw(800144), 710),
-    "end_of_a_silenced_job_closes_the_incident_of_the_others": (draw(803002), 360),
-    "end_of_a_silence_warns_of_a_server_that_is_back": (draw(800083), 860),
-    "silence_that_ends_without_alertmanager_hides_an_outage": (draw(800158), 1160),
-    "end_of_a_silence_calls_a_stopped_job_down": (draw(802024), 250),
-    "relapse_holds_back_the_late_message_about_the_others": (draw(803034), 290),
-    "silenced_end_of_a_named_job_posts_the_others": (draw(802009), 430),
-    "late_end_of_a_stopped_job_closes_the_incident_of_unseen_jobs": (draw(804007), 730),
-    "stop_just_after_an_election_hides_a_dead_client": (draw(807040), 470),
-    "copy_loses_its_news_while_the_jobs_cannot_be_seen": (draw(806043), 840),
-    "copy_skips_its_pause": (draw(801012), 325),
-    "inhibited_client_holds_back_a_late_page": (draw(807012), 380),
-    "outdated_file_pages_for_a_job_that_only_a_message_has_named": (draw(809038), 670),
-    "outage_that_an_update_has_named_is_reported_as_unseen": (draw(808195), 450),
-    "late_page_about_the_quorum_ends_unseen_after_a_start": (draw(810022), 480),
-    "restarted_serve_sends_a_notified_end_again": (draw(475058), 690),
+    **{name: (draw(seed), until) for name, (seed, until) in FOUND_SEEDS.items()},
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}
 

@@ -357,7 +357,7 @@ def _has_early_join(joins: Sequence[Member], incident: Incident, told: Told) -> 
         return True
     if not any(member.record.alert == JOB_DOWN.name for member in joins):
         return bool(joins) and told.changed_at == told.first_at
-    earlier = members_of(incident, told.down)
+    earlier = members_of(incident, (name for name, at in told.down.items() if at > told.first_at))
     return not any(each.record.alert == JOB_DOWN.name and each.joined_at > told.first_at for each in earlier)
 
 
