@@ -46,4 +46,5 @@ FOUND_SEEDS = {
     "restarted_serve_sends_a_notified_end_again": (475058, 690),
     "silence_that_ends_soon_holds_back_the_end_of_its_job": (236275, 290),
     "job_of_the_first_message_counts_as_the_first_that_has_joined": (236309, 510),
+    "lost_state_pages_for_a_job_that_a_silenced_alert_has_named": (236338, 730),
 }

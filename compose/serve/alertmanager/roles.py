@@ -95,12 +95,16 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
     lead = lead_among(members, present) if members else None
     posted = {each.post.member for each in posts if each.post.is_firing}
     unposted = tuple(each.record.key for each in news.members_of(incident, sorted(told.down.keys() - posted)))
+    # While all alerts are silenced, a process without state must still learn which other jobs were named.
+    stand_in = None if lead else next((each for each in posts if each.post.is_firing and not each.is_private), None)
     is_recent = not is_first and abs(present.now - changed_at) < NEW_SECONDS
     for each in posts:
         change = NEW if is_recent and told.down.get(each.post.member) == changed_at else ""
         change = MUTED if each.member.is_muted and each.post.is_firing else change
         if each.member is lead and each.post.is_firing == shown[0].post.is_firing:
             yield each._replace(change=change, speaks_for=named, is_first=is_first, unposted=unposted[:NAMES_MAX])
+        elif each is stand_in:
+            yield each._replace(change=change, unposted=unposted[:NAMES_MAX])
         else:
             yield each._replace(change=change) if change else each
 
