@@ -47,4 +47,5 @@ FOUND_SEEDS = {
     "silence_that_ends_soon_holds_back_the_end_of_its_job": (236275, 290),
     "job_of_the_first_message_counts_as_the_first_that_has_joined": (236309, 510),
     "lost_state_pages_for_a_job_that_a_silenced_alert_has_named": (236338, 730),
+    "update_at_the_end_of_a_silence_leaves_its_flapping_job_out": (277364, 750),
 }

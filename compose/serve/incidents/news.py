@@ -165,9 +165,14 @@ def standings_of(incident: Incident, told: Told, audience: Audience, present: Pr
 
 def _leave_out_recovering(standings: Standings, present: Present) -> None:
     """An update does not call a job down that serves steadily, as long as another page can stand in its title."""
-    failing = [member for member in standings.still if not present.seems_to_work(member.record)]
+
+    def is_left_out(member: Member) -> bool:
+        # If the message at the end of its silence left it out, none would report its next failure.
+        return present.seems_to_work(member.record) and abs(present.now - member.unmuted_at) >= UNSENT_SECONDS
+
+    failing = [member for member in standings.still if not is_left_out(member)]
     if any(member.is_page and not member.is_only_named for member in (*failing, *standings.new)):
-        standings.unknown += (member for member in standings.still if present.seems_to_work(member.record))
+        standings.unknown += filter(is_left_out, standings.still)
         standings.still = failing
 
 
