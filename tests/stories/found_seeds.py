@@ -1,4 +1,7 @@
-"""The faults that need a whole drawn story, each with its seed and the second until which it is played."""
+"""The faults that need a whole drawn story, each with its seed and the second until which it is played.
+
+The judge excuses a missed page while an update may still come, so such a story must go on well past its violation.
+"""
 
 FOUND_SEEDS = {
     "checks_count_as_passing_while_they_are_not_read": (176, 700),
@@ -25,27 +28,27 @@ FOUND_SEEDS = {
     "warning_of_the_second_process_reads_as_a_repeat": (750473, 240),
     "short_server_outage_hides_a_crash_until_after_the_recovery": (751235, 600),
     "late_report_is_lost_with_the_state": (770667, 720),
-    "end_of_a_silence_lets_a_late_message_call_an_open_page_over": (800134, 740),
+    "end_of_a_silence_lets_a_late_message_call_an_open_page_over": (800134, 800),
     "inhibited_client_repeats_the_page_that_names_it": (800189, 380),
     "client_repeats_the_page_when_the_news_is_silenced": (740380, 310),
     "job_that_an_update_has_left_out_waits_five_more_minutes": (800144, 710),
     "end_of_a_silenced_job_closes_the_incident_of_the_others": (803002, 360),
     "end_of_a_silence_warns_of_a_server_that_is_back": (800083, 860),
-    "silence_that_ends_without_alertmanager_hides_an_outage": (800158, 1160),
+    "silence_that_ends_without_alertmanager_hides_an_outage": (800158, 1300),
     "end_of_a_silence_calls_a_stopped_job_down": (802024, 250),
     "relapse_holds_back_the_late_message_about_the_others": (803034, 290),
     "silenced_end_of_a_named_job_posts_the_others": (802009, 430),
     "late_end_of_a_stopped_job_closes_the_incident_of_unseen_jobs": (804007, 730),
-    "stop_just_after_an_election_hides_a_dead_client": (807040, 470),
+    "stop_just_after_an_election_hides_a_dead_client": (807040, 600),
     "copy_loses_its_news_while_the_jobs_cannot_be_seen": (806043, 840),
     "copy_skips_its_pause": (801012, 325),
-    "inhibited_client_holds_back_a_late_page": (807012, 380),
+    "inhibited_client_holds_back_a_late_page": (807012, 900),
     "outdated_file_pages_for_a_job_that_only_a_message_has_named": (809038, 670),
     "outage_that_an_update_has_named_is_reported_as_unseen": (808195, 450),
     "late_page_about_the_quorum_ends_unseen_after_a_start": (810022, 480),
     "restarted_serve_sends_a_notified_end_again": (475058, 690),
     "silence_that_ends_soon_holds_back_the_end_of_its_job": (236275, 290),
-    "job_of_the_first_message_counts_as_the_first_that_has_joined": (236309, 510),
+    "job_of_the_first_message_counts_as_the_first_that_has_joined": (236309, 600),
     "lost_state_pages_for_a_job_that_a_silenced_alert_has_named": (236338, 730),
-    "update_at_the_end_of_a_silence_leaves_its_flapping_job_out": (277364, 750),
+    "update_at_the_end_of_a_silence_leaves_its_flapping_job_out": (277364, 800),
 }
