@@ -45,8 +45,12 @@ class Cluster:
         """Each job and time at which a template has restarted a task."""
         self.promoted = []
         """The job and the time of each promotion."""
+        self.scaled_in = []
+        """Each job and time at which a lower count has stopped some of its allocations."""
         self.released = set()
         """The jobs that a person has stopped or purged, or scaled to zero."""
+        self.forgotten = set()
+        """The jobs that a restored snapshot has lacked."""
         self._absences = Counter()
         self._has_snapshot = False
         """While a restore is due, no other job changes, because the simulation could not undo that."""
@@ -165,8 +169,11 @@ class Cluster:
             region.after(random.uniform(*RECONNECT_SECONDS), lambda client=client: self._resume_reports(client))
 
     def _resume_reports(self, client):
+        """A client whose attempt falls into an election tries again. After a lost quorum, the servers' return calls this."""
         if self.region.leader is not None:
             self.region.resume_reports(client)
+        elif sum(server.is_up for server in self.region.servers) >= 2:
+            self.region.after(RECONNECT_SECONDS[0], lambda: self._resume_reports(client))
 
     def _restore(self, event):
         """Restore a snapshot that lacks the newest job, and write another job before `serve` can look."""
@@ -176,6 +183,7 @@ class Cluster:
         yield 60.0
         yield from self._until(lambda: self.region.leader is not None)
         self.region.restore_without(job)
+        self.forgotten.add(job.name)
         Job(self.region, "report", "batch", run_seconds=5.0).submit()
         self._has_snapshot = False
         yield event.seconds
@@ -218,6 +226,7 @@ class Cluster:
             yield from self._writable()
             if job.name not in self.released:
                 job.scale(count)
+                self.scaled_in += [(job.name, self.region.now)] if count == 1 else []
             yield seconds
 
     def _replace(self, job, **changes):

@@ -40,10 +40,11 @@ class Limits:
 
     def of_jobs(self, job="", silenced=_NEVER, muted=_NEVER):
         """*silenced* is when a silence covered the outage, and *muted* when one may have matched its alert."""
-        when = self._observer.when
-        shared = when(Fact.NO_LEADER) | when(Kind.TOKEN_DENIED)
-        blind = {serve: (self._unseeing(serve) | shared).moved(0, RECOVERY) for serve in self._serves}
-        return self._obstacles(blind, job, silenced, muted)
+        return self._obstacles(self._blind_to_jobs(), job, silenced, muted)
+
+    def _blind_to_jobs(self):
+        shared = self._observer.when(Fact.NO_LEADER) | self._observer.when(Kind.TOKEN_DENIED)
+        return {serve: (self._unseeing(serve) | shared).moved(0, RECOVERY) for serve in self._serves}
 
     def of_quorum(self):
         no_leader = self._observer.when(Fact.NO_LEADER)
@@ -124,9 +125,14 @@ class Limits:
         return starts.moved(0, WITHOUT_STATE_SECONDS + RECOVERY)
 
     def _forgetting(self):
-        """Alertmanager still has what was sent before such a start, unless it is away too."""
+        """Alertmanager still has what was sent before such a start, unless it is away too.
+
+        After its own restart, it gets the open pages again once a `serve` sees that they are still true.
+        """
         when = self._observer.when
         if self._is_notifying:
             return self.without_state
-        lost = (when(Kind.ALERTMANAGER_STOPS) | when(Kind.CUT_FROM_ALERTMANAGER)).moved(0, RECOVERY)
+        blind = reduce(and_, self._blind_to_jobs().values())
+        empty = Spans((start, blind.after(end, RECOVERY)) for start, end in when(Kind.ALERTMANAGER_STOPS))
+        lost = empty | when(Kind.CUT_FROM_ALERTMANAGER).moved(0, RECOVERY)
         return Spans(span for span in self.without_state if lost.within(*span))

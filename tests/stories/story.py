@@ -7,7 +7,9 @@ from itertools import zip_longest
 from random import Random
 
 from compose.lab.judge.promises import Judge
+from compose.lab.judge.spans import Spans
 from compose.lab.judge.truth import Truth
+from compose.lab.judge.violations import Breach
 from telemetry.exporting.polling.peers import PeerReader
 from tests.stories.cluster import DEPENDANTS, Cluster
 from tests.stories.events import Plan, Setup
@@ -22,6 +24,7 @@ SHORT_STEP = (0.1, 0.7)
 LONG_STEP = (2.0, 5.0)
 CHANGE_SECONDS = 2.5
 """The steps are short for this long after a change."""
+WAY_OF_PAGE_SECONDS = 45.0
 SETTLE_SECONDS = (60.0, 900.0)
 """After the last event, a story goes on for this long: at least, and while a page is open."""
 
@@ -43,11 +46,27 @@ class Told:
 
 
 def tell(plan, until=None):
-    """Play *plan* to its end, or *until* that second, and judge it."""
+    """Play *plan* to its end, or *until* that second, and judge it.
+
+    Each long step can add its length to the way of a page. If that may be all that is wrong, the story is played again
+    with short steps before those deadlines, which stay as they are.
+    """
+    told = _played(plan, until, Spans())
+    if told.violations and all(_is_barely_late(each, told.judge) for each in told.violations):
+        return _played(plan, until, Spans((each.at - WAY_OF_PAGE_SECONDS, each.at) for each in told.violations))
+    return told
+
+
+def _is_barely_late(violation, judge):
+    reports = (duty.reported_at for duty in judge.duties() if duty.subject == violation.subject)
+    return violation.breach is Breach.MISSED and any(0 < at - violation.at <= 2 * max(LONG_STEP) for at in reports)
+
+
+def _played(plan, until, exact):
     world = World(plan.seed, Delivery.NOTIFY if plan.setup is Setup.NOTIFY else Delivery.DIRECT)
     with world.network.installed(), world.webhook.installed():
         try:
-            return _Story(world, plan).play(until)
+            return _Story(world, plan, exact).play(until)
         except Exception as error:
             error.add_note(f"in the story of seed {plan.seed}")
             raise
@@ -65,8 +84,9 @@ def _reads_a_peer(thread):
 
 
 class _Story:
-    def __init__(self, world, plan):
-        self._world, self._region, self._plan = world, world.region, plan
+    def __init__(self, world, plan, exact):
+        """All steps are short during the *exact* spans."""
+        self._world, self._region, self._plan, self._exact = world, world.region, plan, exact
         self._cluster = Cluster(world.region)
         self._monitoring = Monitoring(world, plan.setup)
         self._region.advance(600.0)
@@ -123,6 +143,8 @@ class _Story:
     def _step(self):
         """Pass some time, and run each thread that is due. In a short step, the threads run in any order."""
         random = self._random()
+        if self._exact.has(self._observer.now):
+            self._changed_at = self._region.now
         if self._region.now - self._changed_at >= CHANGE_SECONDS:
             changed_at = self._changed_at
             self._region.advance(random.uniform(*LONG_STEP), until=lambda: self._changed_at != changed_at)

@@ -126,6 +126,8 @@ class _JobHistory:
         self._failed_restarts = self._before_failed_starts(planned)
         self._replaced = [(at - observer.began, grace) for job, at, grace in cluster.replaced if job == name]
         self._promoted = [at - observer.began for job, at in cluster.promoted if job == name]
+        self._scaled_in = [at - observer.began for job, at in cluster.scaled_in if job == name]
+        self._was_forgotten_by_nomad = name in cluster.forgotten
         needed = cluster.services[name].needs
         matching = self._when(Kind.SILENCE_JOB) | observer.when(Kind.SILENCE_JOB, needed)
         self._obstacles = limits.of_jobs(name, silenced=self._silenced(needed), muted=matching)
@@ -166,7 +168,7 @@ class _JobHistory:
             self._when(Fact.FAILS_CHECKS) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
         )
         # Nomad keeps ten events. Those of a stop, or of later crashes, push out the crashes that nobody has read yet.
-        stops = [at for at, _ in self._replaced]
+        stops = [*(at for at, _ in self._replaced), *self._scaled_in]
         displaced = Spans((start, at) for start, end in self._blind for at in stops if start < at < end)
         crashes = self._when(Fact.CRASHES)
         for start, end in self._blind:
@@ -174,8 +176,20 @@ class _JobHistory:
         return crashes - self._serving - without_events - displaced
 
     def _is_excused(self, outage):
-        excuses = self._may_look_like_a_repeat, self._may_seem_never_to_have_worked, self._was_acknowledged_unsent
+        excuses = (
+            self._may_look_like_a_repeat,
+            self._may_seem_never_to_have_worked,
+            self._was_acknowledged_unsent,
+            self._has_left_no_trace,
+        )
         return any(excuse(outage) for excuse in excuses)
+
+    def _has_left_no_trace(self, outage):
+        """Limit 12: Nomad has lost the job, and `serve` has lost the state that knew of it before its page was due."""
+        due = self._blind.after(outage.start, _within(JOB_DOWN))
+        return self._was_forgotten_by_nomad and bool(
+            (self._limits.without_state & self._blind).within(outage.start, due)
+        )
 
     def _was_acknowledged_unsent(self, outage):
         """Limit 8: a person has seen the job on the incident's page, and acknowledged it while the receiver failed."""
@@ -266,8 +280,8 @@ class _JobHistory:
 
 def _with_breaks(outage, unreported):
     """Limit 3: a crash loop looks like a recovery while its client cannot report. The outage may still page."""
-    later = Spans((start + 1.0, end) for start, end in unreported if start >= outage.start + STEADY)
-    return replace(outage, down=outage.down - later)
+    later = Spans((start + 1.0, end) for start, end in unreported if start >= outage.start + STEADY - MARGIN)
+    return replace(outage, unreported=later)
 
 
 def _joined(down, steady_at, last):

@@ -28,13 +28,21 @@ class Deadlines:
         obstacles = self._obstacles
         long_enough = obstacles.blind.after(outage.start, self._terms.must_last - _SEEN)
         seen = (outage.down - obstacles.blind).within(long_enough, outage.end)
-        noticed = next((start + _SEEN for start, end in seen if end - start >= _SEEN), None)
+        return self._of_unseen(outage) if _first_notice(seen) is None else self._of_page_seen(outage, seen)
+
+    def _of_page_seen(self, outage: Outage, seen: Spans) -> float | None:
+        """*seen* is the down time that Outrider could see, after the outage had lasted long enough."""
+        obstacles = self._obstacles
+        noticed = _first_notice(seen)
         if noticed is None:
-            return self._of_unseen(outage)
+            return None
         silenced = obstacles.silenced.moved(0, self._terms.delivery)
         deadline = (self.waiting | silenced).after(noticed, self._terms.within - self._terms.must_last)
         if outage.end < deadline and self.truth.released.within(outage.end, deadline):
             return None
+        if lost := (obstacles.dropping & obstacles.blind).within(noticed, deadline):
+            # Limit 12: the page was lost with the state before it was due. It is sent if the outage is seen again.
+            return self._of_page_seen(outage, seen.within(lost.end, outage.end))
         is_delayed = (self.waiting | silenced | obstacles.dropping).within(outage.start, deadline)
         if deadline <= outage.end or not is_delayed:
             return deadline
@@ -56,9 +64,19 @@ class Deadlines:
 
     def may_report_unseen(self, told_at: float, at: float) -> bool:
         """Return whether a long outage began unseen before *at*, and went on after the message of *told_at*."""
+        return any(down.within(told_at, at) for down in self._long_and_unseen)
+
+    def may_have_waited_for_another(self, told_at: float) -> bool:
+        """Return whether the report of *told_at* may be about an earlier unseen outage, because no message could pass."""
+        ends = [down.end for down in self._long_and_unseen if down.end < told_at]
+        return any(self._obstacles.undelivered.within(first, second) for first, second in pairwise(ends))
+
+    @cached_property
+    def _long_and_unseen(self) -> list[Spans]:
+        """The down time of each long outage that Outrider could not see whole."""
         unseen = (each for each in self.truth.possible if self._obstacles.blind.within(each.stopped, each.end))
         times = (outage.down | self.truth.recorded.within(outage.stopped, outage.end) for outage in unseen)
-        return any(down.seconds >= self._terms.waits - MARGIN and down.within(told_at, at) for down in times)
+        return [down for down in times if down.seconds >= self._terms.waits - MARGIN]
 
     def of_end(self, named_at: float, update_seconds: float = 0.0) -> float:
         """Return when the outage that was called down at *named_at* must have been called over.
@@ -152,7 +170,7 @@ class Deadlines:
     def _may_be_two(self, outage: Outage) -> bool:
         """Return whether a possible *outage* has a period of service that may have ended its alert."""
         first = self.may_page(outage)
-        breaks = ((end, start) for (_, end), (start, _) in pairwise(outage.down))
+        breaks = ((end, start) for (_, end), (start, _) in pairwise(outage.down - outage.unreported))
         return first is not None and any(first <= end <= start - self._terms.steady + MARGIN for end, start in breaks)
 
     def _steady_at(self, recovered: float) -> float:
@@ -167,3 +185,7 @@ class Deadlines:
 
     def _extended(self, spans: Spans, seconds: float) -> Spans:
         return Spans((start, self.waiting.after(end, seconds)) for start, end in spans)
+
+
+def _first_notice(seen: Spans) -> float | None:
+    return next((start + _SEEN for start, end in seen if end - start >= _SEEN), None)

@@ -131,3 +131,23 @@ def test_only_an_end_that_alertmanager_has_held_may_be_out_of_date(obstacle, exp
 @pytest.mark.parametrize(("losing_ends", "expected"), [((230, 250), []), ((50, 60), [Breach.NO_END])])
 def test_an_end_may_be_lost_only_while_it_is_due(losing_ends, expected):
     assert expected == breaches([job((100, 200), losing_ends=losing_ends)], [page(140)])
+
+
+@pytest.mark.parametrize(
+    ("down_until", "got", "expected"),
+    [
+        (400, [page(312), end(440)], []),
+        (400, [page(313), end(440)], [Breach.MISSED]),
+        (295, [], []),
+    ],
+)
+def test_a_page_that_was_lost_with_the_state_is_due_when_its_outage_is_seen_again(down_until, got, expected):
+    assert expected == breaches([job((100, down_until), blind=(145, 300), dropping=(145, 300))], got)
+
+
+@pytest.mark.parametrize(("undelivered", "expected"), [((210, 400), []), ((0, 1), [Breach.PAGED_TWICE])])
+def test_the_report_of_an_unseen_outage_may_wait_until_another_is_over(undelivered, expected):
+    web = job((100, 200), (300, 380), blind=(90, 400), undelivered=undelivered)
+    reports = [page(at, incident=str(at), is_late=True, is_about_unseen=True) for at in (410, 430)]
+
+    assert expected == breaches([web], [*reports, *(end(each.at + 1, incident=each.incident) for each in reports)])
