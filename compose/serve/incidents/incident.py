@@ -100,6 +100,8 @@ class Told(msgspec.Struct, kw_only=True, omit_defaults=True):
     runs: int = 0
     run_causes: tuple[str, ...] = ()
     unconfirmed: Unconfirmed | None = None
+    owed_over: tuple[MemberId, ...] = ()
+    """Only an unconfirmed message has called these over, and the later ones could not. The next one that can, does."""
     is_doubted: bool = False
     """Whether an earlier process may have sent an end without storing that."""
 

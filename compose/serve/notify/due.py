@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from alert_rules.choices.settings import Times
 from compose.serve.incidents import news
-from compose.serve.incidents.incident import Incident, Told, Unconfirmed, member_id
+from compose.serve.incidents.incident import Incident, MemberId, Told, Unconfirmed, member_id
 from compose.serve.incidents.news import Audience, News
 from compose.serve.incidents.table import KEY_PREFIX
 from compose.serve.notify import reminders
@@ -44,9 +44,13 @@ class Deciding:
     present: Present
     times: Times
     is_starting: bool
+    awaits_jobs: bool = False
+    """Whether `serve` has just started, and is about to evaluate the jobs for the first time."""
 
     def due(self, incident: Incident, told: Told, *, is_pager: bool) -> DueMessage | None:
         """Return the message that is due, if any."""
+        if self.awaits_jobs and not told.down and any(each.is_only_named for each in incident.members.values()):
+            return None  # The last process may have sent it. A copy without these jobs would make them news again.
         found = news.next_message(incident, told, self.audience, self.present)
         reminder = None
         if (found is None or not found.is_loud) and told.unconfirmed is None:
@@ -60,8 +64,8 @@ class Deciding:
             return None
         if reminder and found.is_page:
             found = dataclasses.replace(found, is_loud=True)
+        found = self._with_unconfirmed(incident, found, told)
         if told.unconfirmed:
-            found = self._with_unconfirmed(incident, found, told.unconfirmed)
             reminder = Reminder.__members__.get(told.unconfirmed.reminder) if is_copy else None
         return DueMessage(found, reminder if found.down else None, is_copy) if found.down or found.over else None
 
@@ -81,16 +85,21 @@ class Deciding:
             return False
         return any(news.is_unseen(member, self.present) for member in news.members_of(incident, earlier.over))
 
-    def _with_unconfirmed(self, incident: Incident, found: News, earlier: Unconfirmed) -> News:
-        """Add what the earlier messages had, as far as it is still true."""
-        called_over = [each for each in news.members_of(incident, earlier.over) if each.has_left]
+    def _with_unconfirmed(self, incident: Incident, found: News, told: Told) -> News:
+        """Add what the messages had that may not have arrived, as far as it is still true."""
+        called_over = [each for each in news.members_of(incident, _unconfirmed_over(told)) if each.has_left]
         over = [each for each in called_over if news.is_good(incident, each, self.present)]
         if (over or found.over) and not found.down:
             # The end closes the incident for these too, so its title must say that they are failing again.
             over += [each for each in called_over if each not in over and self.present.is_down_again(each.record)]
+        was_loud = told.unconfirmed is not None and told.unconfirmed.is_loud
         return dataclasses.replace(
-            found, over=[*found.over, *over], is_loud=found.is_loud or (earlier.is_loud and found.is_page)
+            found, over=[*found.over, *over], is_loud=found.is_loud or (was_loud and found.is_page)
         )
+
+
+def _unconfirmed_over(told: Told) -> tuple[MemberId, ...]:
+    return (*told.owed_over, *(told.unconfirmed.over if told.unconfirmed else ()))
 
 
 def keys_of(incident: Incident, told: Told, due: DueMessage) -> tuple[str, ...]:
@@ -107,11 +116,14 @@ def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is
     told.keys = keys_of(incident, told, due)
     news.note(incident, told, sent, now)
     earlier = told.unconfirmed
-    told.unconfirmed = None
-    if not is_confirmed:
+    owed = _unconfirmed_over(told)
+    called_over = dict.fromkeys(member_id(member.record) for member in sent.over)
+    told.unconfirmed, told.owed_over = None, ()
+    if is_confirmed:
+        told.owed_over = tuple(name for name in owed if name in told.over and name not in called_over)
+    else:
         copies = earlier.copies + 1 if earlier and due.is_copy else 1
-        called_over = [*(earlier.over if earlier else ()), *(member_id(member.record) for member in sent.over)]
-        over = tuple(dict.fromkeys(called_over))
+        over = tuple(dict.fromkeys((*owed, *called_over)))
         reminder = due.reminder.name if due.reminder else ""
         told.unconfirmed = Unconfirmed(copies=copies, is_loud=sent.is_loud, over=over, reminder=reminder)
     told.sent_at = now

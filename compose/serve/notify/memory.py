@@ -1,6 +1,7 @@
 """All that `--notify` stores about one region, and one step of its incidents. Not thread-safe."""
 
 import logging
+import math
 import secrets
 from collections.abc import Sequence
 from dataclasses import replace
@@ -24,6 +25,7 @@ from telemetry.jobs.visibility import StaleReason
 log = logging.getLogger("outrider.serve")
 
 STARTING_SECONDS = 300.0
+FIRST_EVALUATION_SECONDS = 10.0
 DOUBT_SECONDS = 30.0
 """A running process writes its file more often than this. After a longer gap, it may have been unable to."""
 UNSENT_MAX = 1_000
@@ -64,7 +66,7 @@ class NotifyMemory:
         """By their keys."""
         return self.feed.table.incidents
 
-    def stored(self, *, is_final: bool) -> StoredNotifications:
+    def stored(self) -> StoredNotifications:
         """Return the content of the file."""
         return StoredNotifications(
             incidents=list(self.incidents.values()),
@@ -72,7 +74,7 @@ class NotifyMemory:
             services=self.services,
             silences=self.silences,
             link_secret=self.secret,
-            running_at=0.0 if is_final or not self.incidents else self.feed.clock.wall() // 10 * 10,
+            running_at=self.feed.clock.wall() // 10 * 10 if self.incidents else 0.0,
         )
 
     def follow(self, services: Sequence[str]) -> None:
@@ -116,11 +118,15 @@ class NotifyMemory:
     def deciding(self, audience: ServiceAudience | None = None) -> Deciding:
         """Return what decides the messages now."""
         feed = self.feed
+        running_seconds = feed.clock.monotonic() - self._started_at
+        workload = feed.region_state.workload
+        has_evaluated = workload is not None and math.isfinite(workload.evaluated_at)
         return Deciding(
             audience=audience or ServiceAudience(feed.table),
             present=feed.present(),
             times=feed.table.messages.settings.times,
-            is_starting=feed.clock.monotonic() - self._started_at < STARTING_SECONDS,
+            is_starting=running_seconds < STARTING_SECONDS,
+            awaits_jobs=running_seconds < FIRST_EVALUATION_SECONDS and not has_evaluated,
         )
 
     def told(self, incident: Incident, service: str) -> Told:

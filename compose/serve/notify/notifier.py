@@ -226,11 +226,11 @@ class Notifier:
     def _unsent(self) -> set[str]:
         return {key for service in self.services for key in self._waiting[service.id]}
 
-    def save(self, *, is_final: bool = False) -> bool:
+    def save(self) -> bool:
         """Write the file if it has changed, and return whether it is current. A full disk delays no notification."""
         with self._saving:
             with self._feed.lock:
-                content = encoded(self.memory.stored(is_final=is_final))
+                content = encoded(self.memory.stored())
             self._saved_at = self._feed.clock.monotonic()
             try:
                 if content != self._saved:

@@ -3,6 +3,7 @@
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -22,6 +23,7 @@ from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.region_log import log_for
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 STOP_SECONDS = 5.0
 """How long a stop waits for a request, whose message would otherwise be sent again."""
@@ -50,6 +52,8 @@ class RegionNotifications:
     def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings) -> None:
         self._state = state
         stored = read_state(state.notifications_file, decoded, "the notifications") or StoredNotifications()
+        if self._take_stop_mark():
+            stored.running_at = 0.0
         table = IncidentTable(self._messages(settings), stored.incidents, own_group)
         self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
         self.file = KeptFile(state.notifications_file)
@@ -90,7 +94,9 @@ class RegionNotifications:
             threading.Event().wait(STEP_SECONDS)
         if self._writer is not None:
             self._writer.join(max(0.0, deadline - clock.monotonic()))
-        self.notifier.save(is_final=True)
+        if self.notifier.save() and self._feed.size:
+            with suppress(NotWritten):  # The next start then pages once more.
+                write_files([File(self._state.stop_mark, b"", Way.REPLACE, mode=0o600)])
 
     @property
     def feed(self) -> IncidentFeed:
@@ -115,6 +121,14 @@ class RegionNotifications:
     def metrics(self) -> bytes:
         """Return no series, because no rule reads them."""
         return b""
+
+    def _take_stop_mark(self) -> bool:
+        """Return whether the last process has stored all that it sent. A full disk still lets a file be removed."""
+        try:
+            self._state.stop_mark.unlink()
+        except OSError:
+            return False
+        return True
 
     def _send(self, service_id: str) -> float:
         """The thread of a removed service stays idle, so that two threads never send to one service."""

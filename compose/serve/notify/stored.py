@@ -21,7 +21,7 @@ class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag
     silences: list[LocalSilence] = []
     link_secret: bytes = b""
     running_at: float = 0.0
-    """When a process that went on running wrote it. It is 0 after a clean stop."""
+    """When it was written, or 0 if no later message can be missing from it."""
 
 
 class _Unsent(msgspec.Struct, kw_only=True):

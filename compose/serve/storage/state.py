@@ -83,6 +83,11 @@ class RegionFiles:
         """The file with the incidents, links and silences of `--notify`."""
         return self._file("notifications")
 
+    @property
+    def stop_mark(self) -> Path:
+        """An empty file that exists while `notifications_file` has all that was sent, because `serve` has stopped."""
+        return self.notifications_file.with_suffix(".json.stopped")
+
     def files(self) -> list[Path]:
         """Return the files that exist, with the history's backup and journals, and the damaged files that were kept."""
         return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))

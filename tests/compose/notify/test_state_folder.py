@@ -4,6 +4,7 @@ import errno
 import fcntl
 import shutil
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -14,9 +15,10 @@ from compose.install.standalone import following
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.planning import StandalonePlans
 from compose.install.standalone.roster import FoundServer, read_roster, save_roster
-from compose.serve.notify.region import Standalone
+from compose.serve.notify.region import RegionNotifications, Standalone
 from compose.serve.running.service import WatchedRegions
 from compose.serve.storage import state_folder
+from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import FolderInUse, FolderLock
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting import alerts
@@ -26,6 +28,7 @@ from telemetry.exporting.region_state import RegionState
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
 from tests.compose.notify.test_standalone_settings import OPTIONS, roster
+from tests.compose.notify.world import MESSAGES, SETTINGS, World
 from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
@@ -179,3 +182,22 @@ def test_a_file_system_without_locks_gets_one_warning(tmp_path, monkeypatch, cap
     lock.renew()
 
     assert 1 == caplog.text.count("is not locked")
+
+
+def test_only_the_start_after_a_clean_stop_trusts_the_stored_notifications(tmp_path):
+    world = World().down("web").wait(30)
+    files = RegionFiles(tmp_path, MESSAGES.cluster, MESSAGES.region)
+    files.notifications_file.write_bytes(world.file)
+
+    def start():
+        world.advance(120)
+        return RegionNotifications(SimpleNamespace(region_state=world.region_state, clock=world), files, SETTINGS)
+
+    def doubts(region):
+        return any(told.is_doubted for each in region.feed.table.incidents.values() for told in each.told.values())
+
+    files.stop_mark.touch()
+    start().stop()
+
+    assert not doubts(start())
+    assert doubts(start()), "the process before it has stored nothing, as on a full disk"

@@ -66,7 +66,7 @@ class World(world.World):
         self.services = [self.phone, self.chat]
         self.file = b""
         self.saved_records = []
-        self.is_disk_full = False
+        self.is_disk_full = self._has_stop_mark = False
         self.restart()
 
     def restart(self):
@@ -79,6 +79,8 @@ class World(world.World):
         self.region_state = RegionState(exporter, self.now, self.now)
         self.workload = MadeUpWorkload(self.region_state)
         stored = decoded(self.file) if self.file else StoredNotifications()
+        if self._has_stop_mark:
+            stored.running_at, self._has_stop_mark = 0.0, False
         table = IncidentTable(MESSAGES, stored.incidents, own_group)
         feed = IncidentFeed(table=table, region_state=self.region_state, clock=self)
         self.notifier = Notifier(feed, stored, self._store, lambda send: send())
@@ -88,7 +90,7 @@ class World(world.World):
     def stop(self):
         """Stop the process cleanly. Call `restart` next."""
         self.saved_records = self.region_state.alert_store.records()
-        self.notifier.save(is_final=True)
+        self._has_stop_mark = self.notifier.save()
         return self
 
     def _store(self, content):

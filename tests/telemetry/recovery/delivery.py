@@ -74,6 +74,8 @@ class Standalone:
 
     def __init__(self, process, file):
         content = notifications.decoded(file) if file else notifications.StoredNotifications()
+        if process.has_stop_mark:
+            content.running_at, process.has_stop_mark = 0.0, False
         self.table = IncidentTable(MESSAGES, content.incidents, own_group)
         feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         self._file, self._region, self._requests = file, process.region, []
@@ -101,7 +103,7 @@ class Standalone:
     def stop(self):
         for request in self._hanging():
             request.resume(is_killed=True)
-        self.notifier.save(is_final=True)
+        self._process.has_stop_mark = self.notifier.save()
 
     def _hanging(self):
         return [request for request in self._requests if request.resumes_at is not None]

@@ -82,7 +82,7 @@ class Process:
         self.name, self.state, self.region_state, self.readers = name, EMPTY, None, []
         self.address, self.peers = _ADDRESSES[name], set(_ADDRESSES) - {name}
         self.reaches_alertmanager = True
-        self.is_disk_full = False
+        self.is_disk_full = self.has_stop_mark = False
         self.region, self.host = network.region, HostClock(network.region)
         self.delivery, self._deliver, self._delivery_file = None, deliver, b""
         self._network, self._random, self._region = network, random, network.region
