@@ -160,14 +160,19 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         yield route | {"routes": [other_audience(prefix, is_team=bool(receiver.teams)), *children]}
 
 
+def incident_wait_seconds(settings: RuleSettings) -> float:
+    """Return the `group_wait` of a shared incident."""
+    return min(_BATCH_SECONDS, settings.times.group_wait_seconds)
+
+
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
     """Yield the routes that group job alerts for *receiver*. The first matching route wins."""
     region = ["alertname", *equal_labels(settings)]
-    times, warnings = settings.times, [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
+    warnings = [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
     yield {
         "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
         "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
-        "group_wait": format_duration(min(_BATCH_SECONDS, times.group_wait_seconds)),
+        "group_wait": format_duration(incident_wait_seconds(settings)),
         "group_interval": _incident_interval(settings),
     }
     if not receiver.teams:

@@ -67,7 +67,7 @@ class AlertmanagerAudience:
         alert = member.record.alert
         post = self._firing.get((incident.key, member_id(member.record)))
         if post is not None and self._others.is_silenced(post.fingerprint):
-            return post.is_unheard or not self._may_close_early(incident, post)
+            return post.is_unheard or not self._has_no_other_alert(incident)
         is_heard = member_id(member.record) in told_of(incident).down
         if post is not None and member.is_muted and not is_heard and not self._others.fallbacks_of(post.labels):
             return True  # Otherwise it would notify when its inhibitor ends.
@@ -117,12 +117,10 @@ class AlertmanagerAudience:
         # A peer, or a process whose file was not written, may have ended the incident. So only a sure failure pages.
         return [member_id(each.record) for each in lacking if self._present.health(each.record) is BAD]
 
-    def _may_close_early(self, incident: Incident, post: Post) -> bool:
-        """If a silence ends before the group is due, the end of its only alert would close the incident for all members."""
+    def _has_no_other_alert(self, incident: Incident) -> bool:
+        """Return whether only silenced alerts fire for the members that were called down. They keep the incident open."""
         down = told_of(incident).down
-        if not down or self._others.silenced_until(post.fingerprint) - self._present.now > FLUSH_SECONDS:
-            return False
-        return not any((incident.key, name) in self._firing for name in down)
+        return bool(down) and not any((incident.key, name) in self._firing for name in down)
 
     def _outlasting_seconds(self, alert: str) -> float:
         """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""

@@ -1,10 +1,12 @@
 """Which posts one Alertmanager has, and which it lacks. Not thread-safe."""
 
-from collections.abc import Iterable, Sequence
+import math
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from alert_rules.alertmanager.routes import incident_wait_seconds
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.others import RENEWED_SECONDS
@@ -21,6 +23,8 @@ LISTED_SECONDS = 3.0
 """A list may lack an alert that was posted this recently, as when another replica answers."""
 INTERVAL_SECONDS = 18.0
 """The longest `group_interval` of a shared incident."""
+SENDING_SECONDS = 3.0
+"""Alertmanager sends a group that is due within this time, if its receiver works."""
 SETTLE_SECONDS = 90.0
 """With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
 
@@ -119,6 +123,19 @@ class Holdings:
                 if known := self._posting.posts.get(fingerprint):
                     known[1].is_owed = False
 
+    def confirm_before_silences(self, listed: Sequence[ListedAlert], silence_starts: Mapping[str, float]) -> None:
+        """Note the first messages that were sent before a silence began. They have waited only for `group_wait`."""
+        wait = incident_wait_seconds(self._posting.feed.table.messages.settings) + SENDING_SECONDS
+        for alert in (each for each in listed if each.status.silenced_by and not each.status.inhibited_by):
+            fingerprint = fingerprint_of(alert.labels)
+            known = self._posting.posts.get(fingerprint)
+            silenced_at = min(silence_starts.get(each, -math.inf) for each in alert.status.silenced_by or ())
+            if known and silenced_at >= self._held_since.get(fingerprint, math.inf) + wait:
+                incident, post = known
+                told = told_of(incident)
+                if incident.shared and told.down.get(post.member) == told.first_at == told.changed_at:
+                    post.is_owed = False
+
     def _has_vanished(self, post: Post) -> bool:
         """Return whether this process of the Alertmanager has had a post that it no longer lists."""
         return post.holders.get(self.url) == self.started_at
@@ -156,6 +173,9 @@ class Holdings:
             return self.url in post.holders and self._is_true(outgoing, present)
         if not decides:
             return self._is_neglected(post, sent, now)
+        is_named = post.member in told_of(outgoing.incident).down
+        if post.fingerprint not in self._listed and not is_named and not outgoing.member.is_muted:
+            return False  # It would notify now, and not when a message names it.
         if post.fingerprint not in self._listed and self._has_vanished(post):
             return present.health(outgoing.member.record) is BAD  # Another process has ended it.
         # All alerts are repeated in the same moment, which takes one request.

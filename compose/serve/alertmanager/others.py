@@ -18,6 +18,8 @@ from telemetry.shared.commands import Place
 
 log = logging.getLogger("outrider.serve")
 
+OWN_ALERTS = "(Nomad|Outrider).*"
+"""Matches the name of every alert of the suite."""
 RENEWED_SECONDS = 75.0
 """A running `serve` posts each of its alerts again within this time."""
 _LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})

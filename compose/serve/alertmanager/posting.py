@@ -67,6 +67,8 @@ class Posting:
         self._peers = feed.region_state.peers
         self._decided_at = feed.clock.monotonic()
         self._copied = b""
+        self._offer_read_at = 0.0
+        """When this process last had all that a deciding peer had sent."""
         self.agreed: set[Fingerprint] | None = None
         """The alerts that fired both in the file of this process and in the first offer of its peer."""
         self._missing_at = defaultdict[Fingerprint, set[str]](set)
@@ -175,8 +177,12 @@ class Posting:
         self._missing_at[post.fingerprint].add(url)
         is_ended = self._missing_at[post.fingerprint] >= post.holders.keys() & self.alertmanagers
         if is_ended and member.record.ended_at and self.decides(incident):
-            told.over[post.member] = told.down.pop(post.member, told.first_at)
-            member.has_left, post.resolved_at = True, now
+            sent_after = max(member.record.ended_at, self._offer_read_at)
+            with_it = [] if member.is_muted else _unposted_and_ended(incident, sent_after)
+            for name in (post.member, *with_it):
+                told.over[name] = told.down.pop(name, told.first_at)
+                incident.members[name].has_left = True
+            post.resolved_at = now
 
     def note_refusal(self, fingerprint: Fingerprint) -> None:
         """Give up on an alert that is refused in every form, a day after its end."""
@@ -332,6 +338,8 @@ class Posting:
 
     def _copy(self, content: bytes, are_decided: bool) -> None:
         """If two processes start together, the one whose file is older takes the incidents of the other."""
+        if are_decided and content != b"null":
+            self._offer_read_at = self.feed.clock.wall()
         if content in {self._copied, b"null"}:
             return
         try:
@@ -377,6 +385,12 @@ def _last_change(incidents: Iterable[Incident]) -> float:
         *(told_of(each).changed_at for each in shared),
     ]
     return max(times, default=0.0)
+
+
+def _unposted_and_ended(incident: Incident, until: float) -> list[MemberId]:
+    """Return the members without an alert that any update after *until* has called over."""
+    unposted = told_of(incident).down.keys() - {post.member for post in incident.posts if post.is_firing}
+    return [name for name in sorted(unposted) if 0 < incident.members[name].record.ended_at <= until]
 
 
 def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:

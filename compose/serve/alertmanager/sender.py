@@ -10,6 +10,7 @@ from compose.serve.alertmanager.answering.silencer import AnswerSilencer
 from compose.serve.alertmanager.bodies import AlertWriter
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
+from compose.serve.alertmanager.others import OWN_ALERTS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.statuses import Status, Statuses
@@ -255,11 +256,13 @@ class AlertmanagerSender:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         copied_changes = self._posting.copied_changes
-        listed = self.api.alerts_named("(Nomad|Outrider).*")
+        listed = self.api.alerts_named(OWN_ALERTS)
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
         self.silencer.read_for(self.api, listed)
         with feed.lock:
-            self._posting.learn(self.silencer.without_answers(listed))
+            unanswered = self.silencer.without_answers(listed)
+            self._holdings.confirm_before_silences(unanswered, self.silencer.other_starts)
+            self._posting.learn(unanswered)
             self.silencer.note_new_answers()
             self._copied_changes = copied_changes
             self._holdings.compare(started_at, listed, feed.clock.wall())

@@ -27,15 +27,17 @@ from compose.serve.alertmanager.answering.silenced import SilencedAnswer, moment
 from compose.serve.alertmanager.answering.upkeep import Upkeep
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.alertmanager.links import notified_of
+from compose.serve.alertmanager.others import OWN_ALERTS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered
 from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of
 from compose.serve.incidents import news
-from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
+from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, Member, fingerprint_of, member_id
 from compose.serve.incidents.news import News
 from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import Membership
 from compose.settings.file import Settings
+from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord
 from telemetry.exporting.present import Present
 
@@ -112,8 +114,11 @@ class AlertmanagerAnswers:
     def acknowledge(self, key: str, person: str) -> None:
         """Stop the repeats of an incident's present outage, for a day at most. Raises NotAnswered."""
         known = self._fresh()
+        listed = self._listed_without_peer()
         with self._feed.lock:
             state, incident = self._open(key, known)
+            if listed is not None and self._may_have_been_ended(incident, listed):
+                raise NotAnswered(HAS_ENDED)  # The silence would hide the end that waits in Alertmanager.
             now = self.now()
             comment = silenced.acknowledged_comment(person, now)
             upkeep = self._upkeep(known)
@@ -187,6 +192,21 @@ class AlertmanagerAnswers:
         """Return the active silences, sorted by their end."""
         now = self.now()
         return [row.shown for row in self._recent().rows if now < row.shown.ends_at]
+
+    def _listed_without_peer(self) -> set[Fingerprint] | None:
+        """Return the firing alerts if another `serve` does not answer, and so may decide too. None if they are unknown."""
+        if not self._posting.other_instances or self._feed.region_state.peers.answering(self.now()):
+            return None
+        try:
+            return {fingerprint_of(alert.labels) for alert in self._api.alerts_named(OWN_ALERTS)}
+        except AlertmanagerError:
+            return None
+
+    def _may_have_been_ended(self, incident: Incident, listed: set[Fingerprint]) -> bool:
+        present = self._posting.present()
+        firing = [post for post in incident.posts if post.is_firing]
+        is_bad = any(present.health(member.record) is BAD for member in incident.members.values())
+        return not is_bad and not any(post.is_owed or post.fingerprint in listed for post in firing)
 
     def _recent(self) -> _OfRegion:
         return self._of_region(self._reader.recent(self._api))

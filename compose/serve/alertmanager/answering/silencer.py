@@ -29,6 +29,8 @@ class AnswerSilencer:
     def __init__(self, posting: Posting) -> None:
         self.problem = ""
         """Why the answers that it knows cannot be kept, or ""."""
+        self.other_starts: dict[str, float] = {}
+        """When each silence that is no answer has begun, on the clock of the incidents."""
         self._posting = posting
         self._feed = posting.feed
         self._answers: dict[str, SilencedAnswer] = {}
@@ -133,7 +135,8 @@ class AnswerSilencer:
         self._ahead_seconds = ahead_seconds(api.served_at, self._feed.clock.wall())
         self._former = self._answers
         self._answers = {answer.silence.id: answer for answer in answers_in(silences)}
-        others = (each for each in silences if each.id not in self._answers)
+        others = [each for each in silences if each.id not in self._answers]
+        self.other_starts = {each.id: each.starts_at.timestamp() - self._ahead_seconds for each in others}
         self._other_ends = {each.id: each.ends_at.timestamp() - self._ahead_seconds for each in others}
         self._posting.others.silence_ends = self._other_ends
         self._is_fresh = True
