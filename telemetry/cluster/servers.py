@@ -40,6 +40,8 @@ JOINING_SECONDS = 90.0
 
 _VIEW_SECONDS = 5.0
 """Default interval between reads of a server's Raft state. A second leader can go unnoticed for this long."""
+_ANSWER_SECONDS = 2.0
+"""Each server is asked for its leader every second."""
 _UNHEARD_SECONDS = 9.0
 """Autopilot asks each server for its state every 2 s. Three equal reads are no coincidence."""
 _HEAD_START_SECONDS = 10.0
@@ -71,6 +73,8 @@ class ServerEvidence:
     """Of the servers that answer."""
     has_shortage: bool = False
     """Whether this process has lately been unable to open a socket."""
+    no_leader_age_seconds: float = 0.0
+    """The age of the newest answer that there is no leader; 0 if no server gives that answer."""
 
 
 class KnownServer(msgspec.Struct, frozen=True):
@@ -160,7 +164,7 @@ class ServerEvaluator:
             found = {
                 alert: results and [e for e in results if isinstance(e, Finding)] for alert, results in found.items()
             }
-        self._alert_store.evaluate({**self._leader(), **found}, now)
+        self._alert_store.evaluate({**self._leader(evidence), **found}, now)
         connections = ConnectionEvidence(
             quorum=self.quorum,
             attempts=evidence.new_connections,
@@ -234,7 +238,7 @@ class ServerEvaluator:
         dark = self.quorum.gone | self.quorum.having(Answer.UNCLEAR)
         return {zone: names for zone, names in zones.items() if dark.issuperset(names)}
 
-    def _leader(self) -> Results:
+    def _leader(self, evidence: ServerEvidence) -> Results:
         """Return the findings for NomadQuorumLost and NomadNoLeader.
 
         Both count from the loss of the leader and resolve when there is a leader again. Only one opens, so an outage
@@ -258,6 +262,9 @@ class ServerEvaluator:
         waits = {alerts.QUORUM_LOST: lost, alerts.NO_LEADER: leaderless}
         is_lost = quorum.is_lost and alert_store.thresholds.is_enabled(alerts.QUORUM_LOST)
         chosen = next(filter(alert_store.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
+        # While the probes hang, an election may have ended. It cannot have without a majority.
+        is_outdated = evidence.no_leader_age_seconds > _ANSWER_SECONDS and not quorum.is_lost
+        may_open = not is_outdated or bool(alert_store.notified(chosen))
         cause = texts.outage(quorum, self.seen())
         brief = texts.outage_brief(quorum, self.seen())
         title = texts.outage_title(quorum, is_lost=chosen is alerts.QUORUM_LOST)
@@ -268,7 +275,7 @@ class ServerEvaluator:
                     cause,
                     title,
                     extra_for_seconds=wait,
-                    may_open=each is chosen,
+                    may_open=may_open and each is chosen,
                     has_survivor=quorum.has_survivor,
                     brief=brief,
                 )

@@ -19,6 +19,8 @@ from telemetry.shared.clock import Clock
 
 CAUSE_OVER_SECONDS = 60.0
 """A job gets this long to follow the job that it needs. Nomad waits 15 to 30 s before it starts a task again."""
+PROOF_SECONDS = 40.0
+"""A job that has worked all along has proved its recovery this long after a blind period."""
 
 
 class Present:
@@ -119,6 +121,11 @@ class Present:
         group = self._groups(record.job).get(record.subject[-1]) if is_seen else None
         return group is not None and (group.seems_steady or not group.status.state.is_outage)
 
+    def may_have_recovered_unseen(self, record: AlertRecord) -> bool:
+        """Return whether the group of an open page serves, and has not been watched for long enough to tell since when."""
+        is_watched_briefly = self._workload is not None and self.now - self._workload.missed.resumed_at < PROOF_SECONDS
+        return is_watched_briefly and record.alert == JOB_DOWN.name and self.health(record) is UNKNOWN
+
     def is_only_group(self, job: Subject) -> bool:
         """Return whether *job* has no second group."""
         return len(self._groups(job)) <= 1
@@ -177,12 +184,19 @@ class Present:
 
     def _without_open_record(self, record: AlertRecord) -> Health:
         if record.job and not self.is_seen(record.job):
-            return UNKNOWN
+            return BAD if self._is_seen_failing(record) else UNKNOWN
         if record.alert == JOB_DOWN.name:
             return self._of_group(record)
         if record.key in self._alerts.pending:
             return BAD
         return Good(record.ended_at or self.now) if record.alert in self._alerts.current else UNKNOWN
+
+    def _is_seen_failing(self, record: AlertRecord) -> bool:
+        """Just after a start, a task that is listed as running may be dead. But a failure can be believed, as for a page."""
+        is_current = JOB_DOWN.name in self._alerts.current and self._visibility.stale_reason(self.now) is None
+        if record.alert != JOB_DOWN.name or not is_current or record.job[0] in self._visibility.denied:
+            return False
+        return self._of_group(record) is BAD
 
     def _of_group(self, record: AlertRecord) -> Health:
         groups = self._groups(record.job)
@@ -215,7 +229,9 @@ def sees_jobs(region_state: RegionState, now: float) -> bool:
     if region_state.workload is None or visibility.stale_reason(now) or visibility.read_times.may_miss_failures(now):
         return False
     evaluated_at = region_state.workload.evaluated_at
-    return evaluated_at >= visibility.settled_at and now - evaluated_at <= GAP_SECONDS
+    known_until = min(evaluated_at, visibility.evaluated_until)
+    is_settled = known_until >= visibility.settled_at and not visibility.read_times.may_miss_failures(known_until)
+    return is_settled and now - evaluated_at <= GAP_SECONDS
 
 
 def abilities_of(region_state: RegionState, clock: Clock, *, can_send: bool) -> Abilities:

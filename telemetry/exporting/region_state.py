@@ -199,6 +199,8 @@ class RegionState:
                 known.polled, known.reachable, known.view, known.viewed_at = True, reachable, view, now
                 if view.own is not None:
                     self._server_evaluator.viewed(server, view.own)
+                    if self._stored.term not in {0, view.own.term}:
+                        self.visibility.note_missed_election()
 
     def probed(self, server: str, answer: Answer, now: float, failure: ProbeFailure | None = None) -> None:
         """Record the response of *server* to the leader probe."""
@@ -539,6 +541,10 @@ class RegionState:
                 name: server.new_connections for name, server in self._servers.items() if answers[name] in RUNNING
             },
             has_shortage=bool(self._shortage),
+            no_leader_age_seconds=min(
+                (now - each.answered_at for name, each in self._servers.items() if answers[name] is Answer.NO_LEADER),
+                default=0.0,
+            ),
         )
 
     def _cluster_samples(self, now: float) -> Iterator[Sampled]:

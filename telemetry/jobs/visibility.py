@@ -1,5 +1,6 @@
 """Whether the exporter's view of the jobs is current, and if not, why and since when. Pure."""
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -51,6 +52,10 @@ class Visibility:
     lost: StaleReason | None = StaleReason.STARTING
     confirmed_at: float = 0.0
     settled_at: float = 0.0
+    followed_until: float = math.inf
+    """The reader has applied the events that had arrived by this time."""
+    evaluated_until: float = math.inf
+    """Its value when the last evaluation began."""
     watched: frozenset[str] = frozenset()
     denied: frozenset[str] = frozenset()
     is_partial: bool = False
@@ -85,6 +90,10 @@ class Visibility:
         """Record that the view is no longer current."""
         self.lost, self.settled_at = reason, 0.0
         self._was_cut_off |= reason in _CUT_OFF
+
+    def note_missed_election(self) -> None:
+        """Record that a leader was elected while no process ran. That may have been just now, after a server outage."""
+        self._was_cut_off |= not self.confirmed_at
 
     def is_confirmed(self, now: float) -> bool:
         """Return whether the view matches the servers' state, which may still be missing client updates."""

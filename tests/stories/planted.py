@@ -18,6 +18,7 @@ from telemetry.jobs import job_table
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.losses import losses_of
 from telemetry.jobs.timeline.gaps import Gaps
+from telemetry.jobs.visibility import Visibility
 
 
 def one_line_for_all_incidents(monkeypatch):
@@ -128,6 +129,7 @@ def _guess_for_unread_jobs(monkeypatch, guess):
 
 def a_start_does_not_wait_for_the_clients(monkeypatch):
     monkeypatch.setattr(ReadTimes, "may_miss_failures", lambda *_: False)
+    monkeypatch.setattr(Visibility, "note_missed_election", lambda _: None)
 
 
 def unseen_outages_are_not_reported(monkeypatch):

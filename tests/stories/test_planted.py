@@ -13,7 +13,7 @@ from tests.stories.test_known_faults import STORIES
 PLANTED = [
     (planted.silences_never_end, 48, 400, Breach.MISSED),
     (planted.a_silenced_cause_never_ends, 111, 300, Breach.MISSED),
-    (planted.one_line_for_all_incidents, 6, None, Breach.MISSED),
+    (planted.one_line_for_all_incidents, 9, 450, Breach.MISSED),
     (planted.no_short_form, 54, 600, Breach.MISSED),
     (planted.no_backoff, 6, 100, Breach.NO_NEWS),
     (planted.redirect_counts_as_sent, 15, 400, Breach.MISSED),

@@ -284,7 +284,7 @@ def is_unseen(member: Member, present: Present) -> bool:
 def _wait_seconds(
     incident: Incident, told: Told, audience: Audience, standings: Standings, news: News, present: Present
 ) -> float | None:
-    """Return the time from the last message to *news*, or None if it has nothing new."""
+    """Return the time from the last message to *news*, or None if it has nothing new or is about to change."""
     if news.is_first or not news.down or news.is_page != told.is_page:
         return 0.0
     if not news.over and set(map(id, standings.new)) <= set(map(id, news.implied)):
@@ -295,8 +295,10 @@ def _wait_seconds(
         return 0.0 if news.is_loud else seconds
     if _notifies_anyway(told, standings, present.now):
         return 0.0
-    is_early = bool(_for_new_receivers(incident, standings, audience)) or _is_early(incident, told, standings, present)
-    return EARLY_UPDATE_SECONDS if is_early else UPDATE_SECONDS
+    if _for_new_receivers(incident, standings, audience) or _is_early(incident, told, standings, present):
+        return EARLY_UPDATE_SECONDS
+    awaits_proof = not standings.new and any(present.may_have_recovered_unseen(each.record) for each in standings.still)
+    return None if awaits_proof else UPDATE_SECONDS
 
 
 def _notifies_anyway(told: Told, standings: Standings, now: float) -> bool:

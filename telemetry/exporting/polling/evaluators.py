@@ -48,7 +48,9 @@ class JobsEvaluation(ClusterEvaluation):
             region_state.jobs_evaluated_at = began
             return CLUSTER_SECONDS
         now = clock.wall()
+        followed_until = region_state.visibility.followed_until
         due_at = region_state.workload.evaluate(now, region_state.visibility, region_state.evidence)
+        region_state.visibility.evaluated_until = followed_until
         region_state.jobs_evaluated_at = began
         region_state.visibility.read_times.next_page_at = due_at
         if any(now - since < READ_TIMEOUT_SECONDS for since in region_state.alert_store.awaited_reads().values()):

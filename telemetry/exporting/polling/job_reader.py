@@ -244,6 +244,7 @@ class JobsReader:
             self._confirm(connection)
 
     def _take_events(self, connection: _Connection) -> None:
+        began = self._reading.clock.wall()
         for line in connection.stream.take() if connection.stream is not None else ():
             events = decode_events(line)
             self._workload.apply(events, self._reading.clock.wall())
@@ -255,6 +256,7 @@ class JobsReader:
                 if self._settings.observer and (item := event.Payload.allocation or event.Payload.evaluation):
                     self._settings.observer(item)
             connection.news.difference_update(subjects_of(events) if connection.news else ())
+        self._visibility.followed_until = began
 
     def _confirm(self, connection: _Connection) -> None:
         """Confirm that the view is current."""
