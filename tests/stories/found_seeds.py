@@ -63,4 +63,5 @@ FOUND_SEEDS = {
     "start_on_a_full_disk_looks_like_a_clean_stop": (810051, 850),
     "page_whose_request_hangs_is_never_named_again": (811119, 900),
     "follower_misses_the_update_that_called_a_job_over": (900128, 950),
+    "late_update_with_only_an_end_closes_the_incident_of_the_others": (903196, 260),
 }

@@ -33,6 +33,8 @@ class Limits:
         when = observer.when
         self._serves = serves
         self.stopped = {serve: when(Kind.SERVE_STOPS, serve) | when(Kind.STATE_LOST, serve) for serve in serves}
+        self._state_lost = {serve: self._from_loss_to_start(serve) for serve in serves}
+        self.state_lost = union(self._state_lost.values())
         self.restarts = union(self.stopped.values())
         self.split = when(Kind.PEERS_SPLIT).moved(0, RECOVERY)
         self.without_state = self._without_state()
@@ -65,9 +67,14 @@ class Limits:
     def unconfirmed(self):
         return union(spans for mood, _, spans in self._moods() if mood in _UNCONFIRMED)
 
+    def _from_loss_to_start(self, serve):
+        """Another stop may keep the process away for longer than the event that takes its state."""
+        losses = self._observer.when(Kind.STATE_LOST, serve)
+        return Spans((start, self.stopped[serve].after(start, 0.001)) for start, _ in losses)
+
     def _unseeing(self, serve):
         when = self._observer.when
-        without_state = when(Kind.STATE_LOST, serve).moved(0, WITHOUT_STATE_SECONDS - RECOVERY)
+        without_state = self._state_lost[serve].moved(0, WITHOUT_STATE_SECONDS - RECOVERY)
         return self.stopped[serve] | without_state | when(Kind.CUT_FROM_NOMAD, serve)
 
     def _obstacles(self, blind_of, job, silenced, muted):
@@ -117,7 +124,7 @@ class Limits:
     def _without_state(self):
         """Limit 12: a start with a lost or outdated state."""
         when = self._observer.when
-        starts = when(Kind.STATE_LOST)
+        starts = self.state_lost
         for serve in self._serves:
             for filled, freed in when(Kind.DISK_FULL, serve):
                 stops = [end for start, end in self.stopped[serve] if start <= freed and filled <= end]

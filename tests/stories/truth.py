@@ -200,7 +200,7 @@ class _JobHistory:
     def _may_seem_never_to_have_worked(self, outage):
         """Limit 12: without its state, `serve` may find no proof that a job's second version has worked."""
         is_replaced = any(0.0 < at < outage.start for at, _ in (*self._replaced, *self._wanted))
-        return is_replaced and self._observer.when(Kind.STATE_LOST).moved(0, WITHOUT_STATE_SECONDS).has(outage.start)
+        return is_replaced and self._limits.state_lost.moved(0, WITHOUT_STATE_SECONDS).has(outage.start)
 
     def _may_look_like_a_repeat(self, outage):
         """Limit 8: a silence has hidden the end of an outage, and the job fails again within two minutes."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 import msgspec
 
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
-from compose.alertmanager.api import ListedAlert
+from compose.alertmanager.api import ListedAlert, Silence
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
 from compose.serve.incidents.incident import Fingerprint, fingerprint_of
 from compose.serve.incidents.table import IncidentTable
@@ -35,6 +35,8 @@ class OtherAlerts:
         """Those of other processes."""
         self.silence_ends: Mapping[str, float] = {}
         """When the silences that people have added end, by their IDs."""
+        self.silences: Sequence[Silence] | None = None
+        """The silences that would hide news, if they have just been read."""
         self._table = table
         self._confirmed_at: dict[RecordKey, float] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
@@ -65,6 +67,10 @@ class OtherAlerts:
     def is_silenced(self, fingerprint: Fingerprint) -> bool:
         """Return whether a silence matches this alert."""
         return fingerprint in self._silenced
+
+    def may_be_silenced(self, labels: Mapping[str, str]) -> bool:
+        """Return False if an alert with these *labels* is sure to meet no silence."""
+        return self.silences is None or any(silence.covers(labels) for silence in self.silences)
 
     def silenced_until(self, fingerprint: Fingerprint) -> float:
         """Return when the silences of this alert end: 0 if it has none, and never if one could not be read."""

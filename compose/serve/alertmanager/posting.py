@@ -126,6 +126,11 @@ class Posting:
             for each in self._decided()
         )
 
+    def has_unposted(self) -> bool:
+        """Return whether a member that was called down has no alert of its own."""
+        with self.feed.lock:
+            return any(_unposted(incident) for incident in self._decided())
+
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
         audience, now = self.audience(present), present.now
@@ -255,13 +260,14 @@ class Posting:
         new = {member_id(member.record) for member in found.new}
         # Such an alert would notify by itself if it were muted for a while, or if the real news is silenced.
         implied = {member_id(member.record) for member in found.implied}
-        needs_all = found.is_first or not incident.shared or _loses_its_lead(found, firing)
+        # The alerts of the others must not notify by themselves, so they join only a message that is sure to be sent.
+        is_sent = found.is_first or not incident.shared or self._is_audible(incident, found)
+        needs_all = is_sent or _loses_its_lead(found, firing)
         for member in found.down:
             name = member_id(member.record)
             post = firing.get(name)
             if post is not None and name in new and self._is_outdated(incident, post, member):
                 post.resolved_at, post = now, None
-            # A member that is new or over may be silenced, and the alerts of the others must not notify without it.
             is_needed = (needs_all or name in new) and name not in implied
             if post is None and is_needed and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
@@ -274,6 +280,11 @@ class Posting:
         for post in incident.posts:
             if post.is_firing and post.member in told.over:
                 post.resolved_at = now
+
+    def _is_audible(self, incident: Incident, update: News) -> bool:
+        """Return whether *update* has news about a page that nothing mutes."""
+        pages = (each for each in (*update.new, *update.over) if each.is_page and not each.is_muted)
+        return any(not self.others.may_be_silenced(self.labels(incident, each)) for each in pages)
 
     def _reaches_all(self, incident: Incident, member: Member) -> bool:
         """Return whether the team gets the alert of *member* too. The next message replaces an outdated one."""
@@ -387,10 +398,13 @@ def _last_change(incidents: Iterable[Incident]) -> float:
     return max(times, default=0.0)
 
 
+def _unposted(incident: Incident) -> set[MemberId]:
+    return told_of(incident).down.keys() - {post.member for post in incident.posts if post.is_firing}
+
+
 def _unposted_and_ended(incident: Incident, until: float) -> list[MemberId]:
     """Return the members without an alert that any update after *until* has called over."""
-    unposted = told_of(incident).down.keys() - {post.member for post in incident.posts if post.is_firing}
-    return [name for name in sorted(unposted) if 0 < incident.members[name].record.ended_at <= until]
+    return [name for name in sorted(_unposted(incident)) if 0 < incident.members[name].record.ended_at <= until]
 
 
 def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:

@@ -62,6 +62,7 @@ class AlertmanagerSender:
         self._compared_at = -math.inf
         self._looks_again = False
         self._copied_changes = 0
+        self._read_as_decider = False
 
     @property
     def failing_seconds(self) -> float:
@@ -76,6 +77,8 @@ class AlertmanagerSender:
         with feed.lock:
             present = self._posting.follow()
             has_news = self._posting.has_news(present) or bool(self._holdings.lacking(present))
+            # Only a process that decides takes over the alerts that it finds.
+            has_taken_over = feed.region_state.peers.decides and not self._read_as_decider
             size = feed.size
         elapsed = feed.clock.monotonic()
         # A follower learns the links of its peer's new alerts from Alertmanager.
@@ -83,8 +86,8 @@ class AlertmanagerSender:
         is_stale = elapsed - self._compared_at >= max(compare_seconds, size / ALERTS_PER_SECOND) or self.silencer.is_due
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
-            if has_news or is_stale or self.problem or self._looks_again:
-                self._exchange()
+            if has_news or has_taken_over or is_stale or self.problem or self._looks_again:
+                self._exchange(has_news=has_news)
             elif elapsed - self._worked_at >= status_seconds:
                 self._probe(status_seconds)
         except AlertmanagerError as error:
@@ -221,7 +224,7 @@ class AlertmanagerSender:
             self._inhibitors.forget_all()
         return status
 
-    def _exchange(self) -> None:
+    def _exchange(self, *, has_news: bool = False) -> None:
         """Read before posting, because a peer or Prometheus may have just reported the same outage."""
         feed = self._feed
         if self.problem:
@@ -230,7 +233,7 @@ class AlertmanagerSender:
                 self._status()
         refusal: AlertmanagerError | None = None
         try:
-            self._compare()
+            self._compare(has_news=has_news)
         except AlertmanagerRefused as error:
             refusal = error  # A proxy may allow only posts, and a page must not depend on more.
         except AlertmanagerError as error:
@@ -252,19 +255,20 @@ class AlertmanagerSender:
         self.problem = ""
         self._worked_at = self._compared_at = feed.clock.monotonic()
 
-    def _compare(self) -> None:
+    def _compare(self, *, has_news: bool) -> None:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         copied_changes = self._posting.copied_changes
         listed = self.api.alerts_named(OWN_ALERTS)
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
-        self.silencer.read_for(self.api, listed)
+        self.silencer.read_for(self.api, listed, has_news=has_news)
         with feed.lock:
             unanswered = self.silencer.without_answers(listed)
             self._holdings.confirm_before_silences(unanswered, self.silencer.other_starts)
             self._posting.learn(unanswered)
             self.silencer.note_new_answers()
             self._copied_changes = copied_changes
+            self._read_as_decider = feed.region_state.peers.decides
             self._holdings.compare(started_at, listed, feed.clock.wall())
 
     def _left_behind(self, outgoing: Outgoing) -> list[ListedAlert]:

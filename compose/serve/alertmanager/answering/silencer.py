@@ -49,11 +49,13 @@ class AnswerSilencer:
         needs_renewal = bool(self._answers) and now - max(self._read_at, self._failed_at) >= RENEW_SECONDS
         return needs_renewal or (self._has_any_ended() and not self._is_pausing)
 
-    def read_for(self, api: Alertmanagers, listed: Sequence[ListedAlert]) -> None:
-        """Read the silences, if an answer may be among those of the *listed* alerts."""
+    def read_for(self, api: Alertmanagers, listed: Sequence[ListedAlert], *, has_news: bool) -> None:
+        """Read the silences, if an answer may be among those of the *listed* alerts, or an update depends on them."""
         self._is_fresh = False
+        self._posting.others.silences = None
         silence_ids = {each for alert in listed for each in alert.status.silenced_by or ()}
-        if self._answers or not silence_ids <= self._other_ends.keys() or self._has_any_ended():
+        is_outdated = not silence_ids <= self._other_ends.keys() or self._has_any_ended()
+        if self._answers or is_outdated or (has_news and self._posting.has_unposted()):
             self._read(api)
 
     def without_answers(self, listed: Sequence[ListedAlert]) -> Sequence[ListedAlert]:
@@ -139,6 +141,7 @@ class AnswerSilencer:
         self.other_starts = {each.id: each.starts_at.timestamp() - self._ahead_seconds for each in others}
         self._other_ends = {each.id: each.ends_at.timestamp() - self._ahead_seconds for each in others}
         self._posting.others.silence_ends = self._other_ends
+        self._posting.others.silences = [*others, *(each.silence for each in self._answers.values() if each.is_quiet)]
         self._is_fresh = True
         self._read_at = self._feed.clock.monotonic()
         if not self._answers:
