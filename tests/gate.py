@@ -31,10 +31,12 @@ STOP_SECONDS = 60
 """For a step to stop its clusters after an interrupt."""
 POLL_SECONDS = 0.05
 OK, LIMIT, FAILED, CANNOT_RUN, NOT_RUN = "ok", "limit", "FAILED", "cannot run", "not run"
+FAULT = "· "
+"""Begins the row of one fault of a step."""
 HEAD = """\
 # Scoreboard
 
-The last result of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
+The last result of each step of [`make gate`](../contributing/tests.md#the-gate), which writes this page. Each fault ran once. "51/66 s" means
 that the notification came 51 s after the fault, and was due after 66 s. "limit" marks a wrong result that a
 [known limit](alerts.md#limits) predicts. Each version is what the program itself reported. A step that names no Nomad
 ran Outrider's agent or a simulation. Some steps run side by side, so the total is less than the sum of the minutes.
@@ -55,12 +57,11 @@ class Step(NamedTuple):
 
 
 class Result(msgspec.Struct):
-    """How a step ended. Each of *faults* has a name, a result and details. *began* is a Unix time."""
+    """How a step ended. Each of *faults* has a name, a result and details."""
 
     outcome: str = NOT_RUN
     details: str = ""
     faults: list[tuple[str, str, str]] = []
-    began: float = 0.0
     minutes: float = 0.0
     commit: str = ""
     code: str = ""
@@ -155,7 +156,7 @@ class Run:
 
         is_changed = bool(_git("status", "--porcelain", f":!{PAGE}"))
         commit = _git("rev-parse", "--short", "HEAD") + "+changes" * is_changed
-        self.result = Result(began=time.time(), commit=commit, code=code_digest())
+        self.result = Result(commit=commit, code=code_digest())
         self.began = time.monotonic()
         self.deadline = min(deadline, self.began + step.minutes * 60)
 
@@ -293,30 +294,41 @@ def table(results):
     rows = [("step", "result", "minutes", "commit", "details"), ("---",) * 5]
     for step, each in results.items():
         rows.append((step.name, each.outcome, f"{each.minutes:.1f}", each.commit, each.details))
-        rows += [(f"· {name}", outcome, "", "", details) for name, outcome, details in each.faults]
+        rows += [(FAULT + name, outcome, "", "", details) for name, outcome, details in each.faults]
     widths = [*(max(len(row[column]) for row in rows) for column in range(4)), 0]
     lines = [f"| {' | '.join(map(str.ljust, (cell.replace('|', '/') for cell in row), widths))} |" for row in rows]
     passed = sum(each.outcome in {OK, LIMIT} for each in results.values())
-    minutes = elapsed_minutes(results.values())
+    minutes = elapsed_minutes(results)
     total = f"{passed} of {len(results)} steps passed, in {minutes:.0f} minutes on {os.cpu_count()} cores."
     return "\n".join([*lines, "", total])
 
 
 def elapsed_minutes(results):
-    """Return for how long at least one step ran."""
-    seconds, counted_until = 0.0, 0.0
-    for each in sorted(results, key=lambda each: each.began):
-        ended = each.began + each.minutes * 60
-        if ended > counted_until:
-            seconds += ended - max(each.began, counted_until)
-            counted_until = ended
-    return seconds / 60
+    """Return how long the steps take in one run, in which each begins as soon as it may."""
+    ends, began = {}, 0.0
+    for step, result in results.items():
+        began = max([began, *(end for name, end in ends.items() if name not in step.beside.split())])
+        ends[step.name] = began + result.minutes
+    return max(ends.values(), default=0.0)
+
+
+def _on_the_page():
+    """Return the results that the scoreboard has, by the name of the step. They count for no code, so they are due."""
+    lines = PAGE.read_text("utf-8").splitlines() if PAGE.exists() else []
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines if line.startswith("|")]
+    results, last = {}, Result()
+    for name, outcome, minutes, commit, details in rows[2:]:
+        if name.startswith(FAULT):
+            last.faults.append((name.removeprefix(FAULT), outcome, details))
+        else:
+            last = results[name] = Result(outcome=outcome, details=details, minutes=float(minutes), commit=commit)
+    return results
 
 
 def _stored(step):
     with suppress(FileNotFoundError, msgspec.DecodeError):
         return msgspec.json.decode((FOLDER / step.name / "result.json").read_bytes(), type=Result)
-    return Result()
+    return _on_the_page().get(step.name, Result())
 
 
 def main(arguments, steps=STEPS, minutes=MINUTES):

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -101,11 +102,25 @@ def test_light_steps_run_beside_the_long_one_in_turn_and_the_next_step_waits_for
     assert (0, ["ok"] * 4) == (code, [outcome for outcome, _ in rows])
 
 
-def test_the_total_counts_neither_a_pause_nor_a_minute_twice():
-    spans = [(100, 40), (100, 10), (135, 10), (500, 5)]
-    results = [gate.Result(began=minute * 60, minutes=length) for minute, length in spans]
+def test_the_total_counts_no_minute_twice():
+    steps = [("long", 40, ""), ("light", 10, "long"), ("later", 35, "long"), ("alone", 5, "")]
+    results = {gate.Step("all", name, 1, name, beside): gate.Result(minutes=took) for name, took, beside in steps}
 
-    assert 50 == gate.elapsed_minutes([*results, gate.Result()])
+    assert 50 == gate.elapsed_minutes(results)
+
+
+def test_a_repeated_step_changes_only_its_own_row_also_in_a_new_clone(run):
+    run()
+    before = gate.PAGE.read_text()
+    shutil.rmtree(gate.FOLDER)
+
+    run("bad", recipes=RECIPES | {"bad": "echo no write was lost"})
+
+    changed = [
+        new for old, new in zip(before.splitlines(), gate.PAGE.read_text().splitlines(), strict=True) if old != new
+    ]
+    assert ["| bad", "3 of "] == [line[:5] for line in changed]
+    assert ["good", "known", "lunar"] == run(recipes=RECIPES | {"bad": "echo no write was lost"})[1]
 
 
 def test_the_gate_names_real_faults_and_the_manual_says_when_to_run_each_other_proof():
