@@ -32,6 +32,11 @@ def told_of(incident: Incident) -> Told:
     return incident.told.get(AUDIENCE_ID) or incident.told.setdefault(AUDIENCE_ID, Told())
 
 
+def unposted_of(incident: Incident) -> set[MemberId]:
+    """Return the members that were called down, and have no alert of their own."""
+    return told_of(incident).down.keys() - {post.member for post in incident.posts if post.is_firing}
+
+
 def has_team_copy(table: IncidentTable, incident: Incident, member: Member) -> bool:
     """Return whether the team of *member* gets its own alert, so that its page waits for no update."""
     record = member.record
@@ -75,15 +80,7 @@ class AlertmanagerAudience:
             return False
         if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
-        # After a silence, Alertmanager is about to call it down.
-        is_just_unmuted = abs(self._present.now - member.unmuted_at) <= self._settings.times.group_interval_seconds
-        wait = 0.0 if is_just_unmuted and not member.is_page else self._outlasting_seconds(alert)
-        if post is not None and post.is_forgotten and not (member.is_page or incident.shared):
-            wait += self._settings.times.group_interval_seconds + FLUSH_SECONDS
-        if post is not None and self._others.fallbacks_of(post.labels):
-            # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
-            wait = max(FALLBACK_SECONDS, 2 * wait)
-        return good_seconds >= wait
+        return good_seconds >= self._end_wait_seconds(incident, member, post)
 
     def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:
         """Return who gets the alert of *member* in the group of *incident*."""
@@ -104,7 +101,7 @@ class AlertmanagerAudience:
         """
         told = told_of(incident)
         posted = {post.member for post in incident.posts if post.is_firing}
-        unposted = [name for name in told.down.keys() - posted if incident.members[name].is_open]
+        unposted = [name for name in unposted_of(incident) if incident.members[name].is_open]
         if not unposted:
             return []
         is_repeat_due = abs(self._present.now - told.changed_at) >= self._settings.times.repeat_interval_seconds
@@ -121,6 +118,19 @@ class AlertmanagerAudience:
         """Return whether only silenced alerts fire for the members that were called down. They keep the incident open."""
         down = told_of(incident).down
         return bool(down) and not any((incident.key, name) in self._firing for name in down)
+
+    def _end_wait_seconds(self, incident: Incident, member: Member, post: Post | None) -> float:
+        """Return how long *member* must have been good before its end."""
+        interval = self._settings.times.group_interval_seconds
+        # After a silence, Alertmanager is about to call it down.
+        is_just_unmuted = abs(self._present.now - member.unmuted_at) <= interval
+        wait = 0.0 if is_just_unmuted and not member.is_page else self._outlasting_seconds(member.record.alert)
+        if post is None:
+            return wait
+        if post.is_forgotten and not (member.is_page or incident.shared):
+            wait += interval + FLUSH_SECONDS
+        # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
+        return max(FALLBACK_SECONDS, 2 * wait) if self._others.fallbacks_of(post.labels) else wait
 
     def _outlasting_seconds(self, alert: str) -> float:
         """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""

@@ -66,30 +66,20 @@ class Holdings:
         listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
         changes = {key: told_of(each).changed_at for key, each in self._posting.feed.table.incidents.items()}
         before, self._sent = self._sent, {}
-        settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
         for fingerprint, (incident, post) in posts.items():
-            sent = before.get(fingerprint)
+            sent, changed_at = before.get(fingerprint), changes.get(incident.key, 0.0)
             if fingerprint in self._listed:
                 self._note_held(post, now)
                 if sent and sent.is_firing:
                     self._sent[fingerprint] = sent
-            elif not post.is_firing and post.holders.get(self.url) == started_at:
-                sent = self._sent[fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
-                # After a later message, a repeat of this end would notify again.
-                is_overtaken = changes.get(incident.key, 0.0) >= sent.at + INTERVAL_SECONDS
-                if now - sent.at >= settle_seconds or is_overtaken:
-                    del post.holders[self.url]
-                elif now - sent.at >= NOTIFIED_SECONDS:
-                    post.end_notified_by |= {self.url}
-            elif self.url in post.end_notified_by and changes.get(incident.key, 0.0) > (post.resolved_at or now):
+            elif not post.is_firing and self._has_vanished(post):
+                self._follow_end(post, sent, changed_at, now)
+            elif self.url in post.end_notified_by and changed_at > (post.resolved_at or now):
                 post.holders.pop(self.url, None)  # Alertmanager has restarted, and has a later message by now.
             elif self._has_vanished(post) or (
                 post.is_firing and incident.key in listed_incidents and self._is_unseen(post)
             ):
-                self._note_held(post, now)  # It was notified, or it would not have been ended.
-                self._posting.note_missing(incident, post, self.url)
-                if not post.is_firing:
-                    self._sent[fingerprint] = _Sent(now, is_firing=False)
+                self._note_missing(incident, post, now)
 
     def lacking(self, present: Present) -> list[Outgoing]:
         """Return copies of the alerts to send, in order."""
@@ -135,6 +125,23 @@ class Holdings:
                 told = told_of(incident)
                 if incident.shared and told.down.get(post.member) == told.first_at == told.changed_at:
                     post.is_owed = False
+
+    def _follow_end(self, post: Post, sent: _Sent | None, changed_at: float, now: float) -> None:
+        """Forget an end once Alertmanager has surely notified it. The incident's last message was at *changed_at*."""
+        sent = self._sent[post.fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
+        settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
+        # After a later message, a repeat of this end would notify again.
+        is_overtaken = changed_at >= sent.at + INTERVAL_SECONDS
+        if now - sent.at >= settle_seconds or is_overtaken:
+            del post.holders[self.url]
+        elif now - sent.at >= NOTIFIED_SECONDS:
+            post.end_notified_by |= {self.url}
+
+    def _note_missing(self, incident: Incident, post: Post, now: float) -> None:
+        self._note_held(post, now)  # It was notified, or it would not have been ended.
+        self._posting.note_missing(incident, post, self.url)
+        if not post.is_firing:
+            self._sent[post.fingerprint] = _Sent(now, is_firing=False)
 
     def _has_vanished(self, post: Post) -> bool:
         """Return whether this process of the Alertmanager has had a post that it no longer lists."""

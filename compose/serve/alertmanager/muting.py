@@ -18,26 +18,32 @@ def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: Ot
     told = told_of(incident)
     firing = [post for post in incident.posts if post.is_firing]
     for post in firing:
-        member = incident.members[post.member]
-        is_muted = muted.get(post.fingerprint)
-        is_silenced = others.is_silenced(post.fingerprint)
-        if is_muted is not None:
-            post.is_unheard = is_silenced and (post.is_owed or post.is_unheard)
-            until = others.silenced_until(post.fingerprint)
-            post.silenced_until = until if math.isfinite(until) else 0.0
+        if post.fingerprint in muted:
+            _note_silence(post, others)
+            _note_listed(incident, post, others, now, is_muted=muted[post.fingerprint])
         elif 0 < post.silenced_until <= now:
             _note_unseen_end_of_silence(incident, post, now)
-        if is_muted and is_silenced and has_outdated_cause(post, member):
-            member.mute(now, is_muted=False)  # The silence may cover only the cause, so a new alert must follow.
-            told.down.pop(post.member, None)
-        elif is_muted:
-            member.mute(now, is_muted=True)
-            if post.is_owed or is_silenced:
-                told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
-        elif is_muted is False and member.is_muted:
-            _note_unmuted(incident, post, now)
     if any(post.is_owed for post in firing) and not any(post.member in told.down for post in firing):
         told.down.clear()  # No alert has carried the names of the others.
+
+
+def _note_silence(post: Post, others: OtherAlerts) -> None:
+    post.is_unheard = others.is_silenced(post.fingerprint) and (post.is_owed or post.is_unheard)
+    until = others.silenced_until(post.fingerprint)
+    post.silenced_until = until if math.isfinite(until) else 0.0
+
+
+def _note_listed(incident: Incident, post: Post, others: OtherAlerts, now: float, *, is_muted: bool) -> None:
+    told, member = told_of(incident), incident.members[post.member]
+    if not is_muted:
+        if member.is_muted:
+            _note_unmuted(incident, post, now)
+        return
+    is_silenced = others.is_silenced(post.fingerprint)
+    # The silence may cover only a cause that is over, so a new alert must follow.
+    member.mute(now, is_muted=not (is_silenced and has_outdated_cause(post, member)))
+    if post.is_owed or is_silenced:
+        told.down.pop(post.member, None)  # The end of one that was heard waits for its inhibitor.
 
 
 def _note_unmuted(incident: Incident, post: Post, now: float) -> None:

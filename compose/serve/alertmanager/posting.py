@@ -15,7 +15,7 @@ from alert_rules.queries.dialect import ABOUT, AUDIENCE, DECIDED_BY, FOR_OPERATO
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
-from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of
+from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of, unposted_of
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.muting import drop_inhibited_causes, has_outdated_cause, note_muted, withdraw_unheard
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
@@ -129,7 +129,7 @@ class Posting:
     def has_unposted(self) -> bool:
         """Return whether a member that was called down has no alert of its own."""
         with self.feed.lock:
-            return any(_unposted(incident) for incident in self._decided())
+            return any(unposted_of(incident) for incident in self._decided())
 
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
@@ -271,6 +271,9 @@ class Posting:
             is_needed = (needs_all or name in new) and name not in implied
             if post is None and is_needed and not member.is_only_named:
                 self._keep(incident, self._new_post(incident, member))
+        self._post_ends(incident, found, firing, now)
+
+    def _post_ends(self, incident: Incident, found: News, firing: Collection[MemberId], now: float) -> None:
         for member in found.over:
             if member_id(member.record) not in firing and incident.shared:
                 # Its end alone makes Alertmanager send the update.
@@ -398,13 +401,9 @@ def _last_change(incidents: Iterable[Incident]) -> float:
     return max(times, default=0.0)
 
 
-def _unposted(incident: Incident) -> set[MemberId]:
-    return told_of(incident).down.keys() - {post.member for post in incident.posts if post.is_firing}
-
-
 def _unposted_and_ended(incident: Incident, until: float) -> list[MemberId]:
     """Return the members without an alert that any update after *until* has called over."""
-    return [name for name in sorted(_unposted(incident)) if 0 < incident.members[name].record.ended_at <= until]
+    return [name for name in sorted(unposted_of(incident)) if 0 < incident.members[name].record.ended_at <= until]
 
 
 def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:

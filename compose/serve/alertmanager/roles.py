@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS
-from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.audience import told_of, unposted_of
 from compose.serve.incidents import news
 from compose.serve.incidents.describing import lead_among
 from compose.serve.incidents.incident import Incident, Member, Post, member_id
@@ -93,8 +93,7 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
         each.member for each in shown if not each.is_private and not (each.post.is_firing and each.member.is_muted)
     ]
     lead = lead_among(members, present) if members else None
-    posted = {each.post.member for each in posts if each.post.is_firing}
-    unposted = tuple(each.record.key for each in news.members_of(incident, sorted(told.down.keys() - posted)))
+    unposted = tuple(each.record.key for each in news.members_of(incident, sorted(unposted_of(incident))[:NAMES_MAX]))
     # While all alerts are silenced, a process without state must still learn which other jobs were named.
     stand_in = None if lead else next((each for each in posts if each.post.is_firing and not each.is_private), None)
     is_recent = not is_first and abs(present.now - changed_at) < NEW_SECONDS
@@ -102,9 +101,9 @@ def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present)
         change = NEW if is_recent and told.down.get(each.post.member) == changed_at else ""
         change = MUTED if each.member.is_muted and each.post.is_firing else change
         if each.member is lead and each.post.is_firing == shown[0].post.is_firing:
-            yield each._replace(change=change, speaks_for=named, is_first=is_first, unposted=unposted[:NAMES_MAX])
+            yield each._replace(change=change, speaks_for=named, is_first=is_first, unposted=unposted)
         elif each is stand_in:
-            yield each._replace(change=change, unposted=unposted[:NAMES_MAX])
+            yield each._replace(change=change, unposted=unposted)
         else:
             yield each._replace(change=change) if change else each
 

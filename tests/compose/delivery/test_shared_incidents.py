@@ -93,12 +93,12 @@ def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(wo
     assert not any(text.startswith("/") for text in world.up("c").wait(400).got())
 
 
-def test_a_named_job_is_posted_only_when_another_job_is_over(world):
+def test_a_named_job_is_posted_only_with_an_update(world):
     world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(400)
 
     assert ["a/"] == world.got()
-    assert ["a/", "a c/"] == world.down("c", cause=LOST).wait(45).got()
-    assert ["a/", "a c/", "b c/a"] == world.up("a").wait(400).got()
+    assert ["a/", "a b c/"] == world.down("c", cause=LOST).wait(45).got()
+    assert ["a/", "a b c/", "b c/a"] == world.up("a").wait(400).got()
 
 
 def test_a_named_job_is_posted_for_the_routes_of_an_operator_who_lists_no_receivers():
