@@ -1,6 +1,7 @@
 """The probes that the alerts about servers and clients are based on."""
 
-from collections.abc import Collection
+import math
+from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -28,6 +29,8 @@ from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 
 PROBE_SECONDS = 1.0
+MORE_CLIENTS_ASKED = 9
+"""A zone counts as down only if this many more of its clients do not respond either."""
 CONNECT_SECONDS = 10.0
 """How often a steady server gets a new connection, which can cost a TLS handshake. Any other gets twice as many."""
 
@@ -233,10 +236,21 @@ class ZonesProbe:
                 with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
                     answers = list(pool.map(partial(self._is_running, server), clients[:CLIENTS_ASKED]))
                 if any(answers) or None not in answers:
-                    reached[zone] = any(answers)
+                    reached[zone] = any(answers) or self._has_survivor(server, clients[CLIENTS_ASKED:])
         if not self._reading.is_over:
             self._reading.region_state.zones_probed(reached)
         return PROBE_SECONDS
+
+    def _has_survivor(self, server: Target, others: Sequence[str]) -> bool:
+        """The first clients may share a pool that has failed. The *others* are asked only directly, to spare the servers."""
+
+        def is_running(node_id: str) -> bool:
+            address = address_of(self._settings, self._reading, server, node_id)
+            return bool(address and probe_client(self._settings, address).is_running)
+
+        spread = others[:: max(1, math.ceil(len(others) / MORE_CLIENTS_ASKED))]
+        with ThreadPoolExecutor(MORE_CLIENTS_ASKED) as pool:
+            return any(pool.map(is_running, spread))
 
     def _is_running(self, server: Target, node_id: str) -> bool | None:
         """Like `_is_reached`, but a TLS error counts as a response: the client's zone has power and a network."""
