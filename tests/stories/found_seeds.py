@@ -64,4 +64,6 @@ FOUND_SEEDS = {
     "page_whose_request_hangs_is_never_named_again": (811119, 900),
     "follower_misses_the_update_that_called_a_job_over": (900128, 950),
     "late_update_with_only_an_end_closes_the_incident_of_the_others": (903196, 260),
+    "late_page_about_the_quorum_delays_a_warning_by_a_minute": (904192, 330),
+    "dead_pool_looks_like_a_dead_zone": (906001, 330),
 }

@@ -1,13 +1,16 @@
 """The Alertmanagers of a region as one audience. They group, wait and inhibit by themselves. Pure."""
 
+import math
 from collections.abc import Collection, Hashable, Mapping
+from functools import cached_property
 
 from alert_rules.alertmanager.routes import TEAM, receivers_of
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import NOBODY, Severity
+from alert_rules.model.spec import OUTAGE
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents.incident import Incident, Member, MemberId, Post, Told, member_id
-from compose.serve.incidents.inhibitions import Inhibitions
+from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.news import members_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOB_DOWN
@@ -18,6 +21,8 @@ from telemetry.exporting.present import Present
 AUDIENCE_ID = "alertmanager"
 FLUSH_SECONDS = 30.0
 """How long `serve` may take to lift a silence, and Alertmanager to send a group that is due."""
+LONG_OVER_SECONDS = 120.0
+"""By then, Prometheus has ended the alerts that the outage had caused."""
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
 
@@ -59,9 +64,13 @@ class AlertmanagerAudience:
         self._inhibitions = Inhibitions(table.incidents.values())
         self._receivers: dict[tuple[bool, str], Collection[str]] = {}
 
-    def gather_seconds(self, incident: Incident, member: Member) -> float:  # noqa: ARG002
-        """Return no wait, because the routes have `group_wait`."""
-        return 0.0
+    def gather_seconds(self, incident: Incident, member: Member) -> float:
+        """Return no wait, because the routes have `group_wait`. Only a page that is about to end holds back a warning.
+
+        If that page inhibited it, Alertmanager would not look at the warning again for a whole `group_interval`.
+        """
+        is_held = member.is_open and not incident.shared and not self._ending_outages.isdisjoint(inhibitors_of(member))
+        return math.inf if is_held else 0.0
 
     def update_seconds(self, incident: Incident) -> float | None:
         """Without receivers, the operator's own routes apply. They may send each alert to another person."""
@@ -113,6 +122,18 @@ class AlertmanagerAudience:
         )
         # A peer, or a process whose file was not written, may have ended the incident. So only a sure failure pages.
         return [member_id(each.record) for each in lacking if self._present.health(each.record) is BAD]
+
+    @cached_property
+    def _ending_outages(self) -> set[str]:
+        """The pages about a lost leader that still fire, or are about to, although the region has one again."""
+        return {
+            member.record.alert
+            for incident in self._table.incidents.values()
+            for name, member in incident.members.items()
+            if member.record.alert in OUTAGE
+            and self._present.now - member.record.ended_at <= LONG_OVER_SECONDS
+            and (not member.has_left or (incident.key, name) in self._firing)
+        }
 
     def _has_no_other_alert(self, incident: Incident) -> bool:
         """Return whether only silenced alerts fire for the members that were called down. They keep the incident open."""

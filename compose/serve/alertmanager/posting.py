@@ -15,7 +15,13 @@ from alert_rules.queries.dialect import ABOUT, AUDIENCE, DECIDED_BY, FOR_OPERATO
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
-from compose.serve.alertmanager.audience import AlertmanagerAudience, has_team_copy, told_of, unposted_of
+from compose.serve.alertmanager.audience import (
+    LONG_OVER_SECONDS,
+    AlertmanagerAudience,
+    has_team_copy,
+    told_of,
+    unposted_of,
+)
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.muting import drop_inhibited_causes, has_outdated_cause, note_muted, withdraw_unheard
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
@@ -36,8 +42,6 @@ UNSENT_SECONDS = 10.0
 """A peer of release 0.6.0 does not say whether it reaches Alertmanager. It gets this long to post a new incident."""
 UNRENEWED_SECONDS = 130.0
 """It has missed two renewals of an alert by then."""
-LONG_OVER_SECONDS = 120.0
-"""By then, Prometheus has ended the alerts that the outage had caused."""
 _OWNER = ("severity", TEAM)
 HANDOVER_SECONDS = 30.0
 """A process that has started, or has stopped deciding, offers its incidents for this long."""
