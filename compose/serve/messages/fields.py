@@ -132,7 +132,7 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     seconds = max(map(_worked_again_at, records)) - start
     lasted = "It lasted"
     if first.definition is JOB_DOWN:
-        lasted = "They were down for" if is_plural else "It was down for"
+        lasted = "The outage lasted" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
     return AlertEnd(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
 

@@ -26,7 +26,7 @@ class Reminder(Enum):
     NOT_ACKNOWLEDGED = "Nobody has acknowledged it."
     STILL_OPEN = "It is still open."
     FAILED_RUN = "Another run has failed."
-    MAY_BE_NEW = "It is still open, or has failed again. Outrider was interrupted, and cannot tell which."
+    MAY_BE_NEW = "This is the same outage, or a new one. Outrider was interrupted, and cannot tell which."
 
 
 def urgent_reminder(incident: Incident, told: Told, audible: Sequence[Member], present: Present) -> Reminder | None:

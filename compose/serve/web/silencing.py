@@ -114,7 +114,9 @@ class Silencing:
             if self._is_trusted or self.view.rights.reads_jobs(job[0]):
                 notes.insert(0, matches_note([name for namespace, name in jobs if silence.is_about((namespace, name))]))
             return silence, notes
-        notes = ["Jobs that fail because it is down are silenced too, unless its client is lost or drained."]
+        notes = [
+            "Jobs that fail because this job is down are silenced too, unless this job's client is lost or drained."
+        ]
         if job not in jobs:  # The family stands for its members.
             unknown = "WARNING: Outrider knows no such job. Check its namespace and ID, or you will still be notified."
             has_family = (job[0], pattern_of(job[1])) in jobs

@@ -36,7 +36,7 @@ _SLACK = 10.0
 _EARLY_UPDATES = 2
 """With direct delivery, the first joins and the first further job do not wait for five minutes."""
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
-_DURATION = re.compile(r"Lasted|It lasted|down for")
+_DURATION = re.compile(r"[Ll]asted|down for")
 _IN_NOMADS_WORDS = {
     Cascade.REGISTRY: re.escape(REGISTRY),
     Cascade.VAULT: r"(?i)vault",
