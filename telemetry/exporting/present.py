@@ -123,8 +123,12 @@ class Present:
 
     def may_have_recovered_unseen(self, record: AlertRecord) -> bool:
         """Return whether the group of an open page serves, and has not been watched for long enough to tell since when."""
-        is_watched_briefly = self._workload is not None and self.now - self._workload.missed.resumed_at < PROOF_SECONDS
-        return is_watched_briefly and record.alert == JOB_DOWN.name and self.health(record) is UNKNOWN
+        resumed_at = self._workload.missed.resumed_at if self._workload else 0.0
+        return (
+            abs(self.now - resumed_at) < PROOF_SECONDS
+            and record.alert == JOB_DOWN.name
+            and self.health(record) is UNKNOWN
+        )
 
     def is_only_group(self, job: Subject) -> bool:
         """Return whether *job* has no second group."""
