@@ -11,7 +11,8 @@ _LIST = re.compile(r"^\W*(New|Over|Affected|Also):\W* (.*)$", re.MULTILINE)
 _COMMA = re.compile(r", (?!not recovered\))")
 _EXAMPLE = re.compile(r"^\S+(?: \(group \S+\))?: ")
 _REMINDER = re.compile(
-    r"^(The silence has ended|Nobody has acknowledged|It is still open|Another run has)", re.MULTILINE
+    r"^(The silence has ended|Nobody has acknowledged|It is still open|Another run has|This is the same outage, or)",
+    re.MULTILINE,
 )
 _FIRING = ("CRITICAL", "WARNING")
 _LATE = ("(late, now over)", "earlier alert only", "EXPIRED")

@@ -2,7 +2,9 @@
 
 import pytest
 
+from compose.lab.judge import reading
 from compose.lab.judge.violations import Breach
+from compose.serve.notify.reminders import Reminder
 from tests.compose.judge.histories import API, DB, WEB, breaches, end, job, page, shared
 
 OUTAGE = job((100, 200))
@@ -151,3 +153,8 @@ def test_the_report_of_an_unseen_outage_may_wait_until_another_is_over(undeliver
     reports = [page(at, incident=str(at), is_late=True, is_about_unseen=True) for at in (410, 430)]
 
     assert expected == breaches([web], [*reports, *(end(each.at + 1, incident=each.incident) for each in reports)])
+
+
+@pytest.mark.parametrize("reminder", Reminder)
+def test_the_judge_knows_the_wording_of_every_reminder(reminder):
+    assert reading.read(0, "1", "CRITICAL: web is down", reminder.value, [], is_shared=False).is_reminder
