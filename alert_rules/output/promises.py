@@ -90,7 +90,8 @@ take five minutes.
 12. **A `serve` that loses its state forgets what it has sent.** If it restarts while its state disk is full, it forgets what it could not store.
     It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
     Without state, it only warns of clients that are already down, and of jobs without
-    [proof that they have worked](serve.md#a-start-without-state). A second `serve` and a running Alertmanager preserve the open pages.
+    [proof that they have worked](serve.md#a-start-without-state). It does not notice a job that Nomad has lost too.
+    A second `serve` preserves the open pages. So does Alertmanager, unless it has restarted and `serve` has not seen the jobs again.
 """
 
 

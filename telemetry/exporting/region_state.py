@@ -7,7 +7,6 @@ import math
 import threading
 from collections import deque
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -27,6 +26,7 @@ from telemetry.cluster.quorum import GONE, RUNNING
 from telemetry.cluster.servers import ServerEvaluator, ServerEvidence
 from telemetry.exporting.state.drivers import Had, with_lost_drivers
 from telemetry.exporting.state.peer_views import PeerViews
+from telemetry.exporting.state.reads import ClusterReading, PolledServer, Reads
 from telemetry.exporting.state.saved_state import SavedState
 from telemetry.exporting.state.series import (
     Expiry,
@@ -73,41 +73,6 @@ SHORTAGE_SECONDS = 20.0
 _Kind = TypeVar("_Kind", Autopilot, Troubles)
 
 
-@dataclass(slots=True)
-class _PolledServer:
-    """The last known state of a server."""
-
-    since: float
-    polled: bool = False
-    reachable: bool = False
-    view: ServerView = field(default_factory=ServerView)
-    viewed_at: float = 0.0
-    expiry: Expiry | None = None
-    answer: Answer = Answer.UNCLEAR
-    failure: ProbeFailure | None = None
-    answered_at: float = 0.0
-    new_connections: NewConnections = field(default_factory=NewConnections)
-
-
-@dataclass(slots=True)
-class _Reads:
-    """The reads of one source from one server."""
-
-    ended: int = 0
-    failed: int = 0
-    seconds: float = 0.0
-    succeeded_at: float | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class _Reading:
-    """The result of a cluster-wide read, with the responding server and the time."""
-
-    server: str
-    found: Found
-    at: float
-
-
 class RegionState:
     """The state that readers and scrapes share."""
 
@@ -118,9 +83,9 @@ class RegionState:
         self._settings = settings
         self._lock = threading.Lock()
         self._started = now
-        self._servers: dict[str, _PolledServer] = {}
-        self._reads: dict[tuple[str, Source], _Reads] = {}
-        self._cluster: dict[Source, _Reading] = {}
+        self._servers: dict[str, PolledServer] = {}
+        self._reads: dict[tuple[str, Source], Reads] = {}
+        self._cluster: dict[Source, ClusterReading] = {}
         self._read_at: dict[Source, float] = {}
         self._denied: dict[Source, bool] = {}
         """Whether each source was refused when it was last read or refused."""
@@ -171,9 +136,9 @@ class RegionState:
             self._client_evaluator.hosts = {
                 each.name: each.address.rpartition(":")[0].strip("[]") for each in settings.clients
             }
-            self._servers = {name: self._servers.get(name) or _PolledServer(now) for name in names}
+            self._servers = {name: self._servers.get(name) or PolledServer(now) for name in names}
             self._reads = {
-                (name, source): self._reads.get((name, source)) or _Reads() for name in names for source in Source
+                (name, source): self._reads.get((name, source)) or Reads() for name in names for source in Source
             }
             self._cluster = {source: seen for source, seen in self._cluster.items() if seen.server in self._servers}
 
@@ -297,7 +262,7 @@ class RegionState:
         with self._lock:
             if server in self._servers:
                 found = self._with_lost_drivers(found) if isinstance(found, NodeCounts) else found
-                self._cluster[source] = _Reading(server, found, now)
+                self._cluster[source] = ClusterReading(server, found, now)
                 if isinstance(found, NodeCounts) and found.is_current:
                     self._nodes = found, now
 
@@ -511,7 +476,7 @@ class RegionState:
     def _views(self, now: float) -> dict[str, ServerView]:
         return {name: each.view for name, each in self._servers.items() if self._is_fresh(each.viewed_at, now)}
 
-    def _readings(self, now: float) -> dict[Source, _Reading]:
+    def _readings(self, now: float) -> dict[Source, ClusterReading]:
         views, lists = self._settings.view_kept_seconds, self._settings.list_kept_seconds
         return {
             source: seen
@@ -593,7 +558,7 @@ def _certificates(expiry: Expiry | None, now: float) -> standalone.AgentCertific
     return standalone.AgentCertificates(Validity(expiry.certificate - now, expiry.lifetime), authority_seconds)
 
 
-def _speaker(seen: _Reading, views: dict[str, ServerView]) -> str:
+def _speaker(seen: ClusterReading, views: dict[str, ServerView]) -> str:
     """Return the server to attribute a reading to. Autopilot data comes from the leader, even if it was forwarded."""
     if isinstance(seen.found, Autopilot):
         for name, view in views.items():
