@@ -15,6 +15,7 @@ from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.evidence import ClusterEvidence, Variable
 from telemetry.alerting.incidents import WAVE_SECONDS
+from telemetry.alerting.read_times import SHORT_GAP_SECONDS
 from telemetry.alerting.records import Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
@@ -355,7 +356,8 @@ class Workload(JobTable):
                 key: self._jobs[key] for key in self._restless if visibility is None or key[0] in visibility.watched
             }
             note_upstream_changes(seen, self._jobs)
-            has_paused = now - self.evaluated_at > PAUSE_SECONDS
+            longest_pause = SHORT_GAP_SECONDS if self.missed.resumed_at == now else PAUSE_SECONDS
+            has_paused = now - self.evaluated_at > longest_pause
             for key, known in seen.items():
                 for group in known.groups.values() if has_paused and self._last else ():
                     group.resume(now)

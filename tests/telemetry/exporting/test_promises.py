@@ -304,6 +304,10 @@ def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
     assert live_through(seed)["ends"]
 
 
+def test_checks_prove_a_recovery_only_from_the_end_of_a_short_blindness():
+    assert live_through(89677)["ends"]
+
+
 def test_an_outage_counts_from_the_first_gap_between_allocations_that_crash_in_turns():
     assert live_through(468109)["pages"]
 
