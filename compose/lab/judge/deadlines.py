@@ -67,9 +67,11 @@ class Deadlines:
         return any(down.within(told_at, at) for down in self._long_and_unseen)
 
     def may_have_waited_for_another(self, told_at: float) -> bool:
-        """Return whether the report of *told_at* may be about an earlier unseen outage, because no message could pass."""
-        ends = [down.end for down in self._long_and_unseen if down.end < told_at]
-        return any(self._obstacles.undelivered.within(first, second) for first, second in pairwise(ends))
+        """Return whether a late message of *told_at* may be about the outage before an unseen one, and had to wait."""
+        unseen = (down for down in self._long_and_unseen if down.end < told_at)
+        began = max((start for down in unseen for start, _ in list(down)[:1]), default=-math.inf)
+        earlier = [outage for outage in self.truth.possible if outage.down and outage.down.end < began]
+        return bool(earlier and self._obstacles.undelivered.within(earlier[-1].stopped, told_at))
 
     @cached_property
     def _long_and_unseen(self) -> list[Spans]:

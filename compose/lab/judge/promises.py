@@ -196,7 +196,7 @@ class Judge:
             earlier = [each.first for each in self._mentions[subject] if each.first.at < report.at]
             told_at = max((each.at for each in earlier), default=-math.inf)
             may_repeat = bool(self._truth.repeating.within(told_at - MARGIN, report.at))
-            if [each.at for each in earlier if each.is_about_unseen] == [told_at]:
+            if [each.at for each in earlier if each.is_late] == [told_at]:
                 may_repeat |= self.deadlines[subject].may_have_waited_for_another(told_at)
             if not self.deadlines[subject].may_report_unseen(-math.inf, report.at):
                 yield _about(report, Breach.FALSE_DOWN, subject, "it has had no long outage that was not seen")
