@@ -66,4 +66,5 @@ FOUND_SEEDS = {
     "late_update_with_only_an_end_closes_the_incident_of_the_others": (903196, 260),
     "late_page_about_the_quorum_delays_a_warning_by_a_minute": (904192, 330),
     "dead_pool_looks_like_a_dead_zone": (906001, 330),
+    "end_of_a_warning_waits_for_a_dead_peer": (89687, 230),
 }

@@ -4,9 +4,11 @@ import logging
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 import msgspec
 
+from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
 from compose.alertmanager.api import ListedAlert, Silence
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
@@ -26,6 +28,11 @@ _LEADERLESS = frozenset({alerts.QUORUM_LOST.name, alerts.NO_LEADER.name})
 """`serve` and Prometheus may choose different names for one outage."""
 
 
+class _Confirmation(NamedTuple):
+    at: float
+    is_page: bool
+
+
 class OtherAlerts:
     """The last list of alerts, as far as it is about the region of *table*."""
 
@@ -38,7 +45,7 @@ class OtherAlerts:
         self.silences: Sequence[Silence] | None = None
         """The silences that would hide news, if they have just been read."""
         self._table = table
-        self._confirmed_at: dict[RecordKey, float] = {}
+        self._confirmed: dict[RecordKey, _Confirmation] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._relayed: dict[Fingerprint, list[ListedAlert]] = {}
         self._silenced: dict[Fingerprint, Sequence[str]] = {}
@@ -56,13 +63,20 @@ class OtherAlerts:
             signature = stamped.signature
             if signature.instance != instance:
                 self.signatures[fingerprint_of(alert.labels)] = signature
-                self._confirmed_at[stamped.record.key] = signature.at if signature.confirms else 0.0
+                is_page = alert.labels.get("severity") == Severity.CRITICAL.value
+                self._confirmed[stamped.record.key] = _Confirmation(
+                    signature.at if signature.confirms else 0.0, is_page
+                )
             yield alert, stamped
 
-    def confirmed(self, now: float) -> set[RecordKey]:
-        """Return the subjects that another process has lately posted as bad."""
-        self._confirmed_at = {key: at for key, at in self._confirmed_at.items() if abs(now - at) <= RENEWED_SECONDS}
-        return {key for key in self._confirmed_at if not is_of_process(key)}
+    def confirmed(self, now: float, answered_at: float) -> set[RecordKey]:
+        """Return the subjects that another process has lately posted as bad. It has last answered at *answered_at*.
+
+        A warning counts only if it proves that the process has lived on. Its end has no time to wait for a dead one.
+        """
+        self._confirmed = {key: each for key, each in self._confirmed.items() if abs(now - each.at) <= RENEWED_SECONDS}
+        counted = (key for key, each in self._confirmed.items() if each.is_page or each.at > math.ceil(answered_at))
+        return {key for key in counted if not is_of_process(key)}
 
     def is_silenced(self, fingerprint: Fingerprint) -> bool:
         """Return whether a silence matches this alert."""

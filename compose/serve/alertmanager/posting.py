@@ -85,7 +85,8 @@ class Posting:
         """Return what is known now. A peer that does not answer may still reach Alertmanager, so its posts count."""
         now = self.feed.clock.wall()
         with self.feed.lock:
-            return self.feed.present(() if self._peers.answering(now) else self.others.confirmed(now))
+            doubted = () if self._peers.answering(now) else self.others.confirmed(now, self._offer_read_at)
+            return self.feed.present(doubted)
 
     def describer(self) -> Describer:
         """Return the writer of the present texts."""
