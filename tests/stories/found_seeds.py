@@ -67,4 +67,5 @@ FOUND_SEEDS = {
     "late_page_about_the_quorum_delays_a_warning_by_a_minute": (904192, 330),
     "dead_pool_looks_like_a_dead_zone": (906001, 330),
     "end_of_a_warning_waits_for_a_dead_peer": (89687, 230),
+    "outdated_file_continues_an_incident_that_the_peer_has_ended": (246155, 600),
 }

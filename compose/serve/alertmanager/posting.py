@@ -187,9 +187,7 @@ class Posting:
         self._missing_at[post.fingerprint].add(url)
         is_ended = self._missing_at[post.fingerprint] >= post.holders.keys() & self.alertmanagers
         if is_ended and member.record.ended_at and self.decides(incident):
-            sent_after = max(member.record.ended_at, self._offer_read_at)
-            with_it = [] if member.is_muted else _unposted_and_ended(incident, sent_after)
-            for name in (post.member, *with_it):
+            for name in (post.member, *_called_over_with(post, incident, self._offer_read_at)):
                 told.over[name] = told.down.pop(name, told.first_at)
                 incident.members[name].has_left = True
             post.resolved_at = now
@@ -406,9 +404,15 @@ def _last_change(incidents: Iterable[Incident]) -> float:
     return max(times, default=0.0)
 
 
-def _unposted_and_ended(incident: Incident, until: float) -> list[MemberId]:
-    """Return the members without an alert that any update after *until* has called over."""
-    return [name for name in sorted(unposted_of(incident)) if 0 < incident.members[name].record.ended_at <= until]
+def _called_over_with(post: Post, incident: Incident, sent_after: float) -> list[MemberId]:
+    """Return the members without an alert that another process has called over, in the message that has ended *post*."""
+    member, unposted = incident.members[post.member], sorted(unposted_of(incident))
+    if member.is_muted or not post.is_firing:
+        return []
+    if not any(each.is_firing and each is not post for each in incident.posts):
+        return unposted  # An update would have posted the others, so it was the end of the incident.
+    sent_after = max(sent_after, member.record.ended_at)
+    return [name for name in unposted if 0 < incident.members[name].record.ended_at <= sent_after]
 
 
 def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:
