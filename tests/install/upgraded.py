@@ -18,7 +18,7 @@ import requests
 from compose.lab.drill import jobs
 from compose.lab.local.receiver import read_records
 from tests.harness.versions import versions_line
-from tests.install.premises import Premises
+from tests.install.premises import HOOK_SECONDS, Premises
 from tests.install.year import Existing
 from tests.unpacking import LAST_RELEASE
 
@@ -87,6 +87,7 @@ def prove(installation):
     site.until(lambda: notified(site, "firing") == EXPECTED, "the page and the warning")
     groups = list(statuses(site))
     starts = firing_since()
+    time.sleep(2 * HOOK_SECONDS)  # Alertmanager must repeat a request that a reload interrupts.
 
     installation.upgrade()
     time.sleep(QUIET_SECONDS)
