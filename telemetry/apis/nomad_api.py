@@ -19,6 +19,7 @@ import os
 import re
 import socket
 import ssl
+import sys
 import threading
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
@@ -493,7 +494,8 @@ def _key(item: Any) -> _Key | None:
         namespace, id_ = item.get("Namespace"), item.get("ID")
     else:
         namespace, id_ = getattr(item, "Namespace", None), getattr(item, "ID", None)
-    return (str(namespace or ""), id_) if isinstance(id_, str) else None
+    # One string for each namespace, because the keys of a whole list are kept.
+    return (sys.intern(str(namespace or "")), id_) if isinstance(id_, str) else None
 
 
 def _names(token: str, key: _Key) -> bool:

@@ -7,6 +7,7 @@ unconfirmed (`doubted`) until it responds to a server or to this process.
 import logging
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -71,6 +72,14 @@ class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
     """The election after which it has not answered yet. Set only in stored data."""
 
 
+class _NamedClients(NamedTuple):
+    """The last result of `by_subject`, with its inputs. Several readers ask every second."""
+
+    nodes: NodeCounts
+    hosts: Mapping[str, str]
+    clients: Mapping[Subject, ListedClient]
+
+
 class ClientEvaluator:
     """The evaluator of a region's clients. *known* is by node ID."""
 
@@ -100,6 +109,7 @@ class ClientEvaluator:
         self._alert_store = alert_store
         self._servers = servers
         self._nodes: NodeCounts | None = None
+        self._named: _NamedClients | None = None
         self._ready: dict[str, list[str]] = {}
         self._just_lost: dict[str, list[str]] = {}
         self.missing: list[ListedClient] = []
@@ -110,10 +120,13 @@ class ClientEvaluator:
         """Return the state to keep. A restart after an election must not end the search for the clients that died."""
         return {node: replace(client, doubted_at=self.doubted.get(node)) for node, client in self.known.items()}
 
-    def by_subject(self, nodes: NodeCounts) -> dict[Subject, ListedClient]:
+    def by_subject(self, nodes: NodeCounts) -> Mapping[Subject, ListedClient]:
         """Return the clients by their name in alerts. Of several with one name, the last to change counts."""
-        ordered = sorted(nodes.clients, key=lambda client: (client.status not in GONE, client.modified_index))
-        return {self._subject(client): client for client in ordered}
+        named, hosts = self._named, self.hosts
+        if named is None or named.nodes is not nodes or named.hosts is not hosts:
+            ordered = sorted(nodes.clients, key=lambda client: (client.status not in GONE, client.modified_index))
+            named = self._named = _NamedClients(nodes, hosts, {self._subject(client): client for client in ordered})
+        return named.clients
 
     def suspects(self) -> dict[str, list[str]]:
         """Return the ready clients of each zone with no responding server, or else those that were just lost.

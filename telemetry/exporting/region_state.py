@@ -224,7 +224,7 @@ class RegionState:
         with self._lock:
             return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
 
-    def clients(self, now: float) -> dict[Subject, ListedClient] | None:
+    def clients(self, now: float) -> Mapping[Subject, ListedClient] | None:
         """Return the clients by their name in alerts, or None without a current node list."""
         with self._lock:
             nodes = self._current_nodes(now)

@@ -101,7 +101,7 @@ def state_of(job: JobState, current: Current) -> AvailabilityState:
     if current.whole_job is not None:
         return (
             AvailabilityState.STARTING
-            if any(group.timeline.counts.asked for group in job.groups.values())
+            if any(group.counts.asked for group in job.groups.values())
             else AvailabilityState.OFF
         )
     ongoing = {interval.group: interval.kind for interval in current.intervals() if interval.end == OPEN}

@@ -4,11 +4,15 @@ import logging
 import sqlite3
 import threading
 import uuid
+import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import Enum
 from itertools import islice
+from typing import NamedTuple
+
+import msgspec
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
@@ -34,7 +38,7 @@ PAUSE_SECONDS = 0.5
 TIDY_SECONDS = 60.0
 """How often to open the file even without new failures, to expire old records and detect damage."""
 WAITING_MAX = 20_000
-"""Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 50 MB."""
+"""Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 15 MB."""
 BATCH = 500
 CHANGES_SECONDS = 3.0
 """How often availability and runs are written. After a crash, the time since the last write is unknown."""
@@ -76,6 +80,20 @@ class HistoryProblem(Enum):
                 return "The token of `outrider serve` may not read logs. Apply generated/policy.hcl again."
 
 
+class _Packed(NamedTuple):
+    """A queued record. Each read of the lists queues every failed allocation, and a decoded one takes 5 kB."""
+
+    kind: type[Allocation | Evaluation]
+    body: bytes
+
+    @classmethod
+    def of(cls, item: Allocation | Evaluation) -> "_Packed":
+        return cls(type(item), zlib.compress(msgspec.json.encode(item), level=1))
+
+    def unpacked(self) -> Allocation | Evaluation:
+        return msgspec.json.decode(zlib.decompress(self.body), type=self.kind)
+
+
 class JobHistory:
     """The history of one region. The methods that read touch the disk in the caller's thread, and raise StoreError."""
 
@@ -85,7 +103,7 @@ class JobHistory:
         self._lock = threading.Lock()
         self._settings: ExporterSettings | None = None
         self._keeps_logs = False
-        self._waiting: dict[object, Allocation | Evaluation] = {}
+        self._waiting: dict[object, _Packed] = {}
         self._without_log: dict[str, Allocation] = {}
         self._reported_until: dict[HistoryProblem, float] = {}
         self._saving_since: float | None = None
@@ -130,8 +148,10 @@ class JobHistory:
         with self._lock:
             old = self._waiting.get(key)
             if old is not None or len(self._waiting) < WAITING_MAX:
-                is_known = isinstance(old, Allocation) and isinstance(item, Allocation)
-                self._waiting[key] = merged(old, item) if is_known else item  # type: ignore[arg-type]
+                earlier = old.unpacked() if old else None
+                if isinstance(earlier, Allocation) and isinstance(item, Allocation):
+                    item = merged(earlier, item)
+                self._waiting[key] = _Packed.of(item)
                 return
         self._report(HistoryProblem.SLOW, f"more than {WAITING_MAX} records wait for {self._store.path}", SLOW_SECONDS)
 
@@ -313,7 +333,7 @@ class JobHistory:
     def _save_batch(self) -> None:
         with self._lock:
             batch = dict(islice(self._waiting.items(), BATCH))
-        failed = self._store.save(batch.values(), self._clock.wall())
+        failed = self._store.save(map(_Packed.unpacked, batch.values()), self._clock.wall())
         self._saving_since = self._clock.monotonic()
         with self._lock:
             for key, item in batch.items():

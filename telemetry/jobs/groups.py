@@ -21,7 +21,7 @@ from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
 from telemetry.jobs.policies.unseen import MissedOutage, missed_outages, proven_down_time, settled_until
 from telemetry.jobs.timeline.build import timeline_of
-from telemetry.jobs.timeline.model import CATALOG, Timeline
+from telemetry.jobs.timeline.model import CATALOG, Counts, Timeline
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, Job, TaskGroup
 
 REMEMBERED_MAX = 200
@@ -81,6 +81,7 @@ class Group:
     _watched_from: float = 0.0
     _timeline: Timeline | None = None
     _timeline_revision: int = 0
+    _counts: Counts | None = None
 
     @classmethod
     def first_seen(cls, job: Job, spec: TaskGroup, floor: int) -> "Group":
@@ -95,8 +96,16 @@ class Group:
         """The timeline of the present observations."""
         if self._timeline is None or self._timeline_revision != self.observed.revision:
             self._timeline = timeline_of(self.observed)
+            self._counts = self._timeline.counts
             self._timeline_revision = self.observed.revision
         return self._timeline
+
+    @property
+    def counts(self) -> Counts:
+        """The counts of the timeline. Ask here about calm jobs, so that their timelines stay released."""
+        if self._counts is None or self._timeline_revision != self.observed.revision:
+            return self.timeline.counts
+        return self._counts
 
     @property
     def spec(self) -> TaskGroup:

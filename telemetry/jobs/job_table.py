@@ -248,7 +248,8 @@ class JobTable:
             with self._lock:
                 if is_listed(allocation.Namespace) and self._allocated(allocation, now):
                     news.add(allocation.ID)
-        ordered = sorted((each for each in deployments if is_listed(each.Namespace)), key=lambda each: each.CreateIndex)
+        shared = (self._shared(each) for each in deployments if is_listed(each.Namespace))
+        ordered = sorted(shared, key=lambda each: each.CreateIndex)
         present_ids.update(deployment.ID for deployment in ordered)
         present_jobs = [(stub.Namespace, stub.ID) for stub in listed]
 
@@ -265,6 +266,12 @@ class JobTable:
             self._vanished.confirm_rolled_back()
             self._listed_at = now
         return news - streamed
+
+    def _shared(self, deployment: Deployment) -> Deployment:
+        """Return the known deployment if it is equal. Copies of 20,000 would take 16 MB."""
+        known = self._jobs.get((deployment.Namespace, deployment.JobID))
+        last = known.progress if known else None
+        return last.deployment if last and last.deployment == deployment else deployment
 
     def _load_jobs(
         self, jobs: Iterable[Job], listed: Sequence[JobStub], is_listed: Callable[[str], bool], now: float

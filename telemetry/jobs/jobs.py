@@ -89,7 +89,7 @@ class JobState:
         """Whether Nomad's garbage collection may remove the job although no person has stopped it."""
         if self.runs is not None:
             return self.runs.may_vanish
-        return any(group.timeline.is_stopped_by_revert for group in self.groups.values())
+        return any(group.observed.is_stopped_by_revert for group in self.groups.values())
 
     @property
     def unsettled(self) -> Progress | None:
@@ -209,7 +209,7 @@ class JobState:
     def counts(self, key: JobKey) -> Iterator[Sampled]:
         """Yield the counts of each group."""
         for name, group in self.groups.items():
-            counts = group.timeline.counts
+            counts = group.counts
             for metric, count in zip(COUNTS, (counts.asked, counts.running, counts.pending), strict=True):
                 yield Sampled(metric, count, (*key, name))
 

@@ -314,16 +314,14 @@ class Workload(JobTable):
         """Return how many allocations of a job serve, and how many should."""
         with self._lock:
             groups = self._jobs[key].groups.values() if key in self._jobs else ()
-            counts = [group.timeline.counts for group in groups]
+            counts = [group.counts for group in groups]
             return sum(each.serving for each in counts), sum(each.asked for each in counts)
 
     def long_running(self) -> list[JobKey]:
         """Return the services and system jobs that should have an allocation."""
         with self._lock:
             return [
-                key
-                for key, known in self._jobs.items()
-                if any(group.timeline.counts.asked for group in known.groups.values())
+                key for key, known in self._jobs.items() if any(group.counts.asked for group in known.groups.values())
             ]
 
     def submitted(self, since: float = 0.0) -> dict[JobKey, float]:

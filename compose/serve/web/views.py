@@ -268,7 +268,7 @@ class RegionView:
         return min(map(self.answers.quiet_until, records), default=0.0) if self.answers else 0.0
 
     @lazy
-    def clients(self) -> dict[Subject, ListedClient] | None:
+    def clients(self) -> Mapping[Subject, ListedClient] | None:
         """The clients by their name in alerts; None without a current list."""
         return self.region_state.clients(self.watched.exporter.clock.monotonic())
 

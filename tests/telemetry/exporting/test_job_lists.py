@@ -1,12 +1,16 @@
-"""Many jobs are read over a few connections at once."""
+"""Many jobs are read over a few connections at once, and reading them again needs little memory."""
 
 import threading
+import time
 from contextlib import closing
 
 import pytest
 
 from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi
 from telemetry.exporting.polling import job_lists
+from telemetry.jobs import groups
+from telemetry.jobs.jobs import JobState
+from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.workload import Workload
 from tests.bench.large_cluster import LargeNomad
 
@@ -48,3 +52,32 @@ def test_a_failing_server_fails_the_read_and_the_jobs_read_so_far_are_kept(regio
 
     assert ("default", "job-00001") in workload.submitted()
     assert "/v1/allocations" not in server.paths()
+
+
+@pytest.mark.parametrize("question", ["the lists", "the home page"])
+def test_a_calm_job_stays_without_its_timeline(region, monkeypatch, question):
+    _, workload, read = region
+    read()
+    for seconds in (0, 3_600):
+        workload.evaluate(time.time() + seconds)
+    built = []
+    monkeypatch.setattr(groups, "timeline_of", lambda observed: built.append(observed) or timeline_of(observed))
+
+    if question == "the lists":
+        assert not read()
+    else:
+        assert [workload.serving(job) for job in workload.long_running()] == [(4, 4)] * JOBS
+
+    assert not built
+
+
+def test_a_second_read_holds_no_copy_of_the_known_deployments(region, monkeypatch):
+    _, workload, read = region
+    read()
+    known = [job.progress.deployment for job in workload._jobs.values()]
+    offered = []
+    monkeypatch.setattr(JobState, "deployed", lambda _, deployment, now: offered.append(deployment))
+
+    read()
+
+    assert list(map(id, offered)) == list(map(id, known))
