@@ -9,6 +9,7 @@ fails, which the history saves.
 
 import gzip
 import json
+import threading
 import time
 import uuid
 from bisect import bisect_left
@@ -53,6 +54,7 @@ class LargeNomad(FakeNomad):
     def __init__(self, provider, jobs):
         super().__init__("s1", leads=True)
         self.events = []
+        self._has_events = threading.Condition()
         self.index = FIRST_INDEX + jobs * ALLOCATIONS_EACH
         self.checks_read = self.lists_read = self.answered = 0
         self.fails = False
@@ -127,8 +129,15 @@ class LargeNomad(FakeNomad):
         self.down = jobs
 
     def is_released(self):
-        """Pace the stream's heartbeats at one a second."""
-        return self._release.wait(1.0)
+        """Wait for `publish`, or a second for the next heartbeat."""
+        with self._has_events:
+            self._has_events.wait(1.0)
+        return self._release.is_set()
+
+    def publish(self):
+        """Send the new events at once, as Nomad does. `serve` reads all lists if the stream is behind their index."""
+        with self._has_events:
+            self._has_events.notify_all()
 
     def answer(self, path, query):
         """Return status, headers and body."""
@@ -223,6 +232,7 @@ def serve(provider, jobs, addresses, counts):
         nomad.fails = counts[FAILS]
         if counts[DOWN] > nomad.down:
             nomad.crash(counts[DOWN])
+        nomad.publish()
         counts[:FAILS] = [nomad.checks_read + consul.checks_read, nomad.lists_read, nomad.answered]
         for server in (nomad, consul):
             server.seen.clear()

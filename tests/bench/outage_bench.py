@@ -26,7 +26,8 @@ from tests.harness.waiting import wait_until
 from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
 
-JOBS, DOWN_JOBS, SECONDS = sized(20_000, 8), sized(2_500, 3), sized(240.0, 1.0)
+JOBS, DOWN_JOBS, SECONDS = sized(20_000, 8), sized(2_500, 3), sized(600.0, 1.0)
+"""The time includes a read of all lists, which is when `serve` needs the most memory."""
 SETTINGS = """\
 cluster: bench
 servers: [{{name: s1, address: "{nomad}"}}]
