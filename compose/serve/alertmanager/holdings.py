@@ -60,7 +60,9 @@ class Holdings:
         if started_at != self.started_at:
             self._sent, self._held_since = {}, {}
         self.started_at = started_at
-        self._listed = {fingerprint_of(alert.labels) for alert in listed}
+        # Each step looks up every post here. Its own fingerprint is found without a comparison of the labels.
+        fingerprints = (fingerprint_of(alert.labels) for alert in listed)
+        self._listed = {posts[each][1].fingerprint if each in posts else each for each in fingerprints}
         self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
         listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
