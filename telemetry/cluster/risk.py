@@ -60,6 +60,9 @@ class Blame:
         self._since = {name: self._since.get(name, now) for name in suspects}
 
     def confirmed(self, quorum: Quorum, now: float) -> set[str]:
-        """Return the culprits that refuse connections, or whose trouble has lasted."""
-        refusing = quorum.having(Answer.REFUSED)
+        """Return the culprits that refuse connections, or whose trouble has lasted.
+
+        After the loss of the majority, a server still names a leader for a second or two. The page reports that loss.
+        """
+        refusing = set() if quorum.is_lost else quorum.having(Answer.REFUSED)
         return {name for name, since in self._since.items() if name in refusing or now - since >= SETTLE_SECONDS}

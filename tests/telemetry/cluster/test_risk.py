@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from telemetry.alerting.alerts import AT_RISK, SERVER_UNHEALTHY
+from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST, SERVER_UNHEALTHY
 from telemetry.alerting.lifecycle import Pending
 from telemetry.alerting.records import Ending
 from telemetry.cluster.servers import ServerEvidence
@@ -80,6 +80,25 @@ def test_the_death_of_another_server_replaces_the_warning_at_once(restarts):
     assert "s3" not in record.cause
     assert [Ending.REPLACED] == [ended.ending for ended in region.alert_store.ended(AT_RISK, 0)]
     assert record.opened_at == warning(region.see("LrL", 60, healthy=2, voters=3)).opened_at
+
+
+@pytest.mark.parametrize(("before", "dying", "leaderless"), [("LLr", "Lrr", "nrr"), ("LL-", "Lr-", "nr-")])
+@pytest.mark.parametrize("voters", [3, 2])
+def test_the_death_that_costs_the_quorum_pages_without_another_warning(before, dying, leaderless, voters):
+    region = healthy().see(before, 90, healthy=2, voters=voters)
+
+    # The last server still names a leader until its lease ends.
+    region.see(dying, 3, healthy=2, voters=voters).see(leaderless, 15)
+
+    assert region.alert_store.open(QUORUM_LOST)
+    assert 1 == warning(region).number
+    assert "s2" not in warning(region).evidence.names
+
+
+def test_a_refusing_server_replaces_the_warning_if_the_leader_outlasts_it():
+    record = warning(s3_down().see("Lrr", 11, healthy=2, voters=3))
+
+    assert (2, ("s2", "s3")) == (record.number, record.evidence.names)
 
 
 def test_a_server_that_may_be_running_replaces_the_warning_only_if_its_trouble_lasts():
