@@ -19,7 +19,7 @@ from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
-from telemetry.jobs.policies.unseen import MissedOutage, missed_outages, proven_down_time, settled_until
+from telemetry.jobs.policies.unseen import MissedOutage, ended_gaps, missed_outages, proven_down_time, settled_until
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Counts, Timeline
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, Job, TaskGroup
@@ -74,8 +74,10 @@ class Group:
     """No outage before this time is news. It is 0 until the group has served."""
     unseen_down_time: tuple[Interval, ...] = ()
     """The down time after *reviewed_until* that began before the end of the last blind period."""
+    unreported_down_time: tuple[Interval, ...] = ()
+    """The down time of an open outage without a page. The next process needs it if the outage ends unseen."""
     saved_down_time: tuple[Interval, ...] = ()
-    """The *unseen_down_time* that an earlier process has saved. Nomad may have dropped its events."""
+    """The *unreported_down_time* that an earlier process has saved. Nomad may have dropped its events."""
     missed: tuple[MissedOutage, ...] = ()
     """The outages that were lately found in such down time. Some may have had a page."""
     _watched_from: float = 0.0
@@ -90,6 +92,11 @@ class Group:
         group = cls(observed)
         group.record_version(job, spec)
         return group
+
+    @property
+    def has_outage_without_page(self) -> bool:
+        """Whether it has an outage for which it knows of no page."""
+        return self.status.state.is_outage and self.followed_at < self.status.since
 
     @property
     def timeline(self) -> Timeline:
@@ -275,6 +282,8 @@ class Group:
         self.unseen_down_time = tuple(
             Interval(start, resumed_at if end == OPEN else end) for start, end in down if start < resumed_at
         )
+        seen = ended_gaps(since, self.situation(now)) if since and self.has_outage_without_page else []
+        self.unreported_down_time = tuple(union([*self.unseen_down_time, *seen]))
         missed = {outage.start: outage for outage in self.missed if now - outage.found_at < MISSED_SECONDS}
         if self.unseen_down_time and not state.is_outage:
             found = missed_outages(since, resumed_at, self.situation(now), saved)

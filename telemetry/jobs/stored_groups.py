@@ -5,7 +5,7 @@ from typing import NamedTuple
 import msgspec
 
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.intervals import Interval
+from telemetry.jobs.intervals import Interval, union
 from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
 from telemetry.jobs.observations.checks import CheckSource, Instance
@@ -80,8 +80,9 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
 
 def _unreviewed_down_time(group: Group) -> tuple[Interval, ...]:
     """A page reports its outage itself. Once the group works, `missed` has what is left to report."""
-    is_open = group.status.state.is_outage and group.followed_at < group.status.since
-    return (group.unseen_down_time or group.saved_down_time) if is_open else ()
+    if not group.has_outage_without_page:
+        return ()
+    return tuple(union([*group.unreported_down_time, *group.saved_down_time]))
 
 
 def _failing_services(group: Group) -> list[FailingService]:

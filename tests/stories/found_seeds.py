@@ -68,4 +68,5 @@ FOUND_SEEDS = {
     "dead_pool_looks_like_a_dead_zone": (906001, 330),
     "end_of_a_warning_waits_for_a_dead_peer": (89687, 230),
     "outdated_file_continues_an_incident_that_the_peer_has_ended": (246155, 600),
+    "restart_forgets_the_seen_start_of_an_unseen_outage": (57069, 720),
 }

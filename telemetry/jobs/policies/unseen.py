@@ -41,6 +41,16 @@ def _may_have_run(gap: StatusInterval, timeline: Timeline) -> bool:
     return gap.reason is Reason.RESTARTED and any(gap.start <= part.start < gap.end for part in unread)
 
 
+def _unplanned_down_time(since: float, situation: Situation) -> list[Interval]:
+    down = proven_down_time(situation.timeline, since)
+    return without(down, situation.across_restarts().timeline.runs) if down else []
+
+
+def ended_gaps(since: float, situation: Situation) -> list[Interval]:
+    """Return the gaps after *since* that are over, and that would count towards a missed outage."""
+    return [gap for gap in _unplanned_down_time(since, situation) if gap.end != OPEN]
+
+
 def missed_outages(
     since: float, resumed_at: float, situation: Situation, saved: Sequence[Interval]
 ) -> list[MissedOutage]:
@@ -48,11 +58,10 @@ def missed_outages(
 
     *saved* is down time that an earlier process has proven.
     """
-    runs = situation.across_restarts().timeline.runs
-    down = union([*saved, *without(proven_down_time(situation.timeline, since), runs)])
+    down = union([*saved, *_unplanned_down_time(since, situation)])
     outages = (
         MissedOutage(gaps[0].start, gaps[-1].end, sum(gap.seconds for gap in gaps), situation.now)
-        for gaps in _by_outage(down)
+        for gaps in _by_outage(down, _unread_time(situation.timeline))
         if gaps[0].start < resumed_at and gaps[-1].end != OPEN
     )
     return [outage for outage in outages if outage.down_seconds >= situation.down_after_seconds]
@@ -69,11 +78,19 @@ def settled_until(status: GroupStatus, timeline: Timeline) -> float:
     return max((status.served_from, *(end for end in ends if end != OPEN)))
 
 
-def _by_outage(gaps: Sequence[Interval]) -> list[list[Interval]]:
-    """Only a steady run separates two outages."""
+def _unread_time(timeline: Timeline) -> list[Interval]:
+    """Return the time in which tasks were restarted, and whose events Nomad dropped before they were read."""
+    unread = [part for allocation in timeline.allocations for part in allocation.tasks.unseen]
+    unread += (Interval(each.created_at, each.tasks.forgotten_until) for each in timeline.allocations)
+    return union(part for part in unread if part.start < part.end)
+
+
+def _by_outage(gaps: Sequence[Interval], unread: Sequence[Interval]) -> list[list[Interval]]:
+    """Only a steady run separates two outages. The *unread* time is no proof of one."""
     outages: list[list[Interval]] = []
     for gap in gaps:
-        if not outages or is_steady(gap.start - outages[-1][-1].end):
+        between = without([Interval(outages[-1][-1].end, gap.start)], unread) if outages else []
+        if not outages or any(is_steady(run.seconds) for run in between):
             outages.append([])
         outages[-1].append(gap)
     return outages

@@ -111,6 +111,41 @@ def test_a_crash_loop_whose_first_events_are_gone_lasted_at_least_so_long(world)
     assert "Down for at least " in text
 
 
+def crash(world, job, *, down, then_runs):
+    job.live()[0].crash(delay=down)
+    world.run(down + then_runs)
+
+
+@pytest.mark.parametrize("blind", [stop_serve, kill_servers])
+def test_the_seen_start_of_a_crash_loop_counts_although_nomad_has_dropped_most_of_its_events(world, blind):
+    [job] = serving(world, "web", restarts=100)
+    crash(world, job, down=12, then_runs=3)
+    crash(world, job, down=6, then_runs=3)
+    end = blind(world)
+    world.run(5)
+    for _ in range(10):
+        crash(world, job, down=8, then_runs=3)
+    world.run(90)
+    end()
+    world.run(100)
+
+    [text] = about_jobs(world)
+    assert text.startswith(f"{LATE}shop/web was down\nDown for at least 42s ")
+
+
+@pytest.mark.parametrize("blind", [stop_serve, kill_servers])
+def test_a_steady_run_keeps_a_seen_and_an_unseen_gap_apart(world, blind):
+    [job] = serving(world, "web", restarts=100)
+    crash(world, job, down=20, then_runs=3)
+    end = blind(world)
+    world.run(90)
+    crash(world, job, down=20, then_runs=90)
+    end()
+    world.run(100)
+
+    assert [] == titles(world)
+
+
 def test_one_restart_of_a_task_gets_no_message(world):
     crash_unseen(world, serving(world, "web", provider="nomad"), seconds=17)
     world.run(200)
