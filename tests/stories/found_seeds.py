@@ -69,4 +69,7 @@ FOUND_SEEDS = {
     "end_of_a_warning_waits_for_a_dead_peer": (89687, 230),
     "outdated_file_continues_an_incident_that_the_peer_has_ended": (246155, 600),
     "restart_forgets_the_seen_start_of_an_unseen_outage": (57069, 720),
+    "update_from_an_outdated_file_announces_a_job_that_serves": (613069, 500),
+    "repeat_from_an_outdated_file_names_a_job_whose_alert_has_ended": (613144, 780),
+    "update_leaves_out_an_unnamed_job_that_is_recovering": (56955, 760),
 }

@@ -25,7 +25,7 @@ PLANTED = [
     (planted.ends_go_out_before_the_jobs_are_read, 21, 700, Breach.FALSE_OVER),
     (planted.updates_call_unread_jobs_over, 21, 700, Breach.FALSE_OVER),
     (planted.a_start_does_not_wait_for_the_clients, 93, 700, Breach.FALSE_OVER),
-    (planted.peers_do_not_agree_on_an_incident, 59, 900, Breach.PAGED_TWICE),
+    (planted.peers_do_not_agree_on_an_incident, 563, 900, Breach.PAGED_TWICE),
     (planted.both_processes_always_decide, 5, 900, Breach.PAGED_TWICE),
     (planted.the_follower_never_takes_over, 8, 200, Breach.MISSED),
 ]

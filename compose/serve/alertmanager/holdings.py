@@ -90,7 +90,9 @@ class Holdings:
         lacking: list[Outgoing] = []
         for incident in posting.feed.table.incidents.values():
             if incident.posts and not self._may_have_been_ended(incident, present):
-                lacking += (each for each in outgoing_of(incident, present, thresholds) if self._lacks(each, present))
+                withheld = {post.member for post in incident.posts if self._is_withheld(incident, post, present)}
+                outgoing = (each.without(withheld) for each in outgoing_of(incident, present, thresholds))
+                lacking += (each for each in outgoing if self._lacks(each, present))
         copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in lacking)
         return sorted(copies, key=lambda each: each.order)
 
@@ -170,6 +172,20 @@ class Holdings:
         has_unsent_update = any(post.is_owed and post.holders.get(self.url) == "" for post in incident.posts)
         return not ((is_bad or has_unsent_update) and self._posting.decides(incident))
 
+    def _is_withheld(self, incident: Incident, post: Post, present: Present) -> bool:
+        """Return whether another process has ended a firing *post*, and no unreported failure calls for it again."""
+        if not post.is_firing or post.fingerprint in self._listed or not self._has_vanished(post):
+            return False
+        return present.health(incident.members[post.member].record) is not BAD or self._has_successor(incident, post)
+
+    def _has_successor(self, incident: Incident, post: Post) -> bool:
+        """Return whether an alert of a later incident fires for the subject of *post*."""
+        later = self._posting.feed.table.incident_of(incident.members[post.member].record)
+        if later is None or later is incident or incident.is_for_team:
+            return False
+        alerts = (each for each in later.posts if each.member == post.member and each.is_firing)
+        return any(each.fingerprint in self._listed for each in alerts)
+
     def _lacks(self, outgoing: Outgoing, present: Present) -> bool:
         post, now = outgoing.post, present.now
         sent = self._sent.get(post.fingerprint)
@@ -186,7 +202,7 @@ class Holdings:
         if post.fingerprint not in self._listed and not is_named and not outgoing.member.is_muted:
             return False  # It would notify now, and not when a message names it.
         if post.fingerprint not in self._listed and self._has_vanished(post):
-            return present.health(outgoing.member.record) is BAD  # Another process has ended it.
+            return not self._is_withheld(outgoing.incident, post, present)
         # All alerts are repeated in the same moment, which takes one request.
         return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
 

@@ -1,6 +1,6 @@
 """The part of each post in the next notification of its group. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from alert_rules.alerts import SPECS, causes_first
@@ -8,7 +8,7 @@ from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS
 from compose.serve.alertmanager.audience import told_of, unposted_of
 from compose.serve.incidents import news
 from compose.serve.incidents.describing import lead_among
-from compose.serve.incidents.incident import Incident, Member, Post, member_id
+from compose.serve.incidents.incident import Incident, Member, MemberId, Post, member_id
 from compose.serve.messages.shared import NAMES_MAX
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import RecordKey
@@ -42,6 +42,12 @@ class Outgoing(NamedTuple):
     unposted: tuple[RecordKey, ...] = ()
     is_overtaken: bool = False
     """Whether it ends a warning about the whole region, and the next such fault is pending."""
+
+    def without(self, names: Collection[MemberId]) -> "Outgoing":
+        """Return it with a message that does not name these members."""
+        if not (names and self.speaks_for):
+            return self
+        return self._replace(speaks_for=[each for each in self.speaks_for if member_id(each.record) not in names])
 
     @property
     def content(self) -> tuple[object, ...]:
