@@ -152,8 +152,6 @@ def standings_of(incident: Incident, told: Told, audience: Audience, present: Pr
             continue
         elif member.is_only_named:
             standings.awaited.append(member)
-        elif incident.shared and told.down and _is_recovering_after_silence(member, present):
-            standings.awaited.append(member)  # It is news if it fails again, or when its recovery is proven.
         elif is_down(incident, member, present) and not member.has_left:
             standings.new.append(member)
         elif _is_over(incident, member, audience, present):
@@ -163,10 +161,6 @@ def standings_of(incident: Incident, told: Told, audience: Audience, present: Pr
     if incident.shared and (standings.over or standings.new or standings.missed):
         _leave_out_recovering(standings, present)
     return standings
-
-
-def _is_recovering_after_silence(member: Member, present: Present) -> bool:
-    return bool(member.unmuted_at) and member.is_open and present.seems_to_work(member.record)
 
 
 def _leave_out_recovering(standings: Standings, present: Present) -> None:
