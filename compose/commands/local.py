@@ -14,7 +14,7 @@ import click
 from compose.commands.shared import Duration, tools_folder
 from compose.lab.local.cluster import READY_SECONDS, LocalCluster, LocalError
 from compose.lab.local.config import recall
-from compose.lab.local.demo import run_demo_jobs
+from compose.lab.local.demo import run_demo_jobs, undeployed_demo_jobs
 from compose.lab.local.settings import LOCAL_FOLDER, LOOPBACK, LocalSettings
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
@@ -107,6 +107,10 @@ def up_command(
     if is_new and settings.clients:
         try:
             run_demo_jobs(settings)
+            if waiting := undeployed_demo_jobs(settings):
+                click.echo(
+                    f"these example jobs do not work yet: {', '.join(waiting)}. To see the cause, run `outrider why`"
+                )
         except ApiFailure as error:
             click.echo(f"the cluster is running, but the example jobs could not be started: {error}")
     click.echo(screen(cluster))

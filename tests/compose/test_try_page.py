@@ -35,7 +35,11 @@ def test_every_command_does_what_the_page_says(tmp_path):
     )
     # An empty RUNS keeps make from installing into the virtual environment of the running tests.
     environment = os.environ | {"ARGS": options, "MAKEFLAGS": "RUNS="}
+    shell = Shell(tmp_path, environment, server_port=ports.port_base, receiver_port=ports.receiver_port)
     try:
-        Shell(tmp_path, environment, server_port=ports.port_base, receiver_port=ports.receiver_port).follow(LOCAL)
+        shell.follow(LOCAL)
     finally:
         CliRunner().invoke(down_command, ["--dir", str(tmp_path / LOCAL_FOLDER)])
+
+    # A job that is broken before it has worked does not page.
+    assert "The deployment has not finished" not in shell.first_outputs["outrider why shop"]

@@ -66,6 +66,7 @@ class Shell:
         self._server_port = server_port
         self._receiver = f"http://127.0.0.1:{receiver_port}/"
         self._set_up = ["shopt -s expand_aliases"]
+        self.first_outputs = {}
 
     def follow(self, way):
         for command in commands_of(way):
@@ -97,4 +98,5 @@ class Shell:
             check=False,
         )
         print(f"$ {command}\n{done.stdout}{done.stderr}")
+        self.first_outputs.setdefault(command, done.stdout)
         return done.returncode in outcome.codes and re.search(outcome.output, done.stdout, re.DOTALL)

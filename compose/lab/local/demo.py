@@ -1,5 +1,6 @@
 """The jobs of the demonstration: a database, two dependants and two other services. Containers run the same files."""
 
+import time
 from pathlib import Path
 
 import compose
@@ -9,7 +10,10 @@ from telemetry.apis.nomad_api import NomadApi
 
 _JOBS = ("db", "shop", "billing", "clock", "worker")
 FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in _JOBS)
+_BROKEN_BY_THE_READER = frozenset({"db", "shop", "billing"})
 _ASK_SECONDS = 10.0
+_POLL_SECONDS = 0.2
+DEPLOYED_SECONDS = 60.0
 
 
 def run_demo_jobs(settings: LocalSettings) -> None:
@@ -20,3 +24,18 @@ def run_demo_jobs(settings: LocalSettings) -> None:
     with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:
         for file in FILES:
             api.put("/v1/jobs", {"Job": dict(parse_job(file.read_text("utf-8"), file.name, {}))})
+
+
+def undeployed_demo_jobs(settings: LocalSettings, seconds: float = DEPLOYED_SECONDS) -> list[str]:
+    """Wait until the database and its dependants have worked, and return those that have not. Raises ApiFailure.
+
+    A job that has never worked does not page, so a fault before that would not bring the page that the guide promises.
+    """
+    deadline = time.monotonic() + seconds
+    with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:
+        while True:
+            deployed = {each["JobID"] for each in api.get("/v1/deployments").value if each["Status"] == "successful"}
+            waiting = sorted(_BROKEN_BY_THE_READER - deployed)
+            if not waiting or time.monotonic() >= deadline:
+                return waiting
+            time.sleep(_POLL_SECONDS)
