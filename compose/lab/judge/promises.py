@@ -111,18 +111,21 @@ class Judge:
         terms = deadlines.truth.terms
         stopped = deadlines.waiting | deadlines.truth.obstacles.silenced
         latest = stopped.after(duty.deadline, terms.update)
-        is_named = any(each.at == duty.reported_at and each.names(duty.subject) for each in incident.notifications)
-        may_come = latest > self._truth.end and incident.closed == math.inf
         obstacles = deadlines.truth.obstacles
-        if is_open and (obstacles.dropping | obstacles.silenced).within(duty.deadline, latest):
-            return math.inf if duty.outage.end < latest else latest
-        if not is_open or not (is_named or may_come):
+        if not is_open:
             return duty.deadline
+        if (obstacles.dropping | obstacles.silenced).within(duty.deadline, latest):
+            return math.inf if duty.outage.end < latest else latest
         early = stopped.after(duty.deadline, terms.early_update - terms.delivery)
         is_early = _gets_early_update(duty, incident) and early <= duty.outage.end - terms.steady
         # Limit 1: a failing receiver of Alertmanager may have merged the early update into the first message.
         is_early &= not obstacles.held.within(incident.first.at - terms.delivery, incident.first.at)
-        return early if is_early else latest
+        due = early if is_early else latest
+        # An update in time is enough, so another message just before it does no harm.
+        naming = (each.at for each in incident.notifications if each.names(duty.subject))
+        is_named = any(duty.reported_at <= at <= max(due, duty.reported_at) for at in naming)
+        may_come = latest > self._truth.end and incident.closed == math.inf
+        return due if is_named or may_come else duty.deadline
 
     # Promises 2 and 4.
 
@@ -195,6 +198,8 @@ class Judge:
         for subject in sorted(report.down & self.deadlines.keys()) if report.is_about_unseen else ():
             earlier = [each.first for each in self._mentions[subject] if each.first.at < report.at]
             told_at = max((each.at for each in earlier), default=-math.inf)
+            if self._truth.repeating & self.deadlines[subject].pageable.within(-math.inf, report.at):
+                continue  # Limit 12: the sender has forgotten that it has seen this outage.
             may_repeat = bool(self._truth.repeating.within(told_at - MARGIN, report.at))
             if [each.at for each in earlier if each.is_late] == [told_at]:
                 may_repeat |= self.deadlines[subject].may_have_waited_for_another(told_at)

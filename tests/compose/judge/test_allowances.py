@@ -155,6 +155,15 @@ def test_the_report_of_an_unseen_outage_may_wait_until_another_is_over(undeliver
     assert expected == breaches([web], [*reports, *(end(each.at + 1, incident=each.incident) for each in reports)])
 
 
+@pytest.mark.parametrize(("repeating", "expected"), [((90, 400), []), ((0, 1), [Breach.FALSE_DOWN])])
+def test_a_sender_that_has_forgotten_an_outage_may_report_it_as_unseen(repeating, expected):
+    report = page(410, incident="2", is_late=True, is_about_unseen=True)
+
+    found = breaches([job((100, 200))], [page(140), end(235), report, end(411, incident="2")], repeating=repeating)
+
+    assert expected == found
+
+
 @pytest.mark.parametrize("reminder", Reminder)
 def test_the_judge_knows_the_wording_of_every_reminder(reminder):
     assert reading.read(0, "1", "CRITICAL: web is down", reminder.value, [], is_shared=False).is_reminder

@@ -7,7 +7,7 @@ import pytest
 from compose.lab.judge.promises import Judge
 from compose.lab.judge.truth import Truth
 from compose.lab.judge.violations import Breach
-from tests.compose.judge.histories import DB, END, WEB, breaches, end, job, page, shared
+from tests.compose.judge.histories import API, DB, END, WEB, breaches, end, job, page, shared
 
 OUTAGE = job((100, 200))
 LONGER = job((100, 900), subject=DB)
@@ -89,3 +89,13 @@ def test_a_warning_about_an_unseen_outage_does_not_report_an_earlier_one_that_wa
     [first, *_] = Judge(Truth(subjects=[web], end=END), [warning]).duties()
 
     assert math.inf == first.reported_at
+
+
+@pytest.mark.parametrize(("update_at", "expected"), [(440, []), (600, [Breach.MISSED])])
+def test_a_message_just_before_an_update_does_not_make_that_late(update_at, expected):
+    jobs = [job((100, 1900), subject=DB), job((130, 1900), subject=API), job((200, 1900))]
+    before = [shared(140, DB), shared(175, DB, API), page(430, WEB, incident="2")]
+
+    found = breaches(jobs, [*before, shared(update_at, DB, API, WEB)])
+
+    assert expected == [breach for breach in found if breach is Breach.MISSED]
