@@ -5,6 +5,8 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
+from msgspec.structs import replace
+
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.candidates import shared_incidents, waiting_candidates
 from telemetry.alerting.causes import JobKey
@@ -184,6 +186,12 @@ class AlertStore:
         with self._lock:
             return [each for table in self._tables.values() for each in (*table.ended.values(), *table.open.values())]
 
+    def records_for_peer(self, started_at: float) -> list[AlertRecord]:
+        """Return the `records`. Those from a file are unknown until the first evaluation, because it may be outdated."""
+        with self._lock:
+            unevaluated = {name for name, table in self._tables.items() if table.evaluated_at == -math.inf}
+        return [_as_unknown(each, started_at) if each.alert in unevaluated else each for each in self.records()]
+
     def stored_pending(self) -> list[StoredPending]:
         """Return the pending warnings about jobs. Without them, each restart would begin their `for` again."""
         with self._lock:
@@ -199,6 +207,10 @@ class AlertStore:
         """Yield the tables, and hold the lock meanwhile. It is for a listener, which must see them unchanged."""
         with self._lock:
             yield list(self._tables.values())
+
+
+def _as_unknown(record: AlertRecord, since: float) -> AlertRecord:
+    return record if record.ended_at or record.unknown_since else replace(record, unknown_since=since)
 
 
 def _is_evaluated(table: AlertTable, now: float) -> bool:

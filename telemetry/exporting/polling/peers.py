@@ -38,7 +38,7 @@ def state_for_peer(region_state: RegionState, query: Mapping[str, str]) -> bytes
     if query.get("only") == "records":
         return encoded(
             SavedState(
-                region_state.alert_store.records(),
+                region_state.alert_store.records_for_peer(region_state.started_at),
                 started_at=region_state.started_at,
                 standing=region_state.peers.standing(),
             )
