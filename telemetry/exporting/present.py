@@ -89,6 +89,12 @@ class Present:
         is_bad = has_later_alert or self.health(record) is BAD
         return is_bad or (record.is_of_missed_outage and self.has_outage(record.job))
 
+    def may_page_again(self, record: AlertRecord) -> bool:
+        """Return whether a page that another process has ended is due again. A new outage first has its usual wait."""
+        group = self._groups(record.job).get(record.subject[-1]) if record.alert == JOB_DOWN.name else None
+        has_just_failed = group is not None and abs(self.now - group.steady_until) < group.down_after_seconds
+        return self.health(record) is BAD and not has_just_failed
+
     def missed_outages(self) -> list[AlertRecord]:
         """Return the records about unseen outages that wait for a message."""
         due = self._workload.missed.due if self._workload and self._sees_jobs else ()

@@ -13,7 +13,7 @@ from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
 from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
-from telemetry.alerting.health import BAD, Good
+from telemetry.alerting.health import Good
 from telemetry.alerting.records import Ending
 from telemetry.exporting.present import Present
 
@@ -168,7 +168,7 @@ class Holdings:
             return False
         if not all(self._has_vanished(post) or self._is_unseen(post) for post in firing):
             return False
-        is_bad = any(present.health(incident.members[post.member].record) is BAD for post in firing)
+        is_bad = any(present.may_page_again(incident.members[post.member].record) for post in firing)
         has_unsent_update = any(post.is_owed and post.holders.get(self.url) == "" for post in incident.posts)
         return not ((is_bad or has_unsent_update) and self._posting.decides(incident))
 
@@ -176,7 +176,7 @@ class Holdings:
         """Return whether another process has ended a firing *post*, and no unreported failure calls for it again."""
         if not post.is_firing or post.fingerprint in self._listed or not self._has_vanished(post):
             return False
-        return present.health(incident.members[post.member].record) is not BAD or self._has_successor(incident, post)
+        return not present.may_page_again(incident.members[post.member].record) or self._has_successor(incident, post)
 
     def _has_successor(self, incident: Incident, post: Post) -> bool:
         """Return whether an alert of a later incident fires for the subject of *post*."""

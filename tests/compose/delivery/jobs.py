@@ -3,6 +3,7 @@
 import math
 from types import SimpleNamespace
 
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.visibility import StaleReason
 from telemetry.jobs.workload import Workload
@@ -15,6 +16,7 @@ def group(state, served_from=0.0, steady_until=0.0):
         is_failing=state.is_outage,
         steady_until=steady_until,
         seems_steady=False,
+        down_after_seconds=DOWN_AFTER_SECONDS,
     )
 
 
