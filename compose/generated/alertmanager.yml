@@ -581,5 +581,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-ce6da607
+- name: outrider/demo/built-1c881a5b
   time_intervals: []

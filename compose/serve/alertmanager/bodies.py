@@ -14,14 +14,15 @@ from compose.serve.alertmanager.others import is_of_process
 from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.answering.links import FIRED_SECONDS
-from compose.serve.incidents.describing import Describer
-from compose.serve.incidents.incident import Fingerprint, Member, Post
+from compose.serve.incidents.describing import Describer, lead_among
+from compose.serve.incidents.incident import Fingerprint, Member, Post, member_id
 from compose.serve.incidents.news import members_of
 from compose.serve.messages.fields import DOWN_AGAIN, Message, end_of, minute, name_of
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, Ending
+from telemetry.exporting.present import Present
 from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.durations import go_duration
 
@@ -110,6 +111,8 @@ class AlertWriter:
         if outgoing.is_late:
             late = f"This message is late. The alert ended at {minute(record.ended_at)}."
             annotations["summary"] = f"{late} {annotations['summary']}"
+        if message.alert not in {"", record.alert}:
+            annotations["alert"] = message.alert
         if outgoing.change:
             annotations["change"] = outgoing.change
         if outgoing.post.is_firing:
@@ -137,7 +140,8 @@ class AlertWriter:
                 source = f" Reported by {message.name}."
                 message = replace(message, cause=message.cause.removesuffix(source) + source)  # A stamp may have it.
         elif outgoing.post.is_firing:
-            message = describer.of_down(outgoing.incident, member, outgoing.speaks_for, is_first=outgoing.is_first)
+            lead = _lead_of(outgoing, describer.present)
+            message = describer.of_down(outgoing.incident, lead, outgoing.speaks_for, is_first=outgoing.is_first)
         else:
             message = describer.of_end(outgoing.incident, member, outgoing.speaks_for)
         if not outgoing.post.is_firing and message.end is None:
@@ -157,6 +161,15 @@ class AlertWriter:
         as_posted = msgspec.structs.replace(record, incident=post.labels.get(INCIDENT, ""))
         link = describer.messages.message(as_posted, describer.place, describer.instance).link
         return replace(message, name=name_of(record), link=link)
+
+
+def _lead_of(outgoing: Outgoing, present: Present) -> Member:
+    """An alert whose own member has recovered can speak for members without an alert. Its title is then about those."""
+    member, named = outgoing.member, outgoing.speaks_for
+    if any(member_id(each.record) == member_id(member.record) for each in named):
+        return member
+    can_lead = [each for each in named if not each.is_only_named and each.is_page == member.is_page]
+    return lead_among(can_lead, present) if can_lead else member
 
 
 def _called_over(outgoing: Outgoing) -> list[Member]:

@@ -42,7 +42,7 @@ def text_of(firing, resolved):
         also = [alert.annotations.get("name_with_end", _name(alert)) for alert in others if _change(alert) != "over"]
         lines = [fields.get("ended", "")]
     lines += [_list("Affected", filter(None, [fields.get("affected")])), _list("Also", also)]
-    return "\n".join(filter(None, (title, *lines, f"Alert: {lead.labels['alertname']}")))
+    return "\n".join(filter(None, (title, *lines, f"Alert: {fields.get('alert', lead.labels['alertname'])}")))
 
 
 def _rank(alert, *, is_firing):
