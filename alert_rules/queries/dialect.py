@@ -35,6 +35,8 @@ CAUSED_BY = "caused_by"
 """With direct delivery, the label that names the job which broke this one, as `namespace/job`."""
 AUDIENCE, FOR_TEAM, FOR_OPERATORS = "audience", "team", "operators"
 """With direct delivery, a team's page in a shared incident is two alerts, because only the operators' one is paced."""
+AFTER_LATE = "after_late"
+"""With direct delivery, this label tells an alert from a late one about the previous outage of its subject."""
 ONLY_CLIENT_ROLE = "only client"
 """The role that expressions use for clients that are not also servers, in clusters where some agents are both."""
 

@@ -72,4 +72,10 @@ FOUND_SEEDS = {
     "update_from_an_outdated_file_announces_a_job_that_serves": (613069, 500),
     "repeat_from_an_outdated_file_names_a_job_whose_alert_has_ended": (613144, 780),
     "update_leaves_out_an_unnamed_job_that_is_recovering": (56955, 760),
+    "relapse_after_a_late_page_looks_like_a_repeat": (252814, 1100),
+    "repeat_is_titled_after_a_cause_that_is_over": (252982, 560),
+    "outdated_file_pages_in_the_first_seconds_of_the_next_outage": (911060, 420),
+    "late_page_turns_the_warning_about_its_client_into_a_page": (1200079, 300),
+    "record_of_a_starting_peer_counts_as_confirmed": (1200128, 580),
+    "relapse_with_its_own_page_holds_back_a_refused_end": (1200330, 1030),
 }

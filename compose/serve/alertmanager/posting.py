@@ -22,6 +22,7 @@ from compose.serve.alertmanager.audience import (
     told_of,
     unposted_of,
 )
+from compose.serve.alertmanager.lateness import after_late, note_lateness
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.muting import drop_inhibited_causes, has_outdated_cause, note_muted, withdraw_unheard
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
@@ -142,7 +143,7 @@ class Posting:
         has_shared_news = False
         for incident in self._decided():
             told = told_of(incident)
-            _note_lateness(incident, present)
+            note_lateness(incident, present)
             withdraw_unheard(incident, self.others, present)
             drop_inhibited_causes(incident, present)
             for name in audience.unreached(incident):
@@ -155,6 +156,7 @@ class Posting:
             for member in news.unheard(incident, audience, present):
                 member.has_left = True
             for post in incident.posts:
+                post.is_late |= told.is_late and post.is_firing
                 if post.is_firing and post.member not in told.down and incident.members[post.member].has_left:
                     post.resolved_at = now
             self._forget(incident, now)
@@ -273,7 +275,7 @@ class Posting:
                 post.resolved_at, post = now, None
             is_needed = (needs_all or name in new) and name not in implied
             if post is None and is_needed and not member.is_only_named:
-                self._keep(incident, self._new_post(incident, member))
+                self._keep(incident, after_late(self._new_post(incident, member), self.posts, now))
         self._post_ends(incident, found, firing, now)
 
     def _post_ends(self, incident: Incident, found: News, firing: Collection[MemberId], now: float) -> None:
@@ -422,15 +424,3 @@ def _loses_its_lead(update: News, firing: Collection[MemberId]) -> bool:
     has_posted_end = any(member_id(member.record) in firing for member in update.over)
     can_lead = (member for member in update.down if member.is_page == update.is_page and not member.is_muted)
     return has_posted_end or not any(member_id(member.record) in firing for member in can_lead)
-
-
-def _note_lateness(incident: Incident, present: Present) -> None:
-    """If all is over before any Alertmanager has notified, the message must say so."""
-    told = told_of(incident)
-    firing = [post for post in incident.posts if post.is_firing and post.member in told.down]
-    if told.is_late or not firing or not all(post.is_owed for post in firing):
-        return
-    down = news.members_of(incident, told.down)
-    if all(news.is_good(incident, member, present) for member in down):
-        told.is_late = True
-        news.release(incident, News(over=down))

@@ -120,6 +120,8 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     resolved_at: float | None = None
     is_owed: bool = False
     """Whether no Alertmanager has had it for long enough to notify. It does not end before that."""
+    is_late: bool = False
+    """Whether its message has said that the outage is already over."""
     is_unheard: bool = False
     """Whether a silence has covered it from its start."""
     silenced_until: float = 0.0

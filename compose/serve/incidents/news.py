@@ -39,6 +39,9 @@ class Audience(Protocol):
     def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:
         """Return who gets a message because of *member*."""
 
+    def has_later_page(self, incident: Incident, member: Member) -> bool:
+        """Return whether *member* has left with a message that failed, and another incident has paged for its relapse."""
+
 
 @dataclass(slots=True)
 class Standings:
@@ -50,6 +53,8 @@ class Standings:
     """They were called down, and are good."""
     unknown: list[Member] = field(default_factory=list)
     """They were called down. No message names them until more is known."""
+    moved: list[Member] = field(default_factory=list)
+    """They were called down, and have their own page now. They hold back no end."""
     new: list[Member] = field(default_factory=list)
     missed: list[Member] = field(default_factory=list)
     """They have failed and are good again, and no message has named them."""
@@ -68,7 +73,7 @@ class News:
     """The part of *down* that adds nothing to the rest, for any of its receivers."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
-    """The ended warnings that an end leaves out, because they are inhibited, or their jobs are down or cannot be seen."""
+    """What an end leaves out: a job that has its own page now, and ended warnings that are inhibited or in doubt."""
     is_first: bool = False
     is_late: bool = False
     """Whether all that is *down* is over already."""
@@ -197,6 +202,8 @@ def _list_of_told(
         # Its end can say that it has failed again, but only if that is known.
         is_known = not is_unseen(member, present) if member.record.job else present.health(member.record) is not UNKNOWN
         return standings.over if may_end and is_known else standings.unknown
+    if audience.has_later_page(incident, member):
+        return standings.moved
     if is_down(incident, member, present):
         return standings.still
     return standings.over if _is_over(incident, member, audience, present) else standings.unknown
@@ -232,7 +239,7 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
     down = [*standings.still, *new]
     if not down:
         is_end = bool(standings.over) and not any(map(_holds_the_end, standings.unknown))
-        return News(over=over, dropped=standings.unknown) if is_end else None
+        return News(over=over, dropped=[*standings.unknown, *standings.moved]) if is_end else None
     # A message begins with the most severe member, and only a record has the texts for that.
     is_page = _has_page((*down, *standings.unknown))
     if not any(not member.is_only_named and member.is_page == is_page for member in down):

@@ -5,7 +5,7 @@ from collections.abc import Collection, Hashable, Sequence
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
 from compose.serve.answering.silences import LocalSilence
-from compose.serve.incidents.incident import Incident, Member, MemberId
+from compose.serve.incidents.incident import Incident, Member, MemberId, member_id
 from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOBS_UNWATCHED
@@ -53,6 +53,15 @@ class ServiceAudience:
     def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:  # noqa: ARG002
         """Return nobody else: a service gets every alert."""
         return ()
+
+    def has_later_page(self, incident: Incident, member: Member) -> bool:
+        """Return whether each service that lacks the end of *member* has got the page about its next outage."""
+        later = self._table.incident_of(member.record) if member.has_left and incident.shared else None
+        name = member_id(member.record)
+        if later is None or later is incident or not later.members[name].is_page:
+            return False
+        lacking = (service for service, told in incident.told.items() if name in told.down)
+        return all(service in later.told and name in later.told[service].down for service in lacking)
 
     def mute(self, incident: Incident, silences: Sequence[LocalSilence], present: Present) -> None:
         """Note which members are silenced, inhibited or only `info`. One that has ended stays as it was then."""
