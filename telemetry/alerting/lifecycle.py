@@ -282,7 +282,7 @@ def _with_clear(state: Open, clear: Clear, situation: AlertSituation) -> Subject
     good_since = state.good_since if isinstance(state, Recovering) else now
     unconfirmed = _unconfirmed(state, situation).record
     may_relapse = clear.is_restarting or (record.is_flapping and now - good_since < situation.steady_seconds)
-    if may_relapse or (situation.read_times is not None and situation.read_times.may_miss_failures(now)):
+    if may_relapse or (situation.read_times is not None and situation.read_times.may_miss_relapses(now)):
         return Recovering(unconfirmed, state.is_adopted, good_since)
     asked_at = _asked_at(state, now)
     if not _is_read_since(record.subject, asked_at, situation):

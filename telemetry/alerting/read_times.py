@@ -29,6 +29,12 @@ class ReadTimes:
     next_page_at: float = math.inf
     resumed_at: float | None = None
     """When this process had a current view of the jobs for the first time, or again after a server outage."""
+    elected_at: float = -math.inf
+    """When this process last noticed an election."""
+
+    def may_miss_relapses(self, now: float) -> bool:
+        """Return whether a recovery must wait. Even an outage that is too short to see ends with an election."""
+        return self.may_miss_failures(now) or 0 <= now - self.elected_at < SETTLE_SECONDS
 
     def may_miss_failures(self, now: float) -> bool:
         """Return whether Nomad may still list dead tasks as running. A server outage may also precede a start."""

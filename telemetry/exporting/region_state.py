@@ -164,6 +164,7 @@ class RegionState:
                 known.polled, known.reachable, known.view, known.viewed_at = True, reachable, view, now
                 if view.own is not None:
                     self._server_evaluator.viewed(server, view.own)
+                    self.visibility.note_term(view.own.term if view.leads else 0)
                     if self._stored.term not in {0, view.own.term}:
                         self.visibility.note_missed_election()
 

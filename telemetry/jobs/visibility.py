@@ -73,6 +73,8 @@ class Visibility:
     read_times: ReadTimes = field(default_factory=ReadTimes)
     _was_cut_off: bool = False
     """Whether the servers were leaderless or unreachable during this gap. A returning server may first deny the token."""
+    _term: int = 0
+    _confirmed_term: int = 0
 
     def confirm(self, watched: frozenset[str], now: float) -> None:
         """Record that the jobs of the *watched* namespaces are current at *now*."""
@@ -83,6 +85,9 @@ class Visibility:
                 self.read_times.resumed_at = now  # Pages wait only as long as the gap, but recoveries for every retry.
         if self.read_times.resumed_at is None:
             self.read_times.resumed_at = now
+        if 0 < self._confirmed_term < self._term:
+            self.read_times.elected_at = now
+        self._confirmed_term = self._term
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
 
@@ -90,6 +95,10 @@ class Visibility:
         """Record that the view is no longer current."""
         self.lost, self.settled_at = reason, 0.0
         self._was_cut_off |= reason in _CUT_OFF
+
+    def note_term(self, term: int) -> None:
+        """Record the Raft term of a leader. That of a candidate which is cut off can rise for ever."""
+        self._term = max(self._term, term)
 
     def note_missed_election(self) -> None:
         """Record that a leader was elected while no process ran. That may have been just now, after a server outage."""

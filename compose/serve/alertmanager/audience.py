@@ -23,8 +23,6 @@ FLUSH_SECONDS = 30.0
 """How long `serve` may take to lift a silence, and Alertmanager to send a group that is due."""
 LONG_OVER_SECONDS = 120.0
 """By then, Prometheus has ended the alerts that the outage had caused."""
-LATE_SECONDS = 60.0
-"""A late page has ended by then, unless its job cannot be seen."""
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
 
@@ -69,12 +67,9 @@ class AlertmanagerAudience:
     def gather_seconds(self, incident: Incident, member: Member) -> float:
         """Return no wait, because the routes have `group_wait`. Only a page that is about to end holds back a warning.
 
-        If that page inhibited it, Alertmanager would not look at the warning again for a whole `group_interval`. If it is a
-        late one in the same group, the warning would be sent as a page.
+        If that page inhibited it, Alertmanager would not look at the warning again for a whole `group_interval`.
         """
-        if incident.shared:
-            return LATE_SECONDS if not member.is_page and incident.group in self._late_groups else 0.0
-        is_held = member.is_open and not self._ending_outages.isdisjoint(inhibitors_of(member))
+        is_held = member.is_open and not incident.shared and not self._ending_outages.isdisjoint(inhibitors_of(member))
         return math.inf if is_held else 0.0
 
     def update_seconds(self, incident: Incident) -> float | None:
@@ -108,10 +103,6 @@ class AlertmanagerAudience:
             self._receivers[member.is_page, team] = set(names) - {NOBODY}
         return self._receivers[member.is_page, team]
 
-    def has_later_page(self, incident: Incident, member: Member) -> bool:  # noqa: ARG002
-        """Return False: a member leaves only with a message that Alertmanager gets."""
-        return False
-
     def unreached(self, incident: Incident) -> list[MemberId]:
         """Return the named members whose own receivers have no alert that speaks for them, so that they need one.
 
@@ -143,12 +134,6 @@ class AlertmanagerAudience:
             and self._present.now - member.record.ended_at <= LONG_OVER_SECONDS
             and (not member.has_left or (incident.key, name) in self._firing)
         }
-
-    @cached_property
-    def _late_groups(self) -> set[str]:
-        """The groups in which a page fires that says that its outage is over."""
-        told = ((incident.group, told_of(incident)) for incident in self._table.incidents.values())
-        return {group for group, each in told if each.is_late and each.is_page}
 
     def _has_no_other_alert(self, incident: Incident) -> bool:
         """Return whether only silenced alerts fire for the members that were called down. They keep the incident open."""
