@@ -174,13 +174,17 @@ class Judge:
                 continue
             # An end may leave out a relapse that has its own open page.
             is_relapse = subject not in claimed and outage.stopped > named_at[subject]
-            if not (is_relapse and self._has_other_page(subject, outage, incident, notification.at)):
+            if is_relapse and self._has_other_page(subject, outage.stopped, incident, notification.at):
+                continue
+            # Limit 7: so may the end of a second page about one outage, while the first is open.
+            is_copy = subject not in claimed and self._truth.repeating.has(incident.first.at)
+            if not (is_copy and self._has_other_page(subject, -math.inf, incident, notification.at)):
                 what = f"it has been down from {outage.stopped:.0f} s"
                 yield _about(notification, Breach.FALSE_OVER, subject, what, since=outage.stopped)
 
-    def _has_other_page(self, subject: Subject, outage: Outage, incident: Incident, at: float) -> bool:
+    def _has_other_page(self, subject: Subject, since: float, incident: Incident, at: float) -> bool:
         others = (each for each in self._mentions[subject] if all(each is not own for own in incident.mentions))
-        return any(outage.stopped <= each.first.at <= at < each.closed and not each.first.is_late for each in others)
+        return any(since <= each.first.at <= at < each.closed and not each.first.is_late for each in others)
 
     def _second_page(self, incident: Incident) -> Iterator[Violation]:
         page = incident.first

@@ -164,6 +164,17 @@ def test_a_sender_that_has_forgotten_an_outage_may_report_it_as_unseen(repeating
     assert expected == found
 
 
+@pytest.mark.parametrize(("first_is_open", "expected"), [(True, []), (False, [Breach.FALSE_OVER])])
+def test_the_end_of_a_repeated_page_may_leave_a_job_to_the_first_one(first_is_open, expected):
+    jobs = [job((100, 1900)), job((100, 200), subject=DB)]
+    pages = [shared(140, WEB, DB), shared(141, WEB, DB, incident="2")]
+    first = shared(235, WEB, over=[DB]) if first_is_open else end(235, DB)
+
+    found = breaches(jobs, [*pages, first, end(236, DB, incident="2")], repeating=(130, 150))
+
+    assert expected == [breach for breach in found if breach is Breach.FALSE_OVER]
+
+
 @pytest.mark.parametrize("reminder", Reminder)
 def test_the_judge_knows_the_wording_of_every_reminder(reminder):
     assert reading.read(0, "1", "CRITICAL: web is down", reminder.value, [], is_shared=False).is_reminder
