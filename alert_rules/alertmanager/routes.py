@@ -10,7 +10,7 @@ from typing import Any
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
-from alert_rules.queries.dialect import ABOUT, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
+from alert_rules.queries.dialect import ABOUT, AFTER_LATE, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
 from telemetry.alerting import alerts as definitions
 from telemetry.scrape.duration import format_duration
@@ -171,7 +171,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     warnings = [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
     yield {
         "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
-        "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
+        "group_by": [ABOUT, *equal_labels(settings), INCIDENT, AFTER_LATE],
         "group_wait": format_duration(incident_wait_seconds(settings)),
         "group_interval": _incident_interval(settings),
     }
@@ -182,7 +182,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     # notify.
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT],
+        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT, AFTER_LATE],
         "group_interval": _interval(settings),
     }
 

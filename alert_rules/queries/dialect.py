@@ -36,7 +36,7 @@ CAUSED_BY = "caused_by"
 AUDIENCE, FOR_TEAM, FOR_OPERATORS = "audience", "team", "operators"
 """With direct delivery, a team's page in a shared incident is two alerts, because only the operators' one is paced."""
 AFTER_LATE = "after_late"
-"""With direct delivery, this label tells an alert from a late one about the previous outage of its subject."""
+"""With direct delivery, this label keeps an incident out of the group of a late one that it follows."""
 ONLY_CLIENT_ROLE = "only client"
 """The role that expressions use for clients that are not also servers, in clusters where some agents are both."""
 

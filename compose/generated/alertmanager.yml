@@ -43,6 +43,7 @@ route:
       - cluster
       - region
       - incident
+      - after_late
       group_wait: 2s
       group_interval: 13s
     - matchers:
@@ -64,6 +65,7 @@ route:
       - exported_job
       - incident
       - about
+      - after_late
       group_interval: 13s
     - matchers:
       - alertname=~"NomadQuorumLost|NomadZoneDown|NomadManyClientsDown"
@@ -581,5 +583,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-1c881a5b
+- name: outrider/demo/built-8ba6c3f8
   time_intervals: []

@@ -78,4 +78,9 @@ FOUND_SEEDS = {
     "late_page_turns_the_warning_about_its_client_into_a_page": (1200079, 300),
     "record_of_a_starting_peer_counts_as_confirmed": (1200128, 580),
     "relapse_with_its_own_page_holds_back_a_refused_end": (1200330, 1030),
+    "end_leaves_out_a_relapse_that_its_incident_has_named": (1210299, 600),
+    "alert_that_no_message_names_is_owed_for_ever": (1200629, 780),
+    "outage_that_a_later_update_has_named_is_reported_as_unseen": (1200579, 790),
+    "late_warning_of_a_dead_peer_is_sent_again": (1210262, 540),
+    "recovery_is_reported_just_after_a_short_outage_of_the_servers": (1200561, 560),
 }

@@ -478,6 +478,18 @@ STORIES = {
         )
         for at, setup in ((95, Setup.NOTIFY), (115, Setup.ONE_SERVE), (135, Setup.TWO_SERVES))
     },
+    **{
+        f"relapse_follows_a_late_page_about_{name}_and_{kind.name}": story(
+            Setup.ONE_SERVE,
+            Event(20, Kind.CUT_FROM_ALERTMANAGER, "first", 220),
+            Event(40, Kind.CRASH, name, 100),
+            Event(250, kind, "first", 45),
+            Event(265, Kind.CRASH, name, 300),
+            until=520,
+        )
+        for name in ("gate", "db")
+        for kind in (Kind.SERVE_STOPS, Kind.STATE_LOST)
+    },
     **{name: (draw(seed), until) for name, (seed, until) in FOUND_SEEDS.items()},
 }
 _KNOWN = {fault.__name__: fault for fault in KNOWN_FAULTS}

@@ -85,7 +85,8 @@ class AlertmanagerAudience:
         is_heard = member_id(member.record) in told_of(incident).down
         if post is not None and member.is_muted and not is_heard and not self._others.fallbacks_of(post.labels):
             return True  # Otherwise it would notify when its inhibitor ends.
-        if post is not None and post.is_owed and alert in self._table.messages.rules:
+        # An alert that no message names is not sent, and would be owed for ever.
+        if post is not None and post.is_owed and (is_heard or member.is_muted) and alert in self._table.messages.rules:
             return False
         if is_heard and self._inhibitions.hold_end(incident, member):
             return False  # Alertmanager would drop the end of an inhibited alert.
@@ -102,6 +103,10 @@ class AlertmanagerAudience:
             names = receivers_of(self._settings, member.record.alert, severity.value, labels)
             self._receivers[member.is_page, team] = set(names) - {NOBODY}
         return self._receivers[member.is_page, team]
+
+    def has_later_page(self, incident: Incident, member: Member) -> bool:  # noqa: ARG002
+        """Return False: a member leaves only with a message that Alertmanager gets."""
+        return False
 
     def unreached(self, incident: Incident) -> list[MemberId]:
         """Return the named members whose own receivers have no alert that speaks for them, so that they need one.

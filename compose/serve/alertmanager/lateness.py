@@ -1,13 +1,10 @@
 """Handles the alerts that reach Alertmanager only after their outage. Their message says that it is over. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable
 
-from msgspec.structs import replace
-
-from alert_rules.queries.dialect import AFTER_LATE
 from compose.serve.alertmanager.audience import told_of
 from compose.serve.incidents import news
-from compose.serve.incidents.incident import Fingerprint, Incident, Post
+from compose.serve.incidents.incident import Incident
 from compose.serve.incidents.news import News
 from telemetry.exporting.present import Present
 
@@ -24,14 +21,9 @@ def note_lateness(incident: Incident, present: Present) -> None:
         news.release(incident, News(over=down))
 
 
-def after_late(post: Post, known: Mapping[Fingerprint, tuple[Incident, Post]], now: float) -> Post:
-    """Return a new *post* with labels that no late alert has, and end the late alerts that it follows.
+def after_late(incident: Incident, late: Iterable[Incident]) -> int:
+    """Return the number that keeps the alerts of a new *incident* out of the group of a late one.
 
-    With the same labels, Alertmanager would see no change, and the person's last word would be that the outage is over.
+    In that group, a relapse would look like a repeat, and the late ends would call its other members over.
     """
-    count = 0
-    while post.fingerprint in known and (earlier := known[post.fingerprint][1]).is_late:
-        earlier.resolved_at = earlier.resolved_at or now
-        count += 1
-        post = replace(post, labels=post.labels | {AFTER_LATE: str(count)})
-    return post
+    return max((each.after_late + 1 for each in late if each.group == incident.group), default=0)

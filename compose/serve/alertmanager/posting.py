@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from alert_rules.alertmanager.routes import TEAM
-from alert_rules.queries.dialect import ABOUT, AUDIENCE, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
+from alert_rules.queries.dialect import ABOUT, AFTER_LATE, AUDIENCE, DECIDED_BY, FOR_OPERATORS, FOR_TEAM, INSTANCE
 from compose.alertmanager.api import ListedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
@@ -77,6 +77,8 @@ class Posting:
         self.agreed: set[Fingerprint] | None = None
         """The alerts that fired both in the file of this process and in the first offer of its peer."""
         self._missing_at = defaultdict[Fingerprint, set[str]](set)
+        self._late: list[Incident] = []
+        """The incidents with a late alert. There are few."""
         self._index()
         self._peers.own_abilities = lambda: abilities_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
         self._peers.own_incidents = self._offer
@@ -172,10 +174,14 @@ class Posting:
             self._replace([])  # Such a peer offers no incidents, so its alerts are the only copy.
         may_adopt = follows_former_release or self._peers.is_deciding(now)
         self._table.index()
+        has_adopted = False
         for alert, each in stamped:
             if (may_adopt or is_of_process(each.record.key)) and (theirs := self._unknown(alert, each, now)):
                 self._keep(*adopt(self._table, alert, theirs, now))
                 self.feed.region_state.alert_store.restore([theirs.record], now)
+                has_adopted = True
+        if has_adopted:
+            self._index()
         if follows_former_release and not self._peers.decides and self._is_former_peer_cut_off(now):
             self._peers.decides = True
         self.links.learn(listed, self.posts)
@@ -228,6 +234,8 @@ class Posting:
     def labels(self, incident: Incident, member: Member) -> dict[str, str]:
         """Return the labels that a new alert about *member* gets."""
         labels = self._table.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+        if incident.after_late:
+            labels[AFTER_LATE] = str(incident.after_late)
         if incident.is_for_team:
             return labels | {AUDIENCE: FOR_TEAM}
         return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._table, incident, member) else labels
@@ -257,10 +265,13 @@ class Posting:
 
     def _index(self) -> None:
         self.posts = {post.fingerprint: (each, post) for each in self._table.incidents.values() for post in each.posts}
+        self._late = list({each.key: each for each, post in self.posts.values() if post.is_late}.values())
         for fingerprint in self._missing_at.keys() - self.posts.keys():
             del self._missing_at[fingerprint]
 
     def _post(self, incident: Incident, found: News, now: float) -> None:
+        if not incident.posts:
+            incident.after_late = after_late(incident, self._late)
         firing = {post.member: post for post in incident.posts if post.is_firing}
         new = {member_id(member.record) for member in found.new}
         # Such an alert would notify by itself if it were muted for a while, or if the real news is silenced.
@@ -275,7 +286,7 @@ class Posting:
                 post.resolved_at, post = now, None
             is_needed = (needs_all or name in new) and name not in implied
             if post is None and is_needed and not member.is_only_named:
-                self._keep(incident, after_late(self._new_post(incident, member), self.posts, now))
+                self._keep(incident, self._new_post(incident, member))
         self._post_ends(incident, found, firing, now)
 
     def _post_ends(self, incident: Incident, found: News, firing: Collection[MemberId], now: float) -> None:

@@ -110,6 +110,11 @@ class Told(msgspec.Struct, kw_only=True, omit_defaults=True):
         """When the last message with news was sent."""
         return max((*self.down.values(), *self.over.values()), default=0.0)
 
+    def last_called_down(self, name: MemberId) -> float:
+        """Return when a message has last named a member that is *down*; 0 for any other."""
+        is_named = name in self.down and name not in self.left_out
+        return self.changed_at if is_named else self.down.get(name, 0.0)
+
 
 class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     """One alert in Alertmanager. Its labels never change, because Alertmanager would report it as resolved."""
@@ -165,6 +170,8 @@ class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
     """The cause and the labels of an incident that several jobs can join."""
     is_for_team: bool = False
     """Whether it is a team's own copy of a page, whose operators get a shared incident."""
+    after_late: int = 0
+    """The number of late incidents with its *group* that Alertmanager may have had at its first message."""
     members: dict[MemberId, Member] = {}
     told: dict[str, Told] = {}
     """By audience: the ID of a service of `--notify`, or one for all Alertmanagers."""

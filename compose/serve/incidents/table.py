@@ -94,9 +94,9 @@ class IncidentTable:
 
     def admit(self, record: AlertRecord, now: float, *, is_for_team: bool = False) -> Membership:
         """Make *record* a member of the incident of its group, and open that if there is none."""
-        shared = None if is_for_team else shared_of(record)
-        group = shared.incident if shared else self._own_group(record) + TEAM_SUFFIX * is_for_team
-        incident = self._open_groups.get(group) or self._open(group, shared, now, is_for_team=is_for_team)
+        group = self._group_of(record, is_for_team=is_for_team)
+        incident = self._open_groups.get(group) or self._open(record, now, is_for_team=is_for_team)
+        self._open_groups[group] = incident
         name = member_id(record)
         earlier = incident.members.get(name)
         if earlier is not None and not earlier.has_left:
@@ -114,6 +114,14 @@ class IncidentTable:
             self._memberships[name] = incident
         return incident, member
 
+    def admit_ended(self, record: AlertRecord, fits: Callable[[Incident], bool], *, is_for_team: bool) -> Membership:
+        """Make *record* a member that has left, in an incident of its group that *fits*, or else in a new one."""
+        group = self._group_of(record, is_for_team=is_for_team)
+        fitting = (each for each in self.incidents.values() if each.group == group and fits(each))
+        incident = next(fitting, None) or self._open(record, record.opened_at, is_for_team=is_for_team)
+        member = Member(record=record, is_page=self._is_page(record), joined_at=record.opened_at, has_left=True)
+        return incident, incident.members.setdefault(member_id(record), member)
+
     def end_all(self, now: float) -> None:
         """Let every member expire, whatever its health."""
         for incident in self.incidents.values():
@@ -126,11 +134,18 @@ class IncidentTable:
         members = (member for incident in self.incidents.values() for member in incident.members.values())
         return (member.record for member in members if member.is_open and not member.has_left)
 
-    def _open(self, group: str, shared: SharedIncident | None, now: float, *, is_for_team: bool) -> Incident:
+    def _group_of(self, record: AlertRecord, *, is_for_team: bool) -> str:
+        if is_for_team:
+            return self._own_group(record) + TEAM_SUFFIX
+        return record.incident if record.together else self._own_group(record)
+
+    def _open(self, record: AlertRecord, now: float, *, is_for_team: bool) -> Incident:
+        group = self._group_of(record, is_for_team=is_for_team)
+        shared = None if is_for_team else shared_of(record)
         identity = repr((self.messages.cluster, self.messages.region, group, now, len(self.incidents)))
         key = KEY_PREFIX + hashlib.sha256(identity.encode()).hexdigest()[:24]
         incident = Incident(key=key, group=group, shared=shared, is_for_team=is_for_team)
-        self.incidents[key] = self._open_groups[group] = incident
+        self.incidents[key] = incident
         return incident
 
     def _admit_missed(self, missed: Sequence[AlertRecord], present: Present, *, by_team: bool) -> list[Membership]:
@@ -251,7 +266,7 @@ def _reported_jobs(incident: Incident) -> Iterator[tuple[float, Subject]]:
     for name, member in incident.members.items():
         was_named = any(name in told.down or name in told.over for told in incident.told.values())
         if member.record.alert == JOB_DOWN.name and (was_named or not member.is_only_named):
-            times = (told.down.get(name, 0.0) for told in incident.told.values())
+            times = (told.last_called_down(name) for told in incident.told.values())
             yield max((member.joined_at, *times)), member.record.job
 
 

@@ -8,6 +8,7 @@ from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents.incident import Incident, Member, MemberId, member_id
 from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.table import IncidentTable
+from compose.serve.messages.fields import began_at
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.thresholds import INFO
@@ -55,13 +56,15 @@ class ServiceAudience:
         return ()
 
     def has_later_page(self, incident: Incident, member: Member) -> bool:
-        """Return whether each service that lacks the end of *member* has got the page about its next outage."""
+        """Return whether each service that lacks the end of *member* has heard of its next outage only by another page."""
         later = self._table.incident_of(member.record) if member.has_left and incident.shared else None
         name = member_id(member.record)
         if later is None or later is incident or not later.members[name].is_page:
             return False
-        lacking = (service for service, told in incident.told.items() if name in told.down)
-        return all(service in later.told and name in later.told[service].down for service in lacking)
+        lacking = {service: told for service, told in incident.told.items() if name in told.down}
+        is_paged = all(service in later.told and name in later.told[service].down for service in lacking)
+        since = began_at(later.members[name].record)
+        return is_paged and all(told.last_called_down(name) < since for told in lacking.values())
 
     def mute(self, incident: Incident, silences: Sequence[LocalSilence], present: Present) -> None:
         """Note which members are silenced, inhibited or only `info`. One that has ended stays as it was then."""
