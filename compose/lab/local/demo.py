@@ -1,12 +1,13 @@
 """The jobs of the demonstration: a database, two dependants and two other services. Containers run the same files."""
 
-import time
+import threading
 from pathlib import Path
 
 import compose
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import api_of
 from telemetry.apis.nomad_api import NomadApi
+from telemetry.shared.clock import SystemClock
 
 _JOBS = ("db", "shop", "billing", "clock", "worker")
 FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in _JOBS)
@@ -31,11 +32,12 @@ def undeployed_demo_jobs(settings: LocalSettings, seconds: float = DEPLOYED_SECO
 
     A job that has never worked does not page, so a fault before that would not bring the page that the guide promises.
     """
-    deadline = time.monotonic() + seconds
+    clock, pause = SystemClock(), threading.Event().wait
+    deadline = clock.monotonic() + seconds
     with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:
         while True:
             deployed = {each["JobID"] for each in api.get("/v1/deployments").value if each["Status"] == "successful"}
             waiting = sorted(_BROKEN_BY_THE_READER - deployed)
-            if not waiting or time.monotonic() >= deadline:
+            if not waiting or clock.monotonic() >= deadline:
                 return waiting
-            time.sleep(_POLL_SECONDS)
+            pause(_POLL_SECONDS)
