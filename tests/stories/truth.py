@@ -99,7 +99,13 @@ def _of_risk(observer, limits):
         certain=terms.outages(down - inhibited - restarted),
         unresolvable=terms.outages(down - inhibited),
         possible=terms.outages(down),
-        obstacles=replace(obstacles, blind=obstacles.blind | inhibited, losing_ends=obstacles.losing_ends | inhibited),
+        obstacles=replace(
+            obstacles,
+            blind=obstacles.blind | inhibited,
+            # A warning that could not be sent before the quorum was lost says less than that page.
+            dropping=obstacles.dropping | observer.when(Fact.NO_QUORUM),
+            losing_ends=obstacles.losing_ends | inhibited,
+        ),
     )
 
 
