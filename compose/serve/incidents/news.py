@@ -73,7 +73,9 @@ class News:
     """The part of *down* that adds nothing to the rest, for any of its receivers."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
-    """What an end leaves out: a job that has its own page now, and ended warnings that are inhibited or in doubt."""
+    """The ended warnings that an end leaves out, because they are inhibited, or their jobs are down or cannot be seen."""
+    moved: Sequence[Member] = ()
+    """The members that an end leaves to their own pages."""
     is_first: bool = False
     is_late: bool = False
     """Whether all that is *down* is over already."""
@@ -118,7 +120,7 @@ def note(incident: Incident, told: Told, news: News, now: float) -> None:
     release(incident, news)
     if news.is_first:
         told.first_at = now
-    for member in (*news.over, *news.dropped):
+    for member in (*news.over, *news.dropped, *news.moved):
         name = member_id(member.record)
         told.down.pop(name, None)
         if incident.members.get(name) is member:  # A relapse during a slow request takes its place.
@@ -239,7 +241,7 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
     down = [*standings.still, *new]
     if not down:
         is_end = bool(standings.over) and not any(map(_holds_the_end, standings.unknown))
-        return News(over=over, dropped=[*standings.unknown, *standings.moved]) if is_end else None
+        return News(over=over, dropped=standings.unknown, moved=standings.moved) if is_end else None
     # A message begins with the most severe member, and only a record has the texts for that.
     is_page = _has_page((*down, *standings.unknown))
     if not any(not member.is_only_named and member.is_page == is_page for member in down):
