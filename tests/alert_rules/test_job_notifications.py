@@ -47,9 +47,10 @@ def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page()
     shared, warnings, single = job_routes(replace(NONE, receivers=(hook("ops"),)))
     only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
-    assert (["about", "cluster", "region", "incident"], "5m") == (shared["group_by"], shared["group_interval"])
+    assert ["about", "cluster", "region", "incident", "after_late"] == shared["group_by"]
+    assert "5m" == shared["group_interval"]
     assert ["alertname", "cluster", "region"] == warnings["group_by"]
-    assert ["alertname", "cluster", "region", "namespace", "exported_job", "incident", "about"] == single["group_by"]
+    assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about", "after_late"] == single["group_by"]
     assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
 
 
