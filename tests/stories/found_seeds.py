@@ -83,4 +83,5 @@ FOUND_SEEDS = {
     "outage_that_a_later_update_has_named_is_reported_as_unseen": (1200579, 790),
     "late_warning_of_a_dead_peer_is_sent_again": (1210262, 540),
     "recovery_is_reported_just_after_a_short_outage_of_the_servers": (1200561, 560),
+    "silenced_job_that_joins_takes_the_message_of_its_update_along": (774344, 480),
 }

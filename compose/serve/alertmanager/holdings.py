@@ -91,7 +91,8 @@ class Holdings:
         for incident in posting.feed.table.incidents.values():
             if incident.posts and not self._may_have_been_ended(incident, present):
                 withheld = {post.member for post in incident.posts if self._is_withheld(incident, post, present)}
-                outgoing = (each.without(withheld) for each in outgoing_of(incident, present, thresholds))
+                with_roles = outgoing_of(incident, present, thresholds, posting.others.meets_silence)
+                outgoing = (each.without(withheld) for each in with_roles)
                 lacking += (each for each in outgoing if self._lacks(each, present))
         copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in lacking)
         return sorted(copies, key=lambda each: each.order)

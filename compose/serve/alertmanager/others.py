@@ -12,7 +12,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
 from compose.alertmanager.api import ListedAlert, Silence
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
-from compose.serve.incidents.incident import Fingerprint, fingerprint_of
+from compose.serve.incidents.incident import Fingerprint, Post, fingerprint_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertRecord, RecordKey
@@ -85,6 +85,10 @@ class OtherAlerts:
     def may_be_silenced(self, labels: Mapping[str, str]) -> bool:
         """Return False if an alert with these *labels* is sure to meet no silence."""
         return self.silences is None or any(silence.covers(labels) for silence in self.silences)
+
+    def meets_silence(self, post: Post) -> bool:
+        """Return whether a silence that has just been read covers a new *post*."""
+        return post.is_owed and post.is_firing and self.silences is not None and self.may_be_silenced(post.labels)
 
     def silenced_until(self, fingerprint: Fingerprint) -> float:
         """Return when the silences of this alert end: 0 if it has none, and never if one could not be read."""

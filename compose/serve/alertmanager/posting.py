@@ -135,9 +135,9 @@ class Posting:
         )
 
     def has_unposted(self) -> bool:
-        """Return whether a member that was called down has no alert of its own."""
+        """Return whether a member that was called down, or that an update is going to, has no alert of its own."""
         with self.feed.lock:
-            return any(unposted_of(incident) for incident in self._decided())
+            return any(unposted_of(incident) or _has_joined(incident) for incident in self._decided())
 
     def decide(self, present: Present) -> bool:
         """Post the due messages. Call it only while an Alertmanager answers. Return whether a shared incident had one."""
@@ -405,6 +405,12 @@ class Posting:
 
 def _is_of_process(incident: Incident) -> bool:
     return incident.shared is None and any(is_of_process(member.record.key) for member in incident.members.values())
+
+
+def _has_joined(incident: Incident) -> bool:
+    down = told_of(incident).down
+    joined = (name for name, member in incident.members.items() if member.is_open and not member.is_muted)
+    return bool(incident.shared and down) and any(name not in down for name in joined)
 
 
 def _last_change(incidents: Iterable[Incident]) -> float:

@@ -1,6 +1,6 @@
 """The part of each post in the next notification of its group. Pure."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from alert_rules.alerts import SPECS, causes_first
@@ -67,8 +67,10 @@ class Outgoing(NamedTuple):
         return (False, rank) if self.post.is_firing else (True, -rank)
 
 
-def outgoing_of(incident: Incident, present: Present, thresholds: Thresholds) -> Iterator[Outgoing]:
-    """Yield each post of *incident* with its role."""
+def outgoing_of(
+    incident: Incident, present: Present, thresholds: Thresholds, meets_silence: Callable[[Post], bool]
+) -> Iterator[Outgoing]:
+    """Yield each post of *incident* with its role. *meets_silence* tells if a new one is going to be silenced."""
     told = told_of(incident)
     posts = []
     for post in incident.posts:
@@ -80,7 +82,7 @@ def outgoing_of(incident: Incident, present: Present, thresholds: Thresholds) ->
         announced_at = told.down.get(post.member, told.first_at)
         is_overtaken = not post.is_firing and not incident.shared and _is_pending_again(member, present)
         posts.append(Outgoing(incident, post, member, announced_at, is_late, is_private, is_overtaken=is_overtaken))
-    yield from _with_roles(incident, posts, present) if incident.shared and posts else posts
+    yield from _with_roles(incident, posts, present, meets_silence) if incident.shared and posts else posts
 
 
 def _is_pending_again(member: Member, present: Present) -> bool:
@@ -90,15 +92,21 @@ def _is_pending_again(member: Member, present: Present) -> bool:
     return present.open_record(record.key) is None and present.health(record) is BAD
 
 
-def _with_roles(incident: Incident, posts: Sequence[Outgoing], present: Present) -> Iterator[Outgoing]:
+def _lead(shown: Sequence[Outgoing], present: Present, meets_silence: Callable[[Post], bool]) -> Member | None:
+    """Return the member whose alert has the message of the incident. A notification leaves out a muted one."""
+    heard = [each for each in shown if not each.is_private and not (each.post.is_firing and each.member.is_muted)]
+    likely = [each for each in heard if not meets_silence(each.post)] or heard
+    return lead_among([each.member for each in likely], present) if likely else None
+
+
+def _with_roles(
+    incident: Incident, posts: Sequence[Outgoing], present: Present, meets_silence: Callable[[Post], bool]
+) -> Iterator[Outgoing]:
     told = told_of(incident)
     changed_at = told.changed_at
     is_first = changed_at == told.first_at
     named, shown = _named(incident, posts, present)
-    members = [
-        each.member for each in shown if not each.is_private and not (each.post.is_firing and each.member.is_muted)
-    ]
-    lead = lead_among(members, present) if members else None
+    lead = _lead(shown, present, meets_silence)
     unposted = tuple(each.record.key for each in news.members_of(incident, sorted(unposted_of(incident))[:NAMES_MAX]))
     # While all alerts are silenced, a process without state must still learn which other jobs were named.
     stand_in = None if lead else next((each for each in posts if each.post.is_firing and not each.is_private), None)
