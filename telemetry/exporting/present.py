@@ -15,6 +15,7 @@ from telemetry.exporting.region_state import RegionState
 from telemetry.exporting.state.peer_views import Abilities
 from telemetry.jobs.alerts.present import health_of
 from telemetry.jobs.groups import Group
+from telemetry.jobs.policies.page import GroupState
 from telemetry.shared.clock import Clock
 
 CAUSE_OVER_SECONDS = 60.0
@@ -126,6 +127,12 @@ class Present:
         is_seen = record.alert == JOB_DOWN.name and self.is_seen(record.job) and self.health(record) is not BAD
         group = self._groups(record.job).get(record.subject[-1]) if is_seen else None
         return group is not None and (group.seems_steady or not group.status.state.is_outage)
+
+    def is_being_replaced(self, record: AlertRecord) -> bool:
+        """Return whether the group of a page is in the grace period of a deployment or drain, and its job has no outage."""
+        is_seen = record.alert == JOB_DOWN.name and self.is_seen(record.job) and self.health(record) is not BAD
+        group = self._groups(record.job).get(record.subject[-1]) if is_seen else None
+        return group is not None and group.status.state is GroupState.REPLACING and not self.has_outage(record.job)
 
     def may_have_recovered_unseen(self, record: AlertRecord) -> bool:
         """Return whether the group of an open page serves, and has not been watched for long enough to tell since when."""

@@ -84,4 +84,6 @@ FOUND_SEEDS = {
     "late_warning_of_a_dead_peer_is_sent_again": (1210262, 540),
     "recovery_is_reported_just_after_a_short_outage_of_the_servers": (1200561, 560),
     "silenced_job_that_joins_takes_the_message_of_its_update_along": (774344, 480),
+    "early_update_from_an_outdated_file_pages_after_the_end": (951390, 860),
+    "deployment_of_a_recovered_job_holds_back_the_end_of_the_others": (802958, 680),
 }

@@ -73,7 +73,7 @@ class News:
     """The part of *down* that adds nothing to the rest, for any of its receivers."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
-    """The ended warnings that an end leaves out, because they are inhibited, or their jobs are down or cannot be seen."""
+    """What an end leaves out although it has ended: a warning that is inhibited or in doubt, or a job in a deployment."""
     moved: Sequence[Member] = ()
     """The members that an end leaves to their own pages."""
     is_first: bool = False
@@ -240,7 +240,7 @@ def _news(incident: Incident, told: Told, standings: Standings, present: Present
         new = [*new, *(each for each in standings.awaited if health_in(incident, each, present) is BAD)]
     down = [*standings.still, *new]
     if not down:
-        is_end = bool(standings.over) and not any(map(_holds_the_end, standings.unknown))
+        is_end = bool(standings.over) and not any(_holds_the_end(each, present) for each in standings.unknown)
         return News(over=over, dropped=standings.unknown, moved=standings.moved) if is_end else None
     # A message begins with the most severe member, and only a record has the texts for that.
     is_page = _has_page((*down, *standings.unknown))
@@ -263,8 +263,10 @@ def _late_news(incident: Incident, standings: Standings, present: Present) -> Ne
     return News(down=standings.missed, new=standings.missed, dropped=awaited, is_first=True, is_late=True)
 
 
-def _holds_the_end(member: Member) -> bool:
+def _holds_the_end(member: Member, present: Present) -> bool:
     record = member.record
+    if record.ended_at and present.is_being_replaced(record):
+        return False  # Its outage is over. If the replacement fails, that is a new one.
     return member.is_page or not record.ended_at or not (record.job or member.is_muted) or record.alert == JOB_DOWN.name
 
 
@@ -304,9 +306,11 @@ def _wait_seconds(
         return 0.0 if news.is_loud else seconds
     if _notifies_anyway(told, standings, present.now):
         return 0.0
+    awaits_proof = not standings.new and any(present.may_have_recovered_unseen(each.record) for each in standings.still)
+    if awaits_proof and told.is_doubted:
+        return None  # After an end, this update would be a new page.
     if _for_new_receivers(incident, standings, audience) or _is_early(incident, told, standings, present):
         return EARLY_UPDATE_SECONDS
-    awaits_proof = not standings.new and any(present.may_have_recovered_unseen(each.record) for each in standings.still)
     return None if awaits_proof else UPDATE_SECONDS
 
 
