@@ -86,4 +86,5 @@ FOUND_SEEDS = {
     "silenced_job_that_joins_takes_the_message_of_its_update_along": (774344, 480),
     "early_update_from_an_outdated_file_pages_after_the_end": (951390, 860),
     "deployment_of_a_recovered_job_holds_back_the_end_of_the_others": (802958, 680),
+    "late_warning_follows_a_page_that_has_named_its_job": (668539, 470),
 }

@@ -200,15 +200,29 @@ class IncidentTable:
         return [incident for incident in shared if all(is_mine(each.record) for each in incident.members.values())]
 
     def _drop_named(self, incident: Incident, present: Present) -> None:
-        """Also drop a missed outage whose job has got a page, because it would hold back the message about the others."""
+        """Also drop a missed outage whose job a page names, because it would hold back the message about the others."""
+        has_missed = any(member.record.is_of_missed_outage for member in incident.members.values())
+        named = self._only_named_jobs() if has_missed else ()
 
         def is_dropped(member: Member) -> bool:
-            return member.is_only_named or (member.record.is_of_missed_outage and present.has_page(member.record.job))
+            job = member.record.job
+            return member.is_only_named or (
+                member.record.is_of_missed_outage and (present.has_page(job) or job in named)
+            )
 
         for name in [name for name, member in incident.members.items() if is_dropped(member)]:
             del incident.members[name]
             if self._memberships.get(name) is incident:
                 del self._memberships[name]
+
+    def _only_named_jobs(self) -> set[Subject]:
+        """Return the jobs that a page has called down before their own alert opened."""
+        return {
+            member.record.job
+            for incident in self._open_groups.values()
+            for name, member in incident.members.items()
+            if member.is_only_named and member.is_page and any(name in told.down for told in incident.told.values())
+        }
 
     def _name_failing_jobs(self, incident: Incident, present: Present) -> None:
         """The first message also names the jobs with the same cause that fail now, and whose alerts are pending."""
