@@ -87,4 +87,5 @@ FOUND_SEEDS = {
     "early_update_from_an_outdated_file_pages_after_the_end": (951390, 860),
     "deployment_of_a_recovered_job_holds_back_the_end_of_the_others": (802958, 680),
     "late_warning_follows_a_page_that_has_named_its_job": (668539, 470),
+    "warning_is_the_title_of_the_page_after_a_silence": (668590, 300),
 }

@@ -108,8 +108,7 @@ def _with_roles(
     named, shown = _named(incident, posts, present)
     lead = _lead(shown, present, meets_silence)
     unposted = tuple(each.record.key for each in news.members_of(incident, sorted(unposted_of(incident))[:NAMES_MAX]))
-    # While all alerts are silenced, a process without state must still learn which other jobs were named.
-    stand_in = None if lead else next((each for each in posts if each.post.is_firing and not each.is_private), None)
+    stand_in = None if lead else _stand_in(posts, present)
     is_recent = not is_first and abs(present.now - changed_at) < NEW_SECONDS
     for each in posts:
         change = NEW if is_recent and told.down.get(each.post.member) == changed_at else ""
@@ -117,9 +116,20 @@ def _with_roles(
         if each.member is lead and each.post.is_firing == shown[0].post.is_firing:
             yield each._replace(change=change, speaks_for=named, is_first=is_first, unposted=unposted)
         elif each is stand_in:
-            yield each._replace(change=change, unposted=unposted)
+            own = [each.member] if each.member.is_open else []
+            yield each._replace(change=change, speaks_for=own, unposted=unposted)
         else:
             yield each._replace(change=change) if change else each
+
+
+def _stand_in(posts: Sequence[Outgoing], present: Present) -> Outgoing | None:
+    """Return the alert that leads while all are silenced, because the silence can end while `serve` is stopped.
+
+    It also tells a process without state which other jobs were named.
+    """
+    firing = [each for each in posts if each.post.is_firing and not each.is_private]
+    lead = lead_among([each.member for each in firing], present) if firing else None
+    return next((each for each in firing if each.member is lead), None)
 
 
 def _still_named(incident: Incident, called_down: Sequence[Member], present: Present) -> list[Member]:
