@@ -40,7 +40,7 @@ long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, interval
 properties: SEEDS := 1000
 properties: $(TESTS) ## The property tests with new examples, and the promises about job pages. SEED=7 SEEDS=200
 	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_PROMISE_SEEDS=$(SEEDS) $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
-		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py \
+		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/watching/test_promises.py \
 		tests/telemetry/recovery/test_recovery.py tests/telemetry/recovery/test_down_time.py tests/telemetry/recovery/test_agreement.py $(ARGS)
 
 stories: MINUTES := 10

@@ -11,7 +11,7 @@ from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.polling import variables
+from telemetry.watching.polling import variables
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _STATE = f"{WHY_COMMAND} shows the state of the job."

@@ -7,7 +7,7 @@ from alert_rules.model.spec import Special, decided
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import JOBS
 from telemetry.alerting import alerts
-from telemetry.exporting.polling.instances import ROUND_SECONDS
+from telemetry.watching.polling.instances import ROUND_SECONDS
 
 STALE_INSTANCE = decided(
     alerts.STALE_INSTANCE,

@@ -14,8 +14,8 @@ from alert_rules.texts.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, O
 from telemetry.alerting import alerts
 from telemetry.alerting.advice import RESCHEDULED
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.polling import client_events
 from telemetry.nomad.source import LIST_SECONDS
+from telemetry.watching.polling import client_events
 
 _LISTED = Onset(scrapes=1, seconds=budget.MARKED_SECONDS + 2.0 - 20.0)
 """`serve` reads the list within 2 s, and counts 20 s of Nomad's own wait towards `for`."""

@@ -10,7 +10,7 @@ from alert_rules.texts.views import CLUSTER, FLEET, TELEMETRY, Also
 from telemetry.alerting import alerts
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.polling.prometheus_reader import ROUND_SECONDS, TIMEOUT_SECONDS
+from telemetry.watching.polling.prometheus_reader import ROUND_SECONDS, TIMEOUT_SECONDS
 
 
 def _current(series: str) -> str:

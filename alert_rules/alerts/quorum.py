@@ -16,8 +16,8 @@ from alert_rules.texts.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 from telemetry.cluster import servers as verdicts
-from telemetry.exporting.polling.probes import PROBE_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
+from telemetry.watching.polling.probes import PROBE_SECONDS
 
 _GOSSIP_SECONDS = 66.0
 """How long autopilot may count a server that hangs as healthy."""

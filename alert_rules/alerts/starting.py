@@ -12,8 +12,8 @@ from alert_rules.texts.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 from telemetry.cluster.figures import ROUND_SECONDS
-from telemetry.exporting.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
 from telemetry.nomad.source import LIST_SECONDS
+from telemetry.watching.polling.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
 
 _PLACE = "(cluster $cluster, region $region)"
 _NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."

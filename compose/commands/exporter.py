@@ -17,11 +17,11 @@ from compose.settings.topology import load_regions, read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
-from telemetry.exporting.exporter import Exporter
-from telemetry.exporting.state.saved_state import read_saved_state
-from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region, Target
+from telemetry.watching.exporter import Exporter
+from telemetry.watching.state.saved_state import read_saved_state
+from telemetry.watching.state.settings import CHECKS_PER_SECOND, ExporterSettings
 
 DEFAULT_LISTEN = "127.0.0.1:4650"
 

@@ -32,10 +32,10 @@ from compose.settings.serve import DEFAULT_ADDRESS, is_loopback
 from compose.settings.yaml_reader import SettingsError
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
-from telemetry.exporting.state.settings import CHECKS_PER_SECOND
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.shortage import DescriptorReserve
+from telemetry.watching.state.settings import CHECKS_PER_SECOND
 
 TOKEN_SECONDS = 5.0
 """How often the token's file is read."""

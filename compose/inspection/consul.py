@@ -9,10 +9,10 @@ from compose.locating.request import Destination
 from compose.settings.topology import read_consuls
 from compose.settings.yaml_reader import read_sections
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.polling.consul import ConsulChecks
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import BodyError
+from telemetry.watching.polling.consul import ConsulChecks
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.settings import ConsulSettings
 
 
 class ConsulHealth(NamedTuple):

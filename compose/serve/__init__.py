@@ -1,6 +1,6 @@
 """`outrider serve`: one process that watches each region, sends its alerts, and answers on one port.
 
-`telemetry/exporting` reads Nomad and decides the alerts. This package groups them into `incidents`, writes their
+`telemetry/watching` reads Nomad and decides the alerts. This package groups them into `incidents`, writes their
 `messages`, and sends them either to `alertmanager` or through `notify`. It also keeps the `evidence` of incidents, and
 shows it on the `web` pages.
 `running` has the process and its plan, `sending` the delivery threads, `storage` the files and `access` the keys.

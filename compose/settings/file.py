@@ -24,9 +24,9 @@ from compose.settings.short_file import completed, is_short, parse_mapping
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
+from telemetry.watching.state.settings import ConsulSettings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

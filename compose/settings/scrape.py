@@ -13,13 +13,13 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from compose.settings.yaml_reader import Section, SettingsError
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, DiscoveryMode
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import Size, sample_limits
 from telemetry.scrape.lookup import ConsulLookup, DnsLookup, HttpLookup, Lookup, NomadLookup, RecordType
 from telemetry.shared.address import is_host_port, remedy
+from telemetry.watching.state.settings import ConsulSettings
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:4651/targets"
 """Where `outrider discovery serve` listens."""

@@ -5,9 +5,9 @@ import re
 from dataclasses import dataclass, replace
 
 from compose.settings.yaml_reader import Section
-from telemetry.exporting.state.settings import SyntheticJob
 from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import is_host_port, remedy, watcher
+from telemetry.watching.state.settings import SyntheticJob
 
 DEFAULT_PORT = 4650
 DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"

@@ -11,11 +11,11 @@ from uuid import UUID
 from compose.settings.scrape import Lookups, read_access, read_lookups, read_own_access
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import remedy
 from telemetry.shared.saved_text import NoText, read_saved
+from telemetry.watching.state.settings import ConsulSettings
 
 DEFAULT_REGION = "global"
 

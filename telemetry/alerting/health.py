@@ -1,4 +1,4 @@
-"""The health of an alert's subject. `telemetry/exporting/present.py` decides it."""
+"""The health of an alert's subject. `telemetry/watching/present.py` decides it."""
 
 from enum import Enum, auto
 from typing import NamedTuple

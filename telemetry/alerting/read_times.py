@@ -1,7 +1,7 @@
 """When the jobs were last compared with Nomad, and which decisions may rest on that. Times are Unix seconds.
 
 A proxy can hold back events while every other request succeeds. So a page opens, and a job's alert recovers, only
-after an ordinary request has confirmed the job. `telemetry/exporting/polling/fresh_reads.py` makes those requests.
+after an ordinary request has confirmed the job. `telemetry/watching/polling/fresh_reads.py` makes those requests.
 """
 
 import math

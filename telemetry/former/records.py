@@ -3,13 +3,13 @@
 import threading
 from collections.abc import Iterable, Mapping
 
-from telemetry.exporting.poller import Poller
-from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.journal import Journal
 from telemetry.jobs.attempts import FailedRun, Run, RunAttempt, Stage
 from telemetry.jobs.intervals import OPEN
 from telemetry.shared.clock import Clock
+from telemetry.watching.poller import Poller
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.journal import Journal
 
 
 def make_run(

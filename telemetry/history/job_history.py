@@ -16,7 +16,6 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history import queries, tables
 from telemetry.history.availability import FailedRuns, JobAvailability, JobPeriod, JobRuns, Outage
 from telemetry.history.buffer import HistoryBuffer, HistoryWrite
@@ -31,6 +30,7 @@ from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.nomad.reader import stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.clock import Clock
+from telemetry.watching.state.settings import ExporterSettings
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from tests.bench.figures import figure, progress, sized
 from tests.bench.workload_bench import scrape
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
-from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad
+from tests.telemetry.watching.fake_nomad import LISTS, FakeNomad
 
 SERVERS = 5
 NODES = sized(1_000, 10)

@@ -17,7 +17,7 @@ from urllib.parse import unquote
 
 import msgspec
 
-from tests.telemetry.exporting.fake_nomad import GOLDEN, FakeNomad
+from tests.telemetry.watching.fake_nomad import GOLDEN, FakeNomad
 
 ALLOCATIONS_EACH, JOBS_OF_A_NODE, JOBS_OF_A_CHECK = 4, 4, 10
 NUMBERS = 5

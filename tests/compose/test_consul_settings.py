@@ -5,8 +5,8 @@ import pytest
 from compose.settings.file import parse_settings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.scrape.access import Access
+from telemetry.watching.state.settings import ConsulSettings
 
 LISTED = 'cluster: lab\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'
 FOUND = 'discovery: consul\nconsul: {server: "c:8501", scheme: https, datacenter: eu, token_file: /t}\n'

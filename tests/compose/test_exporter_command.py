@@ -19,7 +19,7 @@ from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad.source import Source
 from tests.harness.waiting import wait_until
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 FOLDER = Path(__file__).parents[2] / "compose" / "exporter"
 TWO_REGIONS = """

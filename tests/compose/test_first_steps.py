@@ -19,7 +19,7 @@ from compose.install.deploy.errors import DeployError
 from compose.install.deploy.steps import Step
 from telemetry.scrape.duration import parse_duration
 from tests.compose.check.fakes import Answer, serving
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 DENIED = Answer("Permission denied", 403)
 

@@ -8,9 +8,9 @@ from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
 from telemetry.alerting.store import AlertStore
 from telemetry.apis.job_login import FILE_VARIABLE
 from telemetry.cluster.storage import Storage, evaluate_storage
-from telemetry.exporting.exporter import RegionExporter
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
+from telemetry.watching.state.settings import ExporterSettings
 from tests.alert_rules.asking import Question, ask
 from tests.tools import find
 

@@ -16,9 +16,9 @@ from compose.serve.storage import state_folder
 from compose.settings.file import parse_settings
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
+from telemetry.watching.exporter import RegionExporter
 
 ID = "11111111-1111-1111-1111-11111111111"
 

@@ -30,12 +30,12 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.exporter import PEER_UNREACHABLE
-from telemetry.exporting.polling.peers import FAILURES_MAX, PeerReader, with_peers
-from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.journal import Journal
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.polling.peers import FAILURES_MAX, PeerReader, with_peers
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.journal import Journal
 from tests.harness.waiting import wait_until
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 

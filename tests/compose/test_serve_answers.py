@@ -18,10 +18,10 @@ from compose.serve.running.plan import Options, plan_of
 from compose.serve.running.service import WatchedRegions
 from compose.settings.file import parse_settings
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
 from tests.compose.notify.world import World
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 JOB = "/job?namespace=default&job=db"
 LOGIN = ("outrider", "open sesame")

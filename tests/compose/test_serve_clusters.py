@@ -21,9 +21,9 @@ from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster import quorum
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
 from tests.compose.locating.fleet import REGIONS, Address, Fleet
 from tests.compose.test_serve_pages import LINK, NOW, down, entry, names, section, without_tags
 

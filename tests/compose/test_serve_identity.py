@@ -15,9 +15,9 @@ from compose.settings.deploy import DeploySettings
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.apis.serve_api import connect_to_serve
-from telemetry.exporting.polling import peers
 from telemetry.shared.clock import ManualClock
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from telemetry.watching.polling import peers
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 def ask_why(settings, nomad):

@@ -27,7 +27,6 @@ from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
 from telemetry.alerting.stored import unpacked
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.cluster.quorum import Server, quorum_of
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.availability import (
     AvailabilityState,
     JobAvailability,
@@ -41,10 +40,11 @@ from telemetry.jobs.workload import Workload
 from telemetry.nomad.answers import Answer
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
 from tests.compose.why.bodies import recorded, show
 from tests.harness.waiting import wait_until
 from tests.telemetry.alerting.test_stored_details import opened, through_older_peer
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 NOW, DAY = float(int(time.time())), 86_400.0
 ODD = "a\"b'/<script>{{7*7}}&c"

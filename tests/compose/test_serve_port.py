@@ -25,9 +25,9 @@ from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import FILE_VARIABLE
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.polling.peers import _read
 from telemetry.shared import http_server
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.polling.peers import _read
 from tests.compose.test_serve_pages import nomad  # noqa: F401
 from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until

@@ -19,9 +19,9 @@ from compose.settings.file import parse_settings
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.scrape.endpoint import query_of
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
 from tests.compose.test_serve_pages import AclNomad, names, section
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import Delivery, World

@@ -22,7 +22,7 @@ NOT_PROOFS = {
     "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped",
     "tests.agent.jobs.test_bridge", "tests.releases.stored_jobs",
     "tests.agent.compatibility.record", "tests.alert_rules.detection.recordings", "tests.agent.jobs.runs",
-    "tests.telemetry.exporting.cron_questions", "tests.alert_rules.nomad_commands",
+    "tests.telemetry.watching.cron_questions", "tests.alert_rules.nomad_commands",
 }  # fmt: skip
 """Programs that a test starts, and programs that record test data."""
 

@@ -19,8 +19,8 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.exporter import RegionExporter
 from tests.compose.delivery.jobs import Groups, MadeUpWorkload
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports

@@ -18,7 +18,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.harness.waiting import wait_until
 from tests.releases.stored_by_serve import AGENT_HOST, NAMESPACE, watching
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 pytestmark = pytest.mark.slow
 

@@ -19,7 +19,7 @@ import pytest
 
 from compose.alertmanager.api import PostedAlert
 from telemetry.alerting.causes import Cause, CauseKind
-from telemetry.exporting.state import saved_state
+from telemetry.watching.state import saved_state
 from tests.compose.delivery.world import World
 from tests.compose.notify import world as notify
 from tests.unpacking import check_out
@@ -134,7 +134,7 @@ from compose.serve.damaged_state import read_state
 from compose.serve.notify import notifications
 from compose.serve.outbox import entries
 from telemetry.alerting.alerts import JOB_DOWN
-from telemetry.exporting.state import saved_state
+from telemetry.watching.state import saved_state
 from tests.compose.delivery import world as direct
 from tests.compose.notify import world as notify
 

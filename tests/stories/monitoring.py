@@ -11,8 +11,8 @@ from compose.alertmanager.maintenance import Where, plan_agent, plan_job
 from compose.serve.answering.answers import NotAnswered
 from compose.serve.answering.links import query_in
 from compose.serve.answering.silences import SilenceKind, new_silence
-from telemetry.exporting.polling.evaluators import ClusterEvaluation
-from telemetry.exporting.polling.peers import PeerReader
+from telemetry.watching.polling.evaluators import ClusterEvaluation
+from telemetry.watching.polling.peers import PeerReader
 from tests.stories.cluster import NAMESPACE
 from tests.stories.events import Kind, Setup
 from tests.telemetry.recovery.delivery import SETTINGS

@@ -11,14 +11,14 @@ from compose.serve.notify import attempt, memory, notifier, schedule
 from compose.serve.notify.schedule import RetrySchedule
 from telemetry.alerting.health import BAD, UNKNOWN, Good
 from telemetry.alerting.read_times import ReadTimes
-from telemetry.exporting import present
-from telemetry.exporting.present import Present
-from telemetry.exporting.state.peer_views import PeerViews
 from telemetry.jobs import job_table
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.losses import losses_of
 from telemetry.jobs.timeline.gaps import Gaps
 from telemetry.jobs.visibility import Visibility
+from telemetry.watching import present
+from telemetry.watching.present import Present
+from telemetry.watching.state.peer_views import PeerViews
 
 
 def one_line_for_all_incidents(monkeypatch):

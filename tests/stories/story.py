@@ -10,7 +10,7 @@ from compose.lab.judge.promises import Judge
 from compose.lab.judge.spans import Spans
 from compose.lab.judge.truth import Truth
 from compose.lab.judge.violations import Breach
-from telemetry.exporting.polling.peers import PeerReader
+from telemetry.watching.polling.peers import PeerReader
 from tests.stories.cluster import DEPENDANTS, Cluster
 from tests.stories.events import Plan, Setup
 from tests.stories.limits import Limits

@@ -18,10 +18,10 @@ from telemetry.catalogue import conditions, exporter, outrider, verdicts, worklo
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.cluster.figures import FIGURES
-from telemetry.exporting.polling.check_readers import ROUND_SECONDS_MAX
-from telemetry.exporting.polling.state_file import StateWriter
 from telemetry.nomad.source import Source
 from telemetry.shared.finding import Weight
+from telemetry.watching.polling.check_readers import ROUND_SECONDS_MAX
+from telemetry.watching.polling.state_file import StateWriter
 
 _NAMES_SHOWN = 10
 

@@ -34,11 +34,11 @@ from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_ove
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure, Result
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
-from telemetry.exporting.polling.credentials import of_certificate
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import is_refusal, token_remedy
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.scraped import NotAnExposition, read_exposition
+from telemetry.watching.polling.credentials import of_certificate
 
 _AT_ONCE_MAX = 16
 _REQUESTS = "alertmanager_notification_requests"

@@ -17,11 +17,11 @@ from telemetry.alerting.causes import counted
 from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.cluster.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
+from telemetry.watching.state.settings import ConsulSettings
 
 THREADS = 16
 SETTLE_SECONDS = 0.2

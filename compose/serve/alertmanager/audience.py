@@ -16,7 +16,7 @@ from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 AUDIENCE_ID = "alertmanager"
 FLUSH_SECONDS = 30.0

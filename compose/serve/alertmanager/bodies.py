@@ -22,9 +22,9 @@ from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, Ending
-from telemetry.exporting.present import Present
-from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.durations import go_duration
+from telemetry.watching.present import Present
+from telemetry.watching.state.region_clock import SKEW_SECONDS
 
 _OF_INHIBITOR = "`outrider serve` inhibits other alerts through this one, which notifies nobody."
 

@@ -15,7 +15,7 @@ from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoin
 from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
 from telemetry.alerting.health import Good
 from telemetry.alerting.records import Ending
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""

@@ -6,7 +6,7 @@ from compose.serve.alertmanager.audience import told_of
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Incident
 from compose.serve.incidents.news import News
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 
 def note_lateness(incident: Incident, present: Present) -> None:

@@ -10,7 +10,7 @@ from compose.serve.incidents.incident import Fingerprint, Incident, Member, Post
 from compose.serve.incidents.news import is_good
 from compose.serve.messages.writer import cause_label
 from telemetry.alerting.health import BAD
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 
 def note_muted(incident: Incident, muted: Mapping[Fingerprint, bool], others: OtherAlerts, now: float) -> None:

@@ -35,7 +35,7 @@ from compose.serve.incidents.news import News
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
-from telemetry.exporting.present import Present, abilities_of
+from telemetry.watching.present import Present, abilities_of
 
 log = logging.getLogger("outrider.serve")
 

@@ -25,12 +25,12 @@ from compose.serve.storage.state import RegionFiles
 from compose.settings.file import Settings
 from telemetry.alerting.alerts import STANDALONE
 from telemetry.catalogue.verdicts import ALERT_FIRING, ALERT_OVERRULED, DELIVERY_FAILING
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.jobs.jobs import text_of
 from telemetry.metrics.registry import Sampled
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, NotWritten, Way, is_missing, write_files
+from telemetry.watching.exporter import RegionExporter
 
 log = logging.getLogger("outrider.serve")
 

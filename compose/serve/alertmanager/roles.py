@@ -13,7 +13,7 @@ from compose.serve.messages.shared import NAMES_MAX
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import RecordKey
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 NEW, MUTED = "new", "muted"
 """The values of the annotation `change`, which the templates of a shared incident read."""

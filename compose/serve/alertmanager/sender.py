@@ -16,8 +16,8 @@ from compose.serve.alertmanager.roles import Outgoing
 from compose.serve.alertmanager.statuses import Status, Statuses
 from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS
 from telemetry.alerting.records import Ending
-from telemetry.exporting.state.region_clock import SKEW_SECONDS
 from telemetry.shared.clock import Clock
+from telemetry.watching.state.region_clock import SKEW_SECONDS
 
 log = logging.getLogger("outrider.serve")
 

@@ -7,7 +7,7 @@ from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents.incident import Acknowledgement, Incident
 from compose.serve.incidents.notifications import NotifiedIncident
 from telemetry.alerting.records import AlertRecord
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 QUIET_SECONDS = 3_600.0
 LINK_SECONDS = 86_400.0

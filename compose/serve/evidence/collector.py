@@ -19,8 +19,6 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, sentence
 from telemetry.alerting.records import AlertRecord, CauseDetails, Subject
 from telemetry.apis.nomad_api import ApiError, ApiSettings, Params
-from telemetry.exporting.exporter import RegionExporter
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.job_history import JobHistory
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
@@ -28,6 +26,8 @@ from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.clock import Clock
+from telemetry.watching.exporter import RegionExporter
+from telemetry.watching.state.settings import ExporterSettings
 
 log = logging.getLogger("outrider.serve")
 

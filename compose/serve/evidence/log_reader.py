@@ -18,12 +18,12 @@ from compose.serve.evidence.server_logs import (
 )
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
-from telemetry.exporting.exporter import RegionExporter
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.probe_failures import failure_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import Clock
+from telemetry.watching.exporter import RegionExporter
+from telemetry.watching.state.settings import ExporterSettings
 
 log = logging.getLogger("outrider.serve")
 

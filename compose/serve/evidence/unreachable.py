@@ -12,7 +12,7 @@ from telemetry.alerting.alerts import QUORUM_LOST
 from telemetry.alerting.records import AlertRecord, CauseDetails, Ending, Subject
 from telemetry.cluster.quorum import Quorum
 from telemetry.cluster.quorum_texts import UNREACHABLE
-from telemetry.exporting.state.verdict_series import UNKNOWN_SECONDS
+from telemetry.watching.state.verdict_series import UNKNOWN_SECONDS
 
 JOBS_MAX = 500
 

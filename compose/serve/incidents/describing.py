@@ -9,8 +9,8 @@ from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
 from compose.serve.messages.writer import Messages
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, SharedIncident
-from telemetry.exporting.present import Present
 from telemetry.shared.commands import Place
+from telemetry.watching.present import Present
 
 FRESH_SECONDS = 20.0
 """A younger record has the present cause already."""

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from compose.serve.incidents.sent import SentMessages
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting.records import RecordKey
-from telemetry.exporting.present import Present
-from telemetry.exporting.region_state import RegionState
 from telemetry.shared.clock import Clock
+from telemetry.watching.present import Present
+from telemetry.watching.region_state import RegionState
 
 STEP_SECONDS = 0.25
 """How often a sender looks for news."""

@@ -14,7 +14,7 @@ from compose.serve.incidents.inhibitions import inhibitors_of
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.records import Ending
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 EARLY_UPDATE_SECONDS = 30.0
 """The wait of an update about a new failure. With Alertmanager's interval, it arrives within a minute."""

@@ -24,7 +24,7 @@ from telemetry.alerting.records import (
     SharedIncident,
     Subject,
 )
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 KEY_PREFIX = "outrider-"
 TEAM_SUFFIX = " for the team"

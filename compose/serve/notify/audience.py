@@ -12,7 +12,7 @@ from compose.serve.messages.fields import began_at
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.thresholds import INFO
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 GATHER_SECONDS = 2.0
 """Alerts of one group that begin within this time share a message."""

@@ -12,7 +12,7 @@ from compose.serve.incidents.table import KEY_PREFIX
 from compose.serve.notify import reminders
 from compose.serve.notify.reminders import Reminder
 from telemetry.alerting.records import AlertRecord, Ending
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,9 +21,9 @@ from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.shared.region_log import log_for
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+from telemetry.watching.exporter import RegionExporter
 
 STOP_SECONDS = 5.0
 """How long a stop waits for a request, whose message would otherwise be sent again."""

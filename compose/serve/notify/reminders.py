@@ -8,7 +8,7 @@ from compose.serve.answering.answers import in_force
 from compose.serve.incidents.incident import Incident, Member, Told
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertEvidence
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 PAGE_GAPS = (900.0, 2_700.0, 14_400.0)
 """A page repeats after 15 minutes, after an hour, and then every four hours."""

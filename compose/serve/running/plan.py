@@ -23,11 +23,11 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, token_or_remedy
-from telemetry.exporting.state.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.scrape.discovery import TIMEOUT_SECONDS, Discovery
 from telemetry.shared.clock import Clock
+from telemetry.watching.state.settings import CHECKS_PER_SECOND, ExporterSettings
 
 Key = tuple[str, str]
 """The names of a cluster and of one of its regions."""

@@ -6,9 +6,9 @@ from alert_rules.queries.series import SERVERS_EXPECTED
 from compose.serve.access.logins import in_this_process
 from compose.settings.file import Settings
 from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
-from telemetry.exporting.state.settings import PrometheusWatch
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
+from telemetry.watching.state.settings import PrometheusWatch
 
 
 def prometheus_watch(settings: Settings, cluster: str, region: str) -> PrometheusWatch | None:

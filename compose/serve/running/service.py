@@ -27,7 +27,6 @@ from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting.alerts import CLIENT_DOWN, JOB, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.records import Subject
-from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import HistoryStore
 from telemetry.scrape.description import ClusterDescription
@@ -36,6 +35,7 @@ from telemetry.scrape.lookup import HttpLookup
 from telemetry.scrape.members import KnownTargets
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import NotWritten
+from telemetry.watching.exporter import RegionExporter
 
 log = logging.getLogger("outrider.serve")
 

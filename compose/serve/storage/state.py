@@ -12,12 +12,12 @@ from urllib.parse import quote, unquote
 import msgspec
 
 from compose.serve.storage.damaged_state import read_state
-from telemetry.exporting.state.saved_state import BYTES_MAX, SavedState, decoded
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import RegionRole
 from telemetry.scrape.members import KnownTargets
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, write_files
+from telemetry.watching.state.saved_state import BYTES_MAX, SavedState, decoded
 
 _REGION_FILE = re.compile(r"[a-z]+@([^@]+)@([^@]+)\.(?:json|sqlite)")
 

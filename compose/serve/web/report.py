@@ -37,12 +37,12 @@ from telemetry.alerting.causes import counted
 from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
 from telemetry.cluster.leadership import leader_changes
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
 from telemetry.shared.http_server import PLAIN
+from telemetry.watching.state.settings import ExporterSettings
 
 REPORTS_MAX = 2
 """The limit on concurrent reports. A large one takes a second of processor time, which scrapes need too."""

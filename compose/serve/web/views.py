@@ -31,9 +31,9 @@ from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.alerting.thresholds import INFO
 from telemetry.cluster.quorum_texts import LastSeen, need, state
 from telemetry.explaining.evidence import JobEvidence
-from telemetry.exporting.present import Present
 from telemetry.nomad.answers import Answer as ServerAnswer
 from telemetry.nomad.bodies import ListedClient
+from telemetry.watching.present import Present
 
 _URGENCY = {"critical": 0, "warning": 1}
 HIDDEN_LOGS = "The servers' log lines are hidden, because your token does not have `agent:read`."

@@ -17,7 +17,7 @@ from telemetry.shared.clock import SystemClock
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, agent_paths, exposition, rested, serving
 from tests.facts_in_text import Says
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 def data(value):

@@ -6,7 +6,7 @@ from compose.serve.alertmanager.others import RENEWED_SECONDS
 from telemetry.alerting.alerts import JOB_DOWN, JOBS_UNWATCHED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.results import Finding
-from telemetry.exporting.state.peer_views import PeerViews
+from telemetry.watching.state.peer_views import PeerViews
 from tests.compose.delivery.world import LOST, PAGE_SECONDS, START, RecordedAlertmanager, World
 
 HANDOVER_SECONDS = 10

@@ -26,12 +26,12 @@ from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief, Ending
 from telemetry.alerting.results import Clear, Finding
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.exporting.polling import peers
-from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.saved_state import SavedState, decoded
-from telemetry.exporting.state.settings import ExporterSettings
+from telemetry.watching.polling import peers
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.journal import Journal
+from telemetry.watching.state.saved_state import SavedState, decoded
+from telemetry.watching.state.settings import ExporterSettings
 from tests.compose.delivery.jobs import Groups, MadeUpWorkload
 from tests.harness.alertmanager_model import Alertmanager, Flush
 

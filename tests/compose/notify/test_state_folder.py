@@ -24,13 +24,13 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiUnreachable
-from telemetry.exporting.region_state import RegionState
 from telemetry.nomad.answers import Answer
 from telemetry.shared.clock import SystemClock
+from telemetry.watching.region_state import RegionState
 from tests.compose.notify.test_standalone_settings import OPTIONS, roster
 from tests.compose.notify.world import MESSAGES, SETTINGS, World
 from tests.harness.waiting import wait_until
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 @pytest.fixture(autouse=True)

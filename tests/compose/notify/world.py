@@ -10,10 +10,10 @@ from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.saved_state import SavedState
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.shared.whole_files import NotWritten
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.saved_state import SavedState
+from telemetry.watching.state.settings import ExporterSettings
 from tests.compose.delivery import world
 from tests.compose.delivery.jobs import MadeUpWorkload
 

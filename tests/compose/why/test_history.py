@@ -26,7 +26,7 @@ from telemetry.history.store import FORMAT, ROWS_EACH_MAX, HistoryStore, StoreEr
 from telemetry.shared.clock import ManualClock
 from tests.compose.why.bodies import NOW, allocation, crash, event, unplaced
 from tests.harness.waiting import wait_until
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 FAILED = allocation(100, crash(99, 50))
 

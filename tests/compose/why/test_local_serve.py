@@ -19,7 +19,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.why.test_report import serving
 from tests.harness.ports import free_ports
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 __all__ = ["serving"]
 

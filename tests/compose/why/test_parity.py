@@ -1,6 +1,6 @@
 """Whatever `why` or `check` calls broken in a cluster has an alert, and the other way round.
 
-The same test for jobs is in tests/telemetry/exporting/test_silent_outages.py.
+The same test for jobs is in tests/telemetry/watching/test_silent_outages.py.
 """
 
 import json

@@ -15,7 +15,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import JobStub
 from tests.compose.why.bodies import recorded, show
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 DENIED = 403, b"Permission denied"
 EMPTY_HISTORY = 200, b'{"allocations": [], "evaluations": [], "logs": [], "notes": []}'

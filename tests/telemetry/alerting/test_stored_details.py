@@ -9,8 +9,8 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind, sentence
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
-from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.relay.series import labels_of
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from tests.places import PLACE
 
 CAUSES = (

@@ -8,11 +8,11 @@ from telemetry.alerting import alerts
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.table import StoredPending
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.merging import merged
-from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.scrape.description import Target
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.merging import merged
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded
+from telemetry.watching.state.settings import ExporterSettings
 
 ALERT = alerts.SYSTEM_MISSING
 MISSING = Finding(("default", "shipper", "main"))

@@ -21,8 +21,8 @@ from telemetry.apis.nomad_api import (
 )
 from telemetry.shared.clock import ManualClock
 from tests.harness.ports import free_port
-from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.speaking import letters, speaking
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from tests.certificates import Authority, plain_context
-from tests.telemetry.exporting import fake_nomad
+from tests.telemetry.watching import fake_nomad
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from telemetry.apis.nomad_api import ApiMalformed, ApiSettings, NomadApi
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 NAMESPACES = ("12", "12-a", "13", "default", "prod", "prod-eu", "prod-eu-1", "staging")
 JOBS = ("a", "a.b", "api", "api/periodic-1", "web", "web-2", "z")

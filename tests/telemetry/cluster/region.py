@@ -6,10 +6,10 @@ from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import verdicts
 from telemetry.cluster.clients import ClientEvaluator
 from telemetry.cluster.servers import ServerEvaluator, ServerEvidence
-from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
-from telemetry.exporting.state.verdict_series import VerdictSeries
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, OwnView, RaftPeer, node_counts
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded
+from telemetry.watching.state.verdict_series import VerdictSeries
 
 HOLD = 75
 ANSWERS = dict(zip("Lnr-x?mp", Answer, strict=True))

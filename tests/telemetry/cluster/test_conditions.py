@@ -8,7 +8,7 @@ from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster.conditions import of_clients, of_servers, of_storage
 from telemetry.nomad.bodies import Client, NodeCounts, Troubles, node_counts, plugins_missing, volumes_unschedulable
-from tests.telemetry.exporting.fake_nomad import csi_plugin, csi_volume
+from tests.telemetry.watching.fake_nomad import csi_plugin, csi_volume
 
 
 @pytest.mark.parametrize(

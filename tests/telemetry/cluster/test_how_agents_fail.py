@@ -14,17 +14,17 @@ from telemetry.alerting import alerts
 from telemetry.alerting.evidence import LossReport
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.cluster.servers import ServerEvidence
-from telemetry.exporting.polling.probes import ServerProbe, probe_client
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot
 from telemetry.nomad.probe_failures import ProbeFailure, failure_of
 from telemetry.relay.series import labels_of
 from telemetry.shared.clock import ManualClock
+from telemetry.watching.polling.probes import ServerProbe, probe_client
+from telemetry.watching.state.settings import ExporterSettings
 from tests.certificates import Authority, plain_context
 from tests.places import PLACE
 from tests.telemetry.cluster.region import Region
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 def failure_at(address, **settings):

@@ -7,8 +7,8 @@ from telemetry.alerting import alerts
 from telemetry.cluster.leadership import SIGHTINGS_MAX, LeaderChange, leader_changes, with_sighting
 from telemetry.cluster.quorum import Quorum, Server
 from telemetry.cluster.servers import KnownServer
-from telemetry.exporting.state.status import RegionStatus
 from telemetry.nomad.answers import Answer
+from telemetry.watching.state.status import RegionStatus
 from tests.telemetry.cluster.region import Region
 
 

@@ -15,19 +15,19 @@ from telemetry.alerting.records import Ending
 from telemetry.apis.nomad_api import ApiNotAsked, ApiSettings, NomadApi
 from telemetry.cluster.connections import BLOCKED_FAILURES, STEADY_SUCCESSES, NewConnections
 from telemetry.cluster.servers import ServerEvidence
-from telemetry.exporting.polling.probes import ConnectionProbe, ServerProbe
-from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.settings import ExporterSettings
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot
 from telemetry.shared.clock import ManualClock
 from telemetry.shared.shortage import RESERVED_DESCRIPTORS, DescriptorReserve
+from telemetry.watching.polling.probes import ConnectionProbe, ServerProbe
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.journal import Journal
+from telemetry.watching.state.settings import ExporterSettings
 from tests.compose.notify.world import SETTINGS
 from tests.places import PLACE
 from tests.telemetry.cluster.region import ANSWERS, Region
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 PAGE = "Nomad accepts no new connections"
 STEADY = NewConnections(successes=STEADY_SUCCESSES)

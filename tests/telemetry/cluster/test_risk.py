@@ -8,8 +8,8 @@ from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST, SERVER_UNHEALTHY
 from telemetry.alerting.lifecycle import Pending
 from telemetry.alerting.records import Ending
 from telemetry.cluster.servers import ServerEvidence
-from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
 from telemetry.nomad.bodies import Autopilot
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from tests.telemetry.cluster.region import ANSWERS
 from tests.telemetry.cluster.test_quorum import healthy
 

@@ -12,14 +12,14 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from telemetry.exporting.state.saved_state import SavedState, encoded
 from telemetry.history import tables
 from telemetry.history.buffer import HistoryBuffer
 from telemetry.history.store import BYTES_MAX, HistoryStore
+from telemetry.watching.state.saved_state import SavedState, encoded
 from tests.telemetry.cluster.region import Region
-from tests.telemetry.exporting.batch_life import START
-from tests.telemetry.exporting.busy_batches import Batches
 from tests.telemetry.recovery.month import deep_size
+from tests.telemetry.watching.batch_life import START
+from tests.telemetry.watching.busy_batches import Batches
 
 DAY = 86_400
 JOBS_A_DAY = 3_334

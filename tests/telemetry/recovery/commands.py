@@ -11,9 +11,9 @@ from compose.inspection.why.gather import Gatherer
 from compose.inspection.why.history import noted
 from compose.inspection.why.job import explain
 from telemetry.apis.nomad_api import ApiSettings
-from telemetry.exporting.state.settings import ConsulSettings
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.reader import Reader
+from telemetry.watching.state.settings import ConsulSettings
 from tests.places import PLACE
 from tests.telemetry.recovery.network import CONSUL
 

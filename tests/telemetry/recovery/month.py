@@ -14,7 +14,7 @@ from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import NamedTuple
 
 from telemetry.alerting.alerts import WITH_PROMETHEUS
-from telemetry.exporting.state.saved_state import decoded
+from telemetry.watching.state.saved_state import decoded
 from tests.telemetry.recovery.cases import CASES
 from tests.telemetry.recovery.incident import Incident
 from tests.telemetry.recovery.jobs import Job, always, never

@@ -16,7 +16,7 @@ import msgspec
 from telemetry.apis import nomad_api
 from telemetry.apis.nomad_api import ApiUnreachable, NomadApi
 from telemetry.apis.prometheus_api import Prometheus, Result
-from telemetry.exporting.polling import job_reader
+from telemetry.watching.polling import job_reader
 
 CONSUL = "192.0.2.100:8500"
 NAMESPACES = ("default", "shop")

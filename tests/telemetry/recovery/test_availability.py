@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.polling.check_readers import NomadChecksReader
 from telemetry.history.availability import AvailabilityState, Outcome
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import HistoryStore
 from telemetry.jobs.intervals import Interval, overlap, union, without
+from telemetry.watching.polling.check_readers import NomadChecksReader
 from tests.telemetry.recovery.allocations import LOST, Allocation
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.region import START

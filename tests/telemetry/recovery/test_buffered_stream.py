@@ -4,8 +4,8 @@ import pytest
 
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.apis.nomad_api import ApiError
-from telemetry.exporting.polling.fresh_reads import SINGLE_JOBS_MAX, FreshReads
-from telemetry.exporting.polling.job_lists import JobLists
+from telemetry.watching.polling.fresh_reads import SINGLE_JOBS_MAX, FreshReads
+from telemetry.watching.polling.job_lists import JobLists
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.world import living
 
@@ -51,7 +51,7 @@ class Scene:
 def world(monkeypatch):
     """As in a large cluster, the lists are due only every ten minutes."""
     monkeypatch.setattr(
-        "telemetry.exporting.state.settings.ExporterSettings.list_seconds", property(lambda _: 600.0, lambda *_: None)
+        "telemetry.watching.state.settings.ExporterSettings.list_seconds", property(lambda _: 600.0, lambda *_: None)
     )
     with living(1) as made:
         yield made

@@ -6,9 +6,9 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.recording.slow import SLOW_SECONDS
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
-from telemetry.exporting.polling.disks import usages_of
-from telemetry.exporting.state.series import Expiry
 from telemetry.nomad.host_stats import Disk, HostStats
+from telemetry.watching.polling.disks import usages_of
+from telemetry.watching.state.series import Expiry
 from tests.telemetry.recovery import network
 from tests.telemetry.recovery.cases import named
 from tests.telemetry.recovery.incident import Incident

@@ -11,18 +11,18 @@ from compose.settings.backend import Login
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.catalogue.verdicts import ALERT
-from telemetry.exporting.poller import Poller
-from telemetry.exporting.polling.evaluators import ClusterEvaluation
-from telemetry.exporting.polling.peers import state_for_peer, with_peers
-from telemetry.exporting.polling.readers import Reading
-from telemetry.exporting.region_state import RegionState
-from telemetry.exporting.state.journal import Journal
-from telemetry.exporting.state.region_clock import RegionClock
-from telemetry.exporting.state.saved_state import SavedState, decoded, encoded
-from telemetry.exporting.state.series import Expiry
-from telemetry.exporting.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from telemetry.relay.series import labels_of
 from telemetry.scrape.description import Target
+from telemetry.watching.poller import Poller
+from telemetry.watching.polling.evaluators import ClusterEvaluation
+from telemetry.watching.polling.peers import state_for_peer, with_peers
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.region_state import RegionState
+from telemetry.watching.state.journal import Journal
+from telemetry.watching.state.region_clock import RegionClock
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded
+from telemetry.watching.state.series import Expiry
+from telemetry.watching.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from tests.harness.alertmanager_model import Alertmanager
 from tests.places import PLACE
 from tests.telemetry.recovery.chat import Chat

@@ -3,7 +3,7 @@
 import json
 from typing import Any, Self
 
-from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 
 def member(name: str, address: str, status: str = "alive", region: str = "global") -> dict[str, Any]:

@@ -39,7 +39,7 @@ from compose.serve.incidents.table import Membership
 from compose.settings.file import Settings
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 log = logging.getLogger("outrider.serve")
 

@@ -16,7 +16,7 @@ from compose.serve.alertmanager.audience import told_of
 from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, Member, fingerprint_of
 from compose.serve.incidents.news import members_of
 from compose.serve.messages.writer import Messages
-from telemetry.exporting.state.region_clock import SKEW_SECONDS
+from telemetry.watching.state.region_clock import SKEW_SECONDS
 
 _EXTENDED = "Outrider extends this silence while the outage goes on. Expire it to get the repeats again."
 _TIME = "%Y-%m-%d %H:%M:%S UTC"

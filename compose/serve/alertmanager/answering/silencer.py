@@ -15,7 +15,7 @@ from compose.serve.alertmanager.answering.upkeep import RENEW_SECONDS, Upkeep, w
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.incidents.incident import Incident, Post, fingerprint_of
 from compose.serve.incidents.sent import AnswerKind
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 log = logging.getLogger("outrider.serve")
 

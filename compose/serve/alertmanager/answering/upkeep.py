@@ -17,7 +17,7 @@ from compose.serve.alertmanager.roles import NOTIFIED_SECONDS
 from compose.serve.answering.answers import in_force
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Incident, Post
-from telemetry.exporting.present import Present
+from telemetry.watching.present import Present
 
 VALID_SECONDS = 120.0
 """An acknowledgement outlasts a restart of `serve`, and expires this soon after `serve` has died."""

@@ -1,1 +1,0 @@
-"""What `serve` and `exporter` run for one region: the threads that read Nomad and evaluate alerts, and their state."""

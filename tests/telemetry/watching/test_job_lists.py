@@ -1,0 +1,83 @@
+"""Many jobs are read over a few connections at once, and reading them again needs little memory."""
+
+import threading
+import time
+from contextlib import closing
+
+import pytest
+
+from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi
+from telemetry.jobs import groups
+from telemetry.jobs.jobs import JobState
+from telemetry.jobs.timeline.build import timeline_of
+from telemetry.jobs.workload import Workload
+from telemetry.watching.polling import job_lists
+from tests.bench.large_cluster import LargeNomad
+
+JOBS = 24
+
+
+@pytest.fixture
+def region(monkeypatch):
+    """A server, a workload, and a function that reads the lists into the workload."""
+    monkeypatch.setattr(job_lists, "BATCH_JOBS", 4)
+    with closing(LargeNomad("nomad", JOBS)) as server, NomadApi(ApiSettings(address=server.url)) as api:
+        workload, lists = Workload(), job_lists.JobLists(api, lambda: False)
+        yield server, workload, lambda: lists.read_into(workload, {"default"}, 0.0)
+
+
+def test_batches_are_read_at_once_and_only_an_unreadable_job_is_skipped(region):
+    server, workload, read = region
+    usual, together = server.answer, threading.Barrier(job_lists.LANES, timeout=20)
+
+    def answer(path, query):
+        if path.endswith(("-00000", "-00004", "-00008")):
+            together.wait()
+        return usual(path, query)
+
+    server.answer, server.answers = answer, {"/v1/job/job-00013": (500, b"")}
+
+    read()
+
+    assert [name for name in server.jobs if name != "job-00013"] == [name for _, name in workload.submitted()]
+    assert job_lists.LANES == len(server.connections)
+
+
+def test_a_failing_server_fails_the_read_and_the_jobs_read_so_far_are_kept(region):
+    server, workload, read = region
+    server.answers = dict.fromkeys(("/v1/job/job-00002", "/v1/namespaces"), (500, b""))
+
+    with pytest.raises(ApiError):
+        read()
+
+    assert ("default", "job-00001") in workload.submitted()
+    assert "/v1/allocations" not in server.paths()
+
+
+@pytest.mark.parametrize("question", ["the lists", "the home page"])
+def test_a_calm_job_stays_without_its_timeline(region, monkeypatch, question):
+    _, workload, read = region
+    read()
+    for seconds in (0, 3_600):
+        workload.evaluate(time.time() + seconds)
+    built = []
+    monkeypatch.setattr(groups, "timeline_of", lambda observed: built.append(observed) or timeline_of(observed))
+
+    if question == "the lists":
+        assert not read()
+    else:
+        assert [workload.serving(job) for job in workload.long_running()] == [(4, 4)] * JOBS
+
+    assert not built
+
+
+def test_a_second_read_holds_no_copy_of_the_known_deployments(region, monkeypatch):
+    _, workload, read = region
+    read()
+    known = [job.progress.deployment for job in workload._jobs.values()]
+    offered = []
+    monkeypatch.setattr(JobState, "deployed", lambda _, deployment, now: offered.append(deployment))
+
+    read()
+
+    assert list(map(id, offered)) == list(map(id, known))

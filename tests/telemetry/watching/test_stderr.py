@@ -1,0 +1,164 @@
+"""Messages quote a task's stderr only if the operator lets them, and then only its error."""
+
+import random
+import string
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from compose.install.builder.serve_files import policy_text
+from compose.settings.file import parse_settings
+from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.apis.nomad_api import ApiError
+from telemetry.jobs.owner import Default, problems
+from telemetry.nomad.stderr_lines import TAIL_BYTES, stderr_line
+from telemetry.watching.polling import stderr_reader
+from telemetry.watching.polling.forwarding import Forwarding
+from tests.telemetry.watching.busy_batches import Batches
+from tests.telemetry.watching.workload_life import START, Life
+
+TAILS = [block.split("\n", 1) for block in Path(__file__).with_name("stderr_tails.txt").read_text().split("=== ")[1:]]
+ON = (Default(settings={"quote_stderr": "on"}),)
+LEAKS = (
+    "Error: cannot connect to postgres://shop:{}@db:5432/shop",
+    "fatal: login failed, password: {}",
+    "ValueError: invalid literal for int() with base 10: '{}'",
+    "error: request failed with Authorization: Bearer {}",
+    '{{"level": "error", "msg": "login failed", "token": "{}"}}',
+    'level=error msg="login failed for {}" err="denied"',
+    "+ export API_KEY={}",
+    "panic: bad key {}",
+    "error: -----BEGIN PRIVATE KEY-----\n{}",
+    "{}",
+)
+
+
+class Reading:
+    """A reader whose Nomad has one *tail* for every task."""
+
+    def __init__(self, monkeypatch, workload, defaults, tail):
+        self.requests, self.now, self.evidence = 0, 0.0, ClusterEvidence()
+
+        def stderr_of(*_):
+            self.requests += 1
+            if isinstance(tail, Exception):
+                raise tail
+            return tail
+
+        monkeypatch.setattr(stderr_reader, "stderr_of", stderr_of)
+        monkeypatch.setattr(stderr_reader, "NomadApi", nullcontext)
+        monkeypatch.setattr(stderr_reader, "answering_server", lambda *_: SimpleNamespace(name="s1"))
+        clock = SimpleNamespace(monotonic=lambda: self.now, wall=lambda: START + self.now)
+        self._workload = workload
+        self._reader = stderr_reader.StderrReader(
+            SimpleNamespace(job_defaults=defaults, api_of=lambda *_: None, timeout_seconds=1),
+            SimpleNamespace(
+                region_state=SimpleNamespace(workload=workload, evidence=self.evidence),
+                clock=clock,
+                forwarding=Forwarding(clock),
+            ),
+        )
+
+    def run(self, first, last):
+        for self.now in range(first, last):
+            self._workload.evaluate(START + self.now, evidence=self.evidence)
+            self._reader.step()
+        return self._workload.alert_store.records()
+
+
+def page(monkeypatch, tail, defaults=ON, meta=None):
+    life = Life(defaults=defaults)
+    life.job(meta=meta)
+    life.allocation(1, "running")
+    reading = Reading(monkeypatch, life.workload, defaults, tail)
+    reading.run(1, 40)
+    life.allocation(40, "failed", failed=(40,))
+    [record] = reading.run(40, 72)
+    return record, reading.requests
+
+
+@pytest.mark.parametrize(("line", "tail"), TAILS, ids=[line for line, _ in TAILS])
+def test_the_error_of_a_real_trace_is_chosen(line, tail):
+    noise = "2027-01-04 08:00:00 ERROR retry failed\n" + "2027-01-04 08:00:01 INFO request served\n" * 400
+
+    assert line == stderr_line(tail) == stderr_line((noise + tail)[-TAIL_BYTES:])
+
+
+@pytest.mark.parametrize(
+    ("tail", "line"),
+    [
+        ("", ""),
+        ("ERROR an old fault\n" + "INFO request served\n" * 30, ""),
+        ("Error: no database\nINFO shutting down\n", "Error: no database"),
+        ("the disk is gone\n", "the disk is gone"),
+        ("\x1b[31mFATAL:  password authentication failed\x1b[0m\r\n", "password authentication failed"),
+        ('{"level":"error","msg":"cannot connect","error":"timeout"}', "cannot connect: timeout"),
+        ('level=error msg="cannot open the storage" err="locked"', "cannot open the storage: locked"),
+        ('{"a":' * 900, ""),
+        ("bash: ./run.sh: No such file or directory\n", "bash: …: No such file or directory"),
+        ("cat: /etc/shop.conf: Permission denied\n", "cat: …: Permission denied"),
+        ("listen EADDRINUSE: address already in use :::8080\n", "listen EADDRINUSE: address already in use port 8080"),
+        ("listen: address already in use port 8080 hunter\n", "listen: address already in use"),
+    ],
+)
+def test_logs_without_a_trace(tail, line):
+    assert line == stderr_line(tail)
+
+
+def test_a_page_begins_with_the_error_and_needs_one_request(monkeypatch):
+    record, requests = page(monkeypatch, "KeyError: 'DATABASE_URL'\n")
+
+    assert ("KeyError: DATABASE_URL. Exit code 1.", 1) == (record.brief.cause, requests)
+    assert not record.brief.has_only_exit_code
+
+
+def test_a_failed_run_of_a_family_has_its_error(monkeypatch):
+    cluster = Batches(ON)
+    cluster.run("build-101", code=2, seconds=2)
+    [record] = Reading(monkeypatch, cluster.workload, ON, "make: no rule found\n").run(3, 20)
+
+    assert "Make: no rule found. Exit code 2." == record.brief.cause == record.evidence.cause
+
+
+@pytest.mark.parametrize(("status", "problem"), [(403, "lacks read-logs"), (500, "cannot be read")])
+def test_a_log_that_cannot_be_read_delays_no_page_and_is_mentioned(monkeypatch, status, problem):
+    record, _ = page(monkeypatch, ApiError(status, "Permission denied" * (status == 403)))
+
+    assert START + 70 == record.opened_at
+    assert problem in record.brief.cause
+
+
+@pytest.mark.parametrize(
+    ("defaults", "meta"),
+    [((), None), ((), {"outrider_quote_stderr": "on"}), (ON, {"outrider_quote_stderr": "off"})],
+    ids=["default", "a job cannot turn it on", "a job can turn it off"],
+)
+def test_no_log_is_read_and_no_secret_is_sent_unless_the_operator_allows_it(monkeypatch, defaults, meta):
+    dice = random.Random(1)
+    for leak in LEAKS:
+        secret = "".join(dice.choices(string.ascii_lowercase, k=8))
+        record, requests = page(monkeypatch, leak.format(secret), defaults, meta)
+
+        assert (0, "Exit code 1.", True) == (requests, record.brief.cause, record.brief.has_only_exit_code)
+        assert secret.encode() not in msgspec.json.encode(record)
+
+
+def test_the_filter_removes_generated_secrets():
+    dice = random.Random(2)
+    for _ in range(2_000):
+        letters = dice.choice((string.ascii_letters + string.digits + "+/=_-", string.hexdigits))
+        secret = "".join(dice.choices(letters, k=dice.randint(16, 48)))
+        line = stderr_line(dice.choice(LEAKS).format(secret))
+
+        assert not any(secret[start : start + 8] in line for start in range(len(secret) - 8)), secret
+
+
+def test_the_setting_gives_the_policy_its_right_and_a_job_is_told_that_it_cannot_set_it():
+    text = "cluster: c\nservers: [{name: s, address: 's:1'}]\nserve: {address: '127.0.0.1:4650'}\n"
+
+    assert "read-logs" not in policy_text(parse_settings(text).serve)
+    assert "read-logs" in policy_text(parse_settings(text + "jobs: [{quote_stderr: on}]").serve)
+    assert "only outrider.yaml" in problems({"outrider_quote_stderr": "on"})[0]
