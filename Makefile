@@ -121,7 +121,7 @@ tools: $(RUNS)
 
 # Unpack Prometheus 3, a current Alertmanager and VictoriaMetrics into .outrider/stacks.
 newer-tools: $(RUNS)
-	@$(BIN)/python -m compose.lab.drill.stacks.programs .outrider/stacks
+	@$(BIN)/python -m tests.drill.stacks.programs .outrider/stacks
 
 programs: tools
 	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the tests with a real Nomad are skipped"

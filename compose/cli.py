@@ -39,7 +39,6 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
 
 _LOCAL_COMMANDS: dict[str, tuple[str, str]] = {
     "up": ("compose.commands.local:up_command", "Start a local cluster with its monitoring."),
-    "drill": ("compose.commands.drill:drill_command", "Test the alerts with faults on clusters of their own."),
     "down": ("compose.commands.local:down_command", "Stop the local cluster."),
     "ps": ("compose.commands.local:ps_command", "List the processes of the local cluster."),
     "receiver": ("compose.lab.local.receiver:receiver_command", "Print every notification that Alertmanager sends."),

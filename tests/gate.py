@@ -20,9 +20,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.lab.drill.judge import Grade
-from compose.lab.drill.scoreboard import from_json
-from compose.lab.drill.text import expected_text, received_text
+from tests.drill.grading import Grade
+from tests.drill.scoreboard import from_json
+from tests.drill.text import expected_text, received_text
 
 ROOT = Path(__file__).parents[1]
 FOLDER, PAGE = Path(".outrider/gate"), Path("docs/reference/scoreboard.md")

@@ -8,7 +8,8 @@ SECONDS := 300
 DRIVERS := docker exec
 AGENTS := nomad outrider
 RELEASES := $(basename $(notdir $(wildcard tests/releases/*.json)))
-CONTAINER_TESTS := tests/compose/test_compose_up.py tests/compose/drill/test_containers.py
+CONTAINER_TESTS := tests/compose/test_compose_up.py tests/drill/test_containers.py
+DRILL := $(BIN)/python -m tests.drill
 
 .PHONY: $(shell awk -F : '/^[a-z-]+:/ {print $$1}' tests/proofs.mk)
 
@@ -82,31 +83,31 @@ stop-proof: $(TESTS) needs-firewall nomad-version ## `ok-to-stop` for a client, 
 
 # --- Drills
 
-drill: tools ## Every fault on clusters of our agent, and which alerts arrive. ONLY=kill-leader
-	@$(BIN)/outrider drill $(ONLY) $(ARGS)
+drill: $(TESTS) tools ## Every fault on clusters of our agent, and which alerts arrive. ONLY=kill-leader
+	@$(DRILL) $(ONLY) $(ARGS)
 
-drill-nomad: tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill $(ONLY) --nomad "$$program" $(ARGS)
+drill-nomad: $(TESTS) tools ## The same on a real Nomad. VERSION=1.11.3 ONLY=kill-leader
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(DRILL) $(ONLY) --nomad "$$program" $(ARGS)
 
 drill-random: MINUTES := 35
-drill-random: newer-tools nomad-version ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
+drill-random: $(TESTS) newer-tools nomad-version ## Random jobs, operations and faults on a real Nomad, against the promises. SEED=7 MINUTES=10
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || true
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(DRILL) --random $(SEED) --minutes $(MINUTES) --nomad "$$program" --tools .outrider/stacks $(ARGS)
 
 busy: $(TESTS) needs-firewall nomad-version ## Builds, previews and planned restarts on a real Nomad: real outages are reported and ended, and little else is sent. SEED=7
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.integration.busy.prove "$$program" $(SEED)
 
-drill-incidents: tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
+drill-incidents: $(TESTS) tools needs-root ## Twenty cascades with a known cause, and a working day, on a real Nomad. SEED=7
 	@compose/fetch-nomad 1.7.3 consul >/dev/null
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --random $(SEED) --nomad "$$program" && \
-		$(BIN)/outrider drill "$$@" --plan cascades --minutes 56 --out .outrider/drill/cascades && \
-		$(BIN)/outrider drill "$$@" --plan working-day --minutes 20 --out .outrider/drill/working-day
+		$(DRILL) "$$@" --plan cascades --minutes 56 --out .outrider/drill/cascades && \
+		$(DRILL) "$$@" --plan working-day --minutes 20 --out .outrider/drill/working-day
 
 STACK_FAULTS := kill-majority kill-all kill-leader kill-follower kill-client job-down write-gap write-gap-long
-drill-stacks: newer-tools ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
+drill-stacks: $(TESTS) newer-tools ## Eight faults on VictoriaMetrics, remote write, slow scrapes and a delay; then a random drill.
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --nomad "$$program" --tools .outrider/stacks --stack victoriametrics && \
-		$(BIN)/outrider drill $(or $(ONLY),$(STACK_FAULTS)) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
-		$(BIN)/outrider drill --random $(SEED) "$$@" --stack victoriametrics-resend
+		$(DRILL) $(or $(ONLY),$(STACK_FAULTS)) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
+		$(DRILL) --random $(SEED) "$$@" --stack victoriametrics-resend
 
 # --- Metrics and dashboards
 
@@ -150,7 +151,7 @@ compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages an
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
 
 containers: $(TESTS) needs-docker ## The drill's faults in those containers.
-	@$(BIN)/pytest -rs -m proof tests/compose/drill/test_containers.py $(ARGS)
+	@$(BIN)/pytest -rs -m proof tests/drill/test_containers.py $(ARGS)
 
 production: $(TESTS) needs-docker ## The production example in containers, while it loses a zone and a Consul.
 	@$(BIN)/python -m tests.compose.production

@@ -36,7 +36,7 @@ EXHAUSTIVE = (
     "compose/delivery/test_silences.py",
     "compose/delivery/test_unseen_jobs.py",
     "compose/deploy/test_prepare.py",
-    "compose/drill/randomized/test_plan.py",
+    "drill/randomized/test_plan.py",
     "compose/notify/test_answers.py",
     "compose/notify/test_notifier.py",
     "compose/notify/test_services.py",

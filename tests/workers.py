@@ -33,7 +33,7 @@ COMPUTING = (
     "tests/compose/delivery/test_shared_incidents.py",
     "tests/compose/delivery/test_silences.py",
     "tests/compose/delivery/test_unseen_jobs.py",
-    "tests/compose/drill/randomized/test_plan.py",
+    "tests/drill/randomized/test_plan.py",
     "tests/compose/notify/test_answers.py",
     "tests/compose/notify/test_notifier.py",
     "tests/compose/test_build_mixin.py",

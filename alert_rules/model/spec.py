@@ -181,7 +181,7 @@ class AlertSpec:
     silenced_by: tuple[str, ...] = ()
     """The alerts that inhibit it in the same region."""
     fault: str = ""
-    """The fault of `outrider drill` that fires it."""
+    """The fault of the drill that fires it."""
     no_fault: str = ""
     """Why the drill has no such fault."""
     special: Special = Special()

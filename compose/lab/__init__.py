@@ -1,1 +1,1 @@
-"""Clusters on this machine, and the drill that breaks them."""
+"""Clusters on this machine."""

@@ -13,8 +13,6 @@ from alert_rules.alerts import BY_NAME, blindness
 from alert_rules.choices.settings import Choice
 from alert_rules.model.promise import NO_PROMISE
 from alert_rules.queries.series import RECORDED
-from compose.lab.drill.matrix import FAULTS
-from compose.lab.drill.promises import PROMISES
 from dashboards.render import DASHBOARDS
 from tests.alert_rules import runbook_rules
 from tests.alert_rules.asking import RulesFailed
@@ -22,6 +20,8 @@ from tests.alert_rules.collection import case_problems, case_trials, cases
 from tests.alert_rules.prove import problem_of
 from tests.alert_rules.trial import case_settings, rule_graph
 from tests.alert_rules.yields import held_trial
+from tests.drill.matrix import FAULTS
+from tests.drill.promises import PROMISES
 from tests.telemetry.recovery.cases import CASES as RECOVERY_CASES
 from tests.tools import find_or_explain
 
@@ -44,7 +44,7 @@ def missing(spec):
     if spec.promise is NO_PROMISE:
         yield f"{spec.alert} needs a promised time: set `promise` in its spec"
     if spec.fault and spec.promise != PROMISES.get(spec.alert):
-        yield f"{spec.alert} has a fault, so the drill needs the same promise: add it to compose/lab/drill/promises.py"
+        yield f"{spec.alert} has a fault, so the drill needs the same promise: add it to tests/drill/promises.py"
     if spec.judged and spec.alert not in {case.alert for case in RECOVERY_CASES}:
         yield f"{spec.alert} needs a case that breaks and repairs its subject: add it to tests/telemetry/recovery/cases.py"
     for part in (_cases, _panels, _fault):
@@ -79,7 +79,7 @@ def _fault(spec):
     if bool(spec.fault) == bool(spec.no_fault):
         yield "either a fault of the drill in `fault`, or in `no_fault` the reason why there is none"
     if spec.fault and (spec.fault, spec.alert) not in PROVEN:
-        yield f"a fault {spec.fault!r} that lists it in `arrives`: see compose/lab/drill/matrix.py"
+        yield f"a fault {spec.fault!r} that lists it in `arrives`: see tests/drill/matrix.py"
     if spec.no_fault and any(spec.alert == alert for _, alert in PROVEN):
         yield "`fault` instead of `no_fault`: the drill has a fault that expects it"
 

@@ -9,8 +9,8 @@ from alert_rules.choices.settings import SHIPPED
 from alert_rules.model.rule_types import RuleError
 from alert_rules.output import promises
 from alert_rules.runbooks import runbook_pages
-from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from tests.alert_rules import complete
+from tests.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 
 
 def test_every_alert_has_its_parts():

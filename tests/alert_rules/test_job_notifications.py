@@ -9,8 +9,6 @@ import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
-from compose.lab.drill.randomized.label_reader import alert_in_title
-from compose.lab.drill.randomized.record import Message
 from telemetry.alerting.records import EXPIRED, FLAPPING
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
@@ -20,6 +18,8 @@ from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
     notification,
     text,
 )
+from tests.drill.randomized.label_reader import alert_in_title
+from tests.drill.randomized.record import Message
 
 # ruff: noqa: F811
 BODIES = ("text", "slack.text", "markdown", "telegram", "ntfy", "html", "firing")

@@ -7,10 +7,10 @@ import argparse
 import re
 import time
 
-from compose.lab.drill.fleet import PROCESSES, Fleet
 from tests.bench.figures import figure, progress, sized
 from tests.bench.register_bench import LOOP_SECONDS, processor
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers
+from tests.drill.fleet import PROCESSES, Fleet
 from tests.harness.ports import free_ports
 
 REGISTER_SECONDS_MAX = 400.0

@@ -15,10 +15,6 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from compose.lab.drill.jobs import job, with_job
-from compose.lab.drill.pause import Pause
-from compose.lab.drill.ports import BLOCK
-from compose.lab.drill.randomized.stage import StageSettings
 from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.apis.nomad_api import NomadApi
@@ -27,6 +23,10 @@ from tests.bench.figures import figure, progress, sized
 from tests.bench.servers import real_nomad
 from tests.bench.workload_bench import scrape
 from tests.compose.why.proof import OneServer
+from tests.drill.jobs import job, with_job
+from tests.drill.pause import Pause
+from tests.drill.ports import BLOCK
+from tests.drill.randomized.stage import StageSettings
 from tests.harness.ports import free_ports
 
 JOBS, RUNS, AIM_SECONDS = sized(5_000, 4), sized(9, 1), 2.0

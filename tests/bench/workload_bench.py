@@ -20,10 +20,6 @@ from pathlib import Path
 import psutil
 import requests
 
-from compose.lab.drill.jobs import job, with_job
-from compose.lab.drill.pause import Pause
-from compose.lab.drill.ports import BLOCK
-from compose.lab.drill.randomized.stage import Stage, StageSettings
 from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.history.store import HistoryStore
@@ -31,6 +27,10 @@ from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure, progress, sized
 from tests.bench.large_cluster import ALLOCATIONS_EACH, CHECKS, FAILS, LISTS, NUMBERS, REQUESTS, serve
 from tests.bench.servers import real_nomad
+from tests.drill.jobs import job, with_job
+from tests.drill.pause import Pause
+from tests.drill.ports import BLOCK
+from tests.drill.randomized.stage import Stage, StageSettings
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of

@@ -14,13 +14,13 @@ from pathlib import Path
 
 from agent.errors import OutriderError
 from compose.inspection.check.gather import ask_agent
-from compose.lab.drill.jobs import FAIL
-from compose.lab.drill.jobs import job as failing_job
 from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.settings import server_config
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
+from tests.drill.jobs import FAIL
+from tests.drill.jobs import job as failing_job
 from tests.harness.cluster import local_settings, watched
 from tests.telemetry.life.life import Life, Step
 from tests.telemetry.life.steps import STEPS, job

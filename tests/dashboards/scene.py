@@ -12,7 +12,6 @@ import uuid
 from contextlib import contextmanager
 from pathlib import Path
 
-from compose.lab.drill.jobs import FAIL, SECOND, SLEEP, batch_job, job, with_group, with_job
 from dashboards.preview.model import read_folder
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.prometheus_api import Prometheus
@@ -20,6 +19,7 @@ from tests.conftest import ROOT
 from tests.dashboards import recording
 from tests.dashboards.chromium import browser, fetch
 from tests.dashboards.shots import FAILED, serving
+from tests.drill.jobs import FAIL, SECOND, SLEEP, batch_job, job, with_group, with_job
 from tests.harness.cluster import local_settings, watched
 from tests.integration.notification_fakes import fakes
 

@@ -14,7 +14,6 @@ import tempfile
 import threading
 from pathlib import Path
 
-from compose.lab.drill.jobs import FAIL, Jobs, job, unplaceable_job
 from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
 from telemetry.apis.nomad_api import ApiSettings
@@ -22,6 +21,7 @@ from telemetry.apis.prometheus_api import Prometheus
 from telemetry.shared.clock import SystemClock
 from tests.conftest import ROOT
 from tests.dashboards.chromium import NoChromium, browser, fetch
+from tests.drill.jobs import FAIL, Jobs, job, unplaceable_job
 from tests.harness.cluster import local_settings, watched
 
 OUT = ROOT / ".outrider/shots"

@@ -6,12 +6,12 @@ import time
 import pytest
 import requests
 
-from compose.lab.drill.jobs import job, unplaceable_job
 from dashboards.preview.model import read_folder
 from dashboards.render import DASHBOARDS
 from tests.conftest import ROOT
 from tests.dashboards import shots
 from tests.dashboards.asking import Asker, report
+from tests.drill.jobs import job, unplaceable_job
 from tests.harness.cluster import local_settings, watched
 
 pytestmark = pytest.mark.slow

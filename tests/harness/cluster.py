@@ -10,14 +10,14 @@ from dataclasses import replace
 
 import psutil
 
-from compose.lab.drill.local_stage import LocalStage, StageSettings
-from compose.lab.drill.network import Network
-from compose.lab.drill.pause import Pause
-from compose.lab.drill.ports import BLOCK
-from compose.lab.drill.runner import times_of
 from compose.lab.local.cluster import LocalCluster, tasks_below
 from compose.lab.local.settings import PORTS_PER_AGENT, LocalSettings
 from telemetry.shared.clock import SystemClock
+from tests.drill.local_stage import LocalStage, StageSettings
+from tests.drill.network import Network
+from tests.drill.pause import Pause
+from tests.drill.ports import BLOCK
+from tests.drill.runner import times_of
 from tests.harness.ports import free_ports
 from tests.tools import TOOLS
 

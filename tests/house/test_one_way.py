@@ -21,14 +21,11 @@ PAGES = {"alerts_page.py", "rules_page.py", "receivers_page.py", "checks.py", "r
     ids=["write_files", "load_nodes", "client_context", "new_session"],
 )
 def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
-    """The drill is exempt: it works on scratch files that it made itself."""
     found = {
         str(path.relative_to(ROOT))
         for package in ("agent/cli", "telemetry", "alert_rules", "dashboards", "compose")
         for path in (ROOT / package).rglob("*.py")
-        if path.name not in allowed
-        and "drill" not in path.relative_to(ROOT).parts
-        and re.search(pattern, path.read_text())
+        if path.name not in allowed and re.search(pattern, path.read_text())
     }
 
     assert set() == found
@@ -46,9 +43,11 @@ def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
     ids=["Prometheus and Alertmanager", "a watched cluster"],
 )
 def test_tests_use_the_harness(pattern, allowed):
-    """The exceptions test `LocalCluster` itself."""
+    """The exceptions test `LocalCluster` itself. The drill has stages and monitoring stacks of its own."""
     tests = ROOT / "tests"
 
     assert allowed == {
-        str(path.relative_to(tests)) for path in tests.rglob("*.py") if re.search(pattern, path.read_text())
+        str(path.relative_to(tests))
+        for path in tests.rglob("*.py")
+        if not path.is_relative_to(tests / "drill") and re.search(pattern, path.read_text())
     }

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from compose.lab.drill.matrix import find
 from tests import gate
+from tests.drill.matrix import find
 
 ROOT = Path(__file__).parents[2]
 RECIPES = {
@@ -19,7 +19,7 @@ RECIPES = {
     "lunar": 'echo "cannot run: it needs the moon"; exit 1',
 }
 NOT_PROOFS = {
-    "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped",
+    "tests.agent.client.agent_process", "tests.agent.rpc.server_process", "tests.hostile.trapped", "tests.drill.simulated_clients",
     "tests.agent.jobs.test_bridge", "tests.releases.stored_jobs",
     "tests.agent.compatibility.record", "tests.alert_rules.detection.recordings", "tests.agent.jobs.runs",
     "tests.telemetry.watching.cron_questions", "tests.alert_rules.nomad_commands",
@@ -168,7 +168,7 @@ def test_every_program_among_the_tests_has_a_command():
     """A new simulation or comparison needs a target in tests/proofs.mk, or nobody would run it."""
     commands = "".join((ROOT / name).read_text() for name in ("Makefile", "tests/proofs.mk", "tests/bench/run.py"))
     programs = {
-        ".".join(path.relative_to(ROOT).with_suffix("").parts)
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__main__")
         for path in (ROOT / "tests").rglob("*.py")
         if '\nif __name__ == "__main__"' in path.read_text()
     }

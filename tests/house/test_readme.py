@@ -10,9 +10,9 @@ import pytest
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED, Delivery
 from alert_rules.rule_set import rule_set
-from compose.lab.drill.judge import promised
-from compose.lab.drill.matrix import find
 from compose.settings.file import load_settings, parse_settings
+from tests.drill.grading import promised
+from tests.drill.matrix import find
 from tests.install.stage import manual_commands
 
 ROOT = Path(__file__).parents[2]

@@ -10,6 +10,7 @@ LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
 
 SOURCES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
+DRILL = sorted(path for path in (ROOT / "tests/drill").rglob("*.py") if not path.match("test_*"))
 TESTS = sorted((ROOT / "tests").rglob("*.py"))
 
 
@@ -34,7 +35,7 @@ def test_no_function_is_too_long():
     """A function can be seen whole."""
     lengths = {
         f"{_relative(path)}: {node.name}": node.end_lineno - node.lineno + 1
-        for path in SOURCES
+        for path in (*SOURCES, *DRILL)
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
     }

@@ -18,13 +18,13 @@ from pathlib import Path
 import psutil
 import requests
 
-from compose.lab.drill import jobs
-from compose.lab.drill.observe import RecordTail
 from compose.lab.local.tls import api_of
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.shared.nomad_version import is_older
 from tests import tools
+from tests.drill import jobs
+from tests.drill.observe import RecordTail
 from tests.harness.versions import versions_line
 from tests.harness.waiting import wait_until
 from tests.install import stage

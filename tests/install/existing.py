@@ -8,9 +8,9 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from compose.lab.drill.observe import RecordTail
 from compose.lab.local.settings import LocalRole
 from compose.lab.local.tls import api_of
+from tests.drill.observe import RecordTail
 from tests.harness.versions import versions_line
 from tests.harness.waiting import wait_until
 from tests.install.stage import (

@@ -20,12 +20,12 @@ from pathlib import Path
 
 from packaging.requirements import Requirement
 
-from compose.lab.drill.jobs import anywhere
 from compose.lab.local.processes import ProcessTable
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.shared.clock import SystemClock
 from tests import tools
 from tests.certificates import Authority
+from tests.drill.jobs import anywhere
 from tests.harness.slow_receiver import slow_receiver
 from tests.harness.waiting import wait_until
 from tests.install.engine import start_engine

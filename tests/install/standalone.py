@@ -18,9 +18,9 @@ from pathlib import Path
 import psutil
 import requests
 
-from compose.lab.drill.randomized.firewall import own_network
-from compose.lab.drill.randomized.phone import Phone
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from tests.drill.randomized.firewall import own_network
+from tests.drill.randomized.phone import Phone
 from tests.harness.waiting import wait_until
 from tests.install.stage import ROOT, manual_commands
 

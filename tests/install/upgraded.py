@@ -15,8 +15,8 @@ from typing import NamedTuple
 import psutil
 import requests
 
-from compose.lab.drill import jobs
 from compose.lab.local.receiver import read_records
+from tests.drill import jobs
 from tests.harness.versions import versions_line
 from tests.install.premises import HOOK_SECONDS, Premises
 from tests.install.year import Existing

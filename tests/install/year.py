@@ -18,10 +18,10 @@ from pathlib import Path
 import requests
 
 from compose.install.builder.document import Document
-from compose.lab.drill import jobs
 from compose.lab.local.receiver import read_records
 from telemetry.shared.nomad_version import is_older
 from tests import tools
+from tests.drill import jobs
 from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.install.deployed import processes
 from tests.install.engine import IMAGES

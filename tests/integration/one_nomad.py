@@ -5,7 +5,7 @@ import subprocess
 
 import requests
 
-from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
+from tests.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
 from tests.harness.agents import ROOT
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until

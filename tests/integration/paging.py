@@ -1,9 +1,9 @@
 """The two faults that must page on every installation: a job dies, and the quorum is lost."""
 
-from compose.lab.drill import jobs
 from compose.lab.local.receiver import read_records
 from compose.lab.local.tls import api_of
 from telemetry.apis.nomad_api import NomadApi
+from tests.drill import jobs
 from tests.harness.waiting import wait_until
 
 PAGE_SECONDS = 240

@@ -18,10 +18,10 @@ from alert_rules.choices.settings import Choice
 from alert_rules.model.rule_types import plain
 from alert_rules.rule_set import rule_set
 from compose.install.builder.generate import build
-from compose.lab.drill.disks import Disks
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
 from telemetry.catalogue.verdicts import ALERT_PENDING
+from tests.drill.disks import Disks
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until

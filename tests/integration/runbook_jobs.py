@@ -1,6 +1,6 @@
 """The jobs on which the runbooks of jobs are tried. All are in the namespace `shop`, and most have a sidecar."""
 
-from compose.lab.drill.jobs import NOT_DEPLOYED, SECOND
+from tests.drill.jobs import NOT_DEPLOYED, SECOND
 
 NAMESPACE, GROUP, TASK = "shop", "api", "server"
 _FAIL = "echo 'error: cannot connect to db.internal:5432' >&2; exit 1"

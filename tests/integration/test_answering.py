@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 import requests
 
-from compose.lab.drill.randomized.phone import Phone, serve_options
 from compose.lab.local.settings import default_agent_command
 from tests.dashboards import chromium
+from tests.drill.randomized.phone import Phone, serve_options
 from tests.harness.agents import ROOT
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until

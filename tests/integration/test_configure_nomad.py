@@ -9,11 +9,11 @@ from dataclasses import replace
 import pytest
 
 from compose.install.builder.serve_files import policy_text
-from compose.lab.drill.observe import RecordTail
 from compose.lab.local.settings import LocalRole, default_agent_command
 from compose.lab.local.tls import api_of, credential_flags
 from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.apis.nomad_api import NomadApi
+from tests.drill.observe import RecordTail
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from compose.lab.drill.jobs import SECOND, job, with_group, with_job, with_task
 from compose.lab.local.receiver import read_records
+from tests.drill.jobs import SECOND, job, with_group, with_job, with_task
 from tests.harness.ports import free_ports
 from tests.integration.quorum.lab import Lab, until
 from tests.tools import newest_nomad

@@ -5,6 +5,7 @@ import os
 import random
 import signal
 import subprocess
+import sys
 
 import psutil
 import pytest
@@ -13,15 +14,14 @@ from click.testing import CliRunner
 
 from compose.commands.check import check_group
 from compose.commands.discovery import discovery_group
-from compose.lab.drill.churn import Churn
-from compose.lab.drill.fault import Setup
-from compose.lab.drill.jobs import job
-from compose.lab.drill.matrix import find
-from compose.lab.drill.observe import active_alerts
-from compose.lab.drill.ports import BLOCK
-from compose.lab.drill.scoreboard import from_json
-from compose.lab.local.settings import default_agent_command
 from telemetry.shared.clock import SystemClock
+from tests.drill.churn import Churn
+from tests.drill.fault import Setup
+from tests.drill.jobs import job
+from tests.drill.matrix import find
+from tests.drill.observe import active_alerts
+from tests.drill.ports import BLOCK
+from tests.drill.scoreboard import from_json
 from tests.figures import record
 from tests.harness.cluster import drill_stage
 from tests.harness.ports import free_ports
@@ -47,7 +47,7 @@ def command(*arguments, out, tools):
         "--port-base",
         str(free_ports(2 * BLOCK)[0]),
     ]
-    return [*default_agent_command(), "drill", *arguments, *fixed, "--out", str(out), "--tools", str(tools)]
+    return [sys.executable, "-m", "tests.drill", *arguments, *fixed, "--out", str(out), "--tools", str(tools)]
 
 
 def processes_below(folder):

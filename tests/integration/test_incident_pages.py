@@ -13,7 +13,6 @@ import pytest
 import requests
 
 from compose.install.builder.serve_files import policy_text
-from compose.lab.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
 from compose.serve.http.server import ServePort
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
@@ -21,6 +20,7 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock
 from tests.dashboards import chromium
+from tests.drill.jobs import NOT_DEPLOYED, job, with_group, with_job, with_task
 from tests.harness.agents import ROOT, dev_agent
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

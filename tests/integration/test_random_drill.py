@@ -7,11 +7,11 @@ import psutil
 import pytest
 from click.testing import CliRunner
 
-from compose.commands.drill import drill_command
-from compose.lab.drill.ports import BLOCK
-from compose.lab.drill.randomized.judgement import judge
-from compose.lab.drill.randomized.record import Record
 from compose.lab.local.cluster import tasks_below
+from tests.drill.command import drill_command
+from tests.drill.ports import BLOCK
+from tests.drill.randomized.judgement import judge
+from tests.drill.randomized.record import Record
 from tests.figures import record
 from tests.harness.ports import free_ports
 from tests.tools import newest_nomad

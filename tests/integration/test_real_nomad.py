@@ -2,8 +2,8 @@
 
 import pytest
 
-from compose.lab.drill.jobs import job
 from telemetry.shared.clock import SystemClock
+from tests.drill.jobs import job
 from tests.figures import record
 from tests.harness.cluster import drill_stage
 from tests.integration.watch import OF_A_BUSY_MACHINE

@@ -9,9 +9,9 @@ from contextlib import contextmanager
 import pytest
 import requests
 
-from compose.lab.drill.randomized.phone import Phone, serve_options
 from compose.lab.local.settings import default_agent_command
 from compose.lab.local.tls import api_of, credential_flags
+from tests.drill.randomized.phone import Phone, serve_options
 from tests.harness.cluster import local_settings, watched
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until

@@ -9,13 +9,13 @@ from click.testing import CliRunner
 
 from compose.commands.why import why_command
 from compose.install.builder.serve_files import policy_text
-from compose.lab.drill.jobs import job, with_group, with_job
 from compose.serve.http.server import ServePort
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
 from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock
+from tests.drill.jobs import job, with_group, with_job
 from tests.harness.agents import ROOT, dev_agent
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

@@ -16,7 +16,7 @@ from agent.model.acl import Policy
 from agent.rpc import acl
 from agent.rpc.records import Asked, Put
 from agent.shared import pauses
-from compose.lab.drill.simulated_clients import STARTING_MAX, client
+from tests.drill.simulated_clients import STARTING_MAX, client
 from tests.sim.gossip_agents import GossipServer
 from tests.sim.gossip_world import GossipingWorld
 from tests.sim.sim_agents import ClusterClient

@@ -4,9 +4,9 @@ import math
 from functools import reduce
 from operator import and_
 
-from compose.lab.judge.allowances import COPY_PAUSE, RECOVERY
-from compose.lab.judge.spans import Spans, union
-from compose.lab.judge.truth import Obstacles
+from tests.drill.judge.allowances import COPY_PAUSE, RECOVERY
+from tests.drill.judge.spans import Spans, union
+from tests.drill.judge.truth import Obstacles
 from tests.stories.events import Kind, Setup
 from tests.stories.observer import Fact
 from tests.telemetry.recovery.person import Mood

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from enum import Enum, auto
 
-from compose.lab.judge.spans import Spans, union
+from tests.drill.judge.spans import Spans, union
 from tests.stories.events import Kind
 
 

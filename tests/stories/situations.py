@@ -2,8 +2,8 @@
 
 from collections import Counter
 
-from compose.lab.judge.spans import Spans
-from compose.lab.judge.truth import JOB_DOWN
+from tests.drill.judge.spans import Spans
+from tests.drill.judge.truth import JOB_DOWN
 from tests.stories.events import Kind, Setup
 from tests.stories.monitoring import UNDONE
 from tests.stories.observer import Fact

@@ -6,11 +6,11 @@ from functools import partial
 from itertools import zip_longest
 from random import Random
 
-from compose.lab.judge.promises import Judge
-from compose.lab.judge.spans import Spans
-from compose.lab.judge.truth import Truth
-from compose.lab.judge.violations import Breach
 from telemetry.watching.polling.peers import PeerReader
+from tests.drill.judge.promises import Judge
+from tests.drill.judge.spans import Spans
+from tests.drill.judge.truth import Truth
+from tests.drill.judge.violations import Breach
 from tests.stories.cluster import DEPENDANTS, Cluster
 from tests.stories.events import Plan, Setup
 from tests.stories.limits import Limits

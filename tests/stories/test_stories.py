@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from compose.lab.judge.violations import Breach
+from tests.drill.judge.violations import Breach
 from tests.stories import planted
 from tests.stories.events import Event, Kind, Plan, Setup
 from tests.stories.known_faults import new_violations

@@ -3,13 +3,13 @@
 import math
 from dataclasses import replace
 
-from compose.lab.drill.promises import AFTER_MARKED_SECONDS, PROMISES
-from compose.lab.drill.randomized import terms
-from compose.lab.drill.randomized.margins import SERVED
-from compose.lab.judge import reading
-from compose.lab.judge.allowances import DELIVERY, MARGIN, RECOVERY, STEADY, Terms, of_job
-from compose.lab.judge.spans import Spans, union
-from compose.lab.judge.truth import JOB_DOWN, Outage, Subject, SubjectTruth, Truth
+from tests.drill.judge import reading
+from tests.drill.judge.allowances import DELIVERY, MARGIN, RECOVERY, STEADY, Terms, of_job
+from tests.drill.judge.spans import Spans, union
+from tests.drill.judge.truth import JOB_DOWN, Outage, Subject, SubjectTruth, Truth
+from tests.drill.promises import AFTER_MARKED_SECONDS, PROMISES
+from tests.drill.randomized import terms
+from tests.drill.randomized.margins import SERVED
 from tests.stories.cluster import NAMESPACE
 from tests.stories.events import Kind
 from tests.stories.limits import WITHOUT_STATE_SECONDS

@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from compose.commands.alert import alert_group
-from compose.lab.drill.randomized.firewall import own_network
 from compose.serve.incidents.notifications import Notification, NotificationState, NotifiedAlert
 from compose.serve.notify.fitting import Markup, fitted
 from compose.serve.notify.heartbeat import Heartbeat
@@ -25,6 +24,7 @@ from compose.serve.notify.service import NotSent, SendOutcome, deliver
 from compose.serve.notify.urls import given_urls, services_of
 from compose.settings.yaml_reader import SettingsError
 from tests.compose.notify.world import World
+from tests.drill.randomized.firewall import own_network
 
 NTFY = "ntfys://ntfy.invalid/s3cret"
 TELEGRAM = "tgram://123456789:s3cret_hijklmnop/123"

@@ -1,6 +1,6 @@
 """Does `outrider why` name the right cause? Makes the random drill's failures on a live cluster with ACLs, and asks.
 
-The jobs and their faults are those that `outrider drill --random SEED` draws. A second generator swaps some faults for
+The jobs and their faults are those that `python -m tests.drill --random SEED` draws. A second generator swaps some faults for
 kinds that the drill lacks, so the drill's own draws stay as they are. The truth is what was done, and what the tasks
 told the drill's witness. Nothing is imported from `why`: the command's text is read as a person reads it.
 
@@ -24,19 +24,19 @@ from pathlib import Path
 
 import msgspec
 
-from compose.lab.drill.host import chroot_files
-from compose.lab.drill.nomad import version_of
-from compose.lab.drill.pause import Pause
-from compose.lab.drill.randomized import jobspec
-from compose.lab.drill.randomized.plan import draw
-from compose.lab.drill.randomized.record import CLIENTS, PRESTART, SIDECAR, Kind, Step
-from compose.lab.drill.randomized.run import abilities_of
-from compose.lab.drill.randomized.stage import EXPORTER, Stage, StageSettings
-from compose.lab.drill.randomized.steps import Steps
-from compose.lab.drill.randomized.witness import Witness
 from compose.lab.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
 from telemetry.shared.clock import SystemClock
+from tests.drill.host import chroot_files
+from tests.drill.nomad import version_of
+from tests.drill.pause import Pause
+from tests.drill.randomized import jobspec
+from tests.drill.randomized.plan import draw
+from tests.drill.randomized.record import CLIENTS, PRESTART, SIDECAR, Kind, Step
+from tests.drill.randomized.run import abilities_of
+from tests.drill.randomized.stage import EXPORTER, Stage, StageSettings
+from tests.drill.randomized.steps import Steps
+from tests.drill.randomized.witness import Witness
 
 AIM = 19 / 20
 PORTS = 24_600

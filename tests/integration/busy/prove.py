@@ -15,9 +15,9 @@ from pathlib import Path
 
 import psutil
 
-from compose.lab.drill.randomized.firewall import own_network
-from compose.lab.drill.randomized.phone import Phone
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from tests.drill.randomized.firewall import own_network
+from tests.drill.randomized.phone import Phone
 from tests.harness.waiting import wait_until
 from tests.install.standalone import ADDRESS, PHONE_PORT, is_watching, pause
 from tests.integration.busy import verdict, work

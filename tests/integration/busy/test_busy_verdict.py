@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.lab.drill.randomized.record import OPERATORS, Message
+from tests.drill.randomized.record import OPERATORS, Message
 from tests.integration.busy.verdict import UNWANTED_MAX, Outage, problems
 
 OUTAGE = Outage("api", "CRITICAL: api is down", began=100, repaired=200, within=50)

@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from compose.lab.drill.randomized.firewall import own_network
 from compose.lab.local.receiver import read_records
+from tests.drill.randomized.firewall import own_network
 from tests.integration.quorum.lab import Lab, until
 from tests.integration.quorum.recoveries import recover
 from tests.integration.quorum.states import try_state

@@ -7,11 +7,11 @@ import os
 
 import pytest
 
-from compose.lab.drill.randomized.margins import SERVED
-from compose.lab.drill.randomized.report_check import WITHIN
-from compose.lab.judge.allowances import MARGIN, STEADY
-from compose.lab.judge.spans import Spans
 from telemetry.history.availability import IntervalKind
+from tests.drill.judge.allowances import MARGIN, STEADY
+from tests.drill.judge.spans import Spans
+from tests.drill.randomized.margins import SERVED
+from tests.drill.randomized.report_check import WITHIN
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
