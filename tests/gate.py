@@ -98,7 +98,6 @@ STEPS = (
     # The random drill has a network of its own, and leaves enough CPU for the mixin, which mostly waits, and one light step.
     Step("others", "mixin", 25, "mixin", beside="random"),
     Step("others", "oldest", 10, _drill(_BOTH_PAGES, tools="tools") + " VERSION=1.3.14", beside="random mixin"),
-    Step("others", "relay", 10, _drill(_BOTH_PAGES, "--servers 3 --relay"), beside="random mixin"),
     Step(
         "others",
         "victoriametrics",

@@ -14,7 +14,6 @@ from typing import Any
 import click
 import msgspec
 
-from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
 from compose.commands.shared import tools_folder
 from compose.lab.local.cluster import LocalError
@@ -59,8 +58,8 @@ CLIENTS = 6
 """Enough that a third of the clients is more than one client."""
 CLIENTS_MAX = 8
 RANDOM_MINUTES = 35.0
-_OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks", "relay"})
-_OF_STANDALONE = _OF_RANDOM - {"stacks", "relay", "plan"} | {"standalone"}
+_OF_RANDOM = frozenset({"random_seed", "plan", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
+_OF_STANDALONE = _OF_RANDOM - {"stacks", "plan"} | {"standalone"}
 """The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
 _SWITCH_SECONDS = 0.0005
@@ -183,9 +182,6 @@ _INTERRUPTED = 130
     help="The monitoring stack to test. Can be repeated. Results are reported per stack.",
 )
 @click.option("--without-serve", is_flag=True, help="Test the alerts that work on Nomad's metrics alone.")
-@click.option(
-    "--relay", is_flag=True, help="Test `delivery: relay`, where the alerts of `serve` go through Prometheus."
-)
 @click.option("--standalone", is_flag=True, help="With --random: test `outrider serve --notify`.")
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
@@ -207,7 +203,6 @@ def drill_command(
     are written to the --out directory as scoreboard.json, .html and .txt. The exit code is 0 only if every result is
     ok or a known limit. The drill does not affect a cluster that you started with `outrider up`.
     """
-    options["delivery"] = Delivery.RELAY if options["relay"] else Delivery.DIRECT
     if options["record"] is not None:
         _refuse_others("--judge", frozenset({"record"}))
         sys.exit(judged(read_record(options["record"])))
@@ -226,7 +221,7 @@ def drill_command(
         raise click.UsageError("--add needs --into FILE, where FILE is the scoreboard.json to update")
     kept = None if earlier is None else _read(earlier)
     if lists:
-        for line in listing(faults, options["delivery"]):
+        for line in listing(faults):
             click.echo(line)
         return
     if churn is not None:
@@ -237,7 +232,7 @@ def drill_command(
         _check_compose(sizes)
         # compose.yaml has three servers, and one copy at a time is enough load for a machine.
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
-    faults = [each.for_agents(is_nomad=bool(options["version"]), is_direct=not options["relay"]) for each in faults]
+    faults = [each.for_agents(is_nomad=bool(options["version"])) for each in faults]
     jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
         raise click.UsageError(
@@ -267,22 +262,22 @@ def exit_code(board: Scoreboard, wanted: int) -> int:
     return 0 if board.verdict in {Grade.OK, Grade.LIMIT} else 1
 
 
-def listing(faults: Sequence[Fault], delivery: Delivery = Delivery.DIRECT) -> list[str]:
+def listing(faults: Sequence[Fault]) -> list[str]:
     """List each fault and cluster size with its default promises, then the faults that cannot be injected yet."""
     lines = []
     for fault in faults:
         for size in fault.sizes:
-            arrivals = "; ".join(_arrival(arrival, fault, size, delivery) for arrival in fault.arrives[size])
+            arrivals = "; ".join(_arrival(arrival, fault, size) for arrival in fault.arrives[size])
             lines.append(f"{fault.name:<27}{size}  {arrivals or 'nothing'}")
             if fault.arrives_on_nomad:
-                real = "; ".join(_arrival(each, fault, size, delivery) for each in fault.arrives_on_nomad[size])
+                real = "; ".join(_arrival(each, fault, size) for each in fault.arrives_on_nomad[size])
                 lines[-1] += f" (on a real Nomad: {real or 'nothing'})"
         lines.append(f"{'':30}{fault.what}")
     return [*lines, *(f"{later.name:<30}not yet: needs {later.needs}" for later in LATER)]
 
 
-def _arrival(arrival: Arrival, fault: Fault, servers: int, delivery: Delivery) -> str:
-    settings = rule_settings(fault, servers, delivery)
+def _arrival(arrival: Arrival, fault: Fault, servers: int) -> str:
+    settings = rule_settings(fault, servers)
     found = promised(arrival, rule_set(settings), settings.times, settings.regions[0].name, settings)
     alerts = [*found.alerts, *(f"({alert})" for alert in found.absent)]
     return " or ".join(alerts) + (f" within {format_duration(round(found.within_seconds))}" if found.alerts else "")
@@ -311,8 +306,6 @@ def _for_monitoring(
 ) -> Sequence[Fault]:
     """Return those of *faults* that can run with `--stack` or `--without-serve`. Refuse others that are in *names*."""
     others = {"--churn": churn is not None, "--via compose": options["via"] == COMPOSE}
-    if options["relay"] and options["via"] == COMPOSE:
-        raise click.UsageError("--relay cannot be combined with --via compose: leave one of them out")
     if options["stacks"]:
         option, able = "--stack", [each for each in faults if each.has_serve]
         others |= {"--fast": options["fast"], "--without-serve": options["without_serve"]}
@@ -365,7 +358,6 @@ def _run(
         lanes=options["lanes"],
         nomad=options["version"],
         stacks=tuple(stack.name for stack in options["stacks"]),
-        delivery=options["delivery"],
         progress=_printer(to_stderr=True),
     )
 
@@ -453,7 +445,6 @@ def _random(options: dict[str, Any]) -> int:
             tools=options["tools"],
             nomad=options["nomad"],
             firewall=firewall,
-            delivery=options["delivery"],
             is_standalone=options["standalone"],
             story=story,
             stand_ins=stand_ins,
@@ -537,7 +528,6 @@ class _Stages:
             clients=options["clients"],
             times=self.times,
             resend_delay_seconds=_FAST_RESEND_SECONDS if options["fast"] else None,
-            delivery=options["delivery"],
             setup=setup,
             tools=options["tools"],
             nomad=options["nomad"],

@@ -17,7 +17,7 @@ from importlib.metadata import version as distribution_version
 import msgspec
 import requests
 
-from alert_rules.choices.settings import Delivery, Times
+from alert_rules.choices.settings import Times
 from compose.lab.local.cluster import LocalError
 from telemetry.shared.clock import Clock
 from tests.drill.fault import Fault, Unable
@@ -64,7 +64,6 @@ class DrillSettings:
     """The version of the real Nomad that runs as every agent; empty for the agent of this suite."""
     stacks: tuple[str, ...] = ()
     """The names of the stacks that watch every stage."""
-    delivery: Delivery = Delivery.DIRECT
     progress: Callable[[str], None] = lambda _line: None
     """Gets one line every minute."""
 
@@ -146,8 +145,6 @@ class Drill:
     def keep(self, job: Job, run: Run) -> None:
         """Record the run of *job*."""
         key, stack = (run.stack, job.key), run.stack if job.fault.has_serve else WITHOUT_SERVE
-        if job.fault.has_serve and self.settings.delivery is Delivery.RELAY:
-            stack = f"{stack}-relay" if stack else "relay"
         run = msgspec.structs.replace(run, nomad=self.settings.nomad, stack=stack)
         with self._lock:
             self._runs[key] = run

@@ -189,7 +189,6 @@ class Limit:
     arrives: tuple[Arrival, ...]
     only_on_nomad: bool = False
     only_without_serve: bool = False
-    only_through_prometheus: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -237,12 +236,10 @@ class Fault:
         """Return the fault for a cluster that only Prometheus watches."""
         return replace(self, has_serve=False, arrives=self.arrives_without_serve or self.arrives)
 
-    def for_agents(self, *, is_nomad: bool, is_direct: bool = False) -> "Fault":
+    def for_agents(self, *, is_nomad: bool) -> "Fault":
         """Return the fault with the notifications that it causes on a real Nomad, or on Outrider's agent."""
         limit = self.limit
         if limit and ((limit.only_on_nomad and not is_nomad) or (limit.only_without_serve and self.has_serve)):
-            limit = None
-        if limit and limit.only_through_prometheus and is_direct and self.has_serve:
             limit = None
         if is_nomad:
             return replace(self, arrives=self.arrives_on_nomad or self.arrives, limit=limit)

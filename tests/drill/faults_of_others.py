@@ -230,7 +230,7 @@ WATCHING_FAULTS = (
             number=2,
             what="a restarted Alertmanager waits for Prometheus to resend its alerts",
             arrives=(one("NomadQuorumLost", needs_seconds=_ALERTMANAGER_SECONDS + _RESEND_SECONDS),),
-            only_through_prometheus=True,
+            only_without_serve=True,
         ),
     ),
     Fault(

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from alert_rules.choices.settings import Delivery, RuleSettings, Times
+from alert_rules.choices.settings import RuleSettings, Times
 from compose.lab.local.cluster import LocalCluster, LocalError
 from compose.lab.local.links import Cut
 from compose.lab.local.settings import (
@@ -87,7 +87,6 @@ class StageSettings:
     """Whether to run `outrider serve` and turn ACLs on, even if the setup needs neither."""
     rules: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """Settings for `rules` in outrider.yaml."""
-    delivery: Delivery = Delivery.DIRECT
     keep: bool = False
     ended: Callable[[], None] = lambda: None
     """Called once the stage's ports are free."""
@@ -534,7 +533,6 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         receiver_port=settings.ports + 6,
         exporter_token_file=settings.directory / "token" if has_token else None,
         exporter_port=settings.ports + 7 if has_token or settings.stacks or settings.setup in WITH_EXPORTER else None,
-        delivery=settings.delivery,
         has_test_job=settings.setup in {Setup.TEST_JOB, Setup.TEST_JOB_ACLS},
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,

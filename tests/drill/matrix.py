@@ -48,13 +48,13 @@ def find(name: str) -> Fault:
     return {fault.name: fault for fault in FAULTS}[name]
 
 
-def rule_settings(fault: Fault, servers: int, delivery: Delivery = Delivery.DIRECT) -> RuleSettings:
+def rule_settings(fault: Fault, servers: int) -> RuleSettings:
     """Return the settings that decide the deadlines of *fault* with the default intervals."""
     holds = {alert: parse_duration(chosen["for"]) for alert, chosen in fault.rules.items() if "for" in chosen}
     return RuleSettings(
         cluster="drill",
         regions=(ExpectedRegion(name="global", expected_servers=servers),),
         has_serve=fault.has_serve,
-        delivery=delivery if fault.has_serve else Delivery.RELAY,
+        delivery=Delivery.DIRECT if fault.has_serve else Delivery.RELAY,
         choices={alert: Choice(hold_seconds=seconds) for alert, seconds in holds.items()},
     )

@@ -76,7 +76,7 @@ def direct_alerts(url: str, session: requests.Session, now: float) -> list[Activ
 def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveAlert]) -> bool:
     """Return whether `serve` or a fallback has a pending alert that no firing alert explains.
 
-    Prometheus does not list them as pending, because the relay's rules have no `for`.
+    Prometheus does not list them as pending, because `serve` decides them, and the fall-backs have no `for`.
     """
     firing = [alert.labels for alert in active if alert.state == "firing"]
     if any(labels.get("severity") == "critical" for labels in firing):

@@ -89,7 +89,7 @@ class _View:
         self.name = name
         self.observer = observer
         self.times = times = settings.times
-        self.is_direct = settings.is_direct
+        self.has_serve = settings.is_direct
         self._settings = settings
         self._rules = rule_set(settings)
         self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
@@ -271,7 +271,7 @@ class FaultRunner:
         intervals = []
         for view, its in expected.items():
             for one in its:
-                if one.needs_rule and view.is_direct:
+                if one.needs_rule and view.has_serve:
                     self._stage.until(partial(view.has_fired, one), view.settled_seconds + _DECIDE_SECONDS_MAX)
                     intervals.append(view.times.group_interval_seconds)
         if intervals:

@@ -124,14 +124,14 @@ def test_a_notification_during_the_start_counts_against_the_first_fault_alone():
 @pytest.mark.parametrize(
     ("back", "paged", "broken"),
     [
-        (300, 185, []),
-        (300, 195, [Breach.MISSED]),
-        (150, 185, []),
-        (150, None, [Breach.MISSED]),
+        (300, 150, []),
+        (300, 155, [Breach.MISSED]),
+        (145, 150, []),
+        (145, None, [Breach.MISSED]),
     ],
 )
-def test_a_slower_stack_must_page_for_the_same_outages_only_later(back, paged, broken):
-    """With 30 s of delay, the limit is 90 s. An outage that ends before the limit must page all the same."""
+def test_a_slower_stack_must_page_for_a_job_in_the_same_time(back, paged, broken):
+    """The stack delays only its rules by 30 s. An outage that ends before the limit must page all the same."""
     own = [] if paged is None else [page(paged), over(back + 70)]
     messages = [replace(each, receiver=mailbox("delayed", OPERATORS)) for each in own]
     messages.append(replace(page(140), receiver=mailbox("other", OPERATORS)))
@@ -139,7 +139,7 @@ def test_a_slower_stack_must_page_for_the_same_outages_only_later(back, paged, b
 
     its = of_stack(record([life(0, 100, crashed=True), life(back)], messages), "delayed", settings)
 
-    assert 30 == its.slower
+    assert 30 == its.rules_slower
     assert broken == [violation.kind for violation in judge(its).violations]
 
 
@@ -159,4 +159,3 @@ def test_serve_posts_to_the_alertmanager_of_every_stack():
     of_stacks = [yaml.safe_load(layout.outrider_yaml()) for layout in layouts(stacks, CLUSTER, 30_000)]
 
     assert [settings["alertmanager"] for settings in of_stacks] == of_serve["alertmanager"]
-    assert {"direct"} == {settings["delivery"] for settings in (of_serve, *of_stacks)}

@@ -1,4 +1,4 @@
-"""Short histories for the judge: jobs with the promise of direct delivery, in a run of 2,000 s."""
+"""Short histories for the judge: jobs with the promise of NomadJobDown, in a run of 2,000 s."""
 
 from tests.drill.judge.allowances import STEADY, of_job
 from tests.drill.judge.notifications import Notification

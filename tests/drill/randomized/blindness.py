@@ -1,4 +1,4 @@
-"""Predicts when a plan blinds Outrider with direct delivery, and keeps that time within its share."""
+"""Predicts when a plan blinds Outrider, and keeps that time within its share."""
 
 from collections.abc import Iterable, Sequence
 

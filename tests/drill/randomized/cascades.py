@@ -34,7 +34,7 @@ _DOWN = 45.0
 """A job counts as down if it runs nowhere for this long."""
 _SLACK = 10.0
 _EARLY_UPDATES = 2
-"""With direct delivery, the first joins and the first further job do not wait for five minutes."""
+"""The first joins and the first further job do not wait for five minutes."""
 _BEFORE_STEPS = {Kind.REGISTER, Kind.OLD_BROKEN_JOB, Kind.OLD_DEAD_CLIENT, Kind.CLIENT_TERMINATED}
 _DURATION = re.compile(r"[Ll]asted|down for")
 _IN_NOMADS_WORDS = {
@@ -163,7 +163,7 @@ class _Case:
                 yield f"two messages within five minutes: {thread[0].title}"
             resolved_by = self._resolved_by(thread)
             is_due = incident_of(thread[0]) and resolved_by < self._record.seconds
-            if is_due and self._record.is_direct and thread[-1].at > resolved_by:
+            if is_due and thread[-1].at > resolved_by:
                 yield f'the "resolved" was due by {resolved_by:.0f} s: {thread[0].title}'
             if is_due and (sum(map(is_end, thread)) != 1 or not _DURATION.search(thread[-1].text)):
                 yield f'not one "resolved" with the duration: {thread[0].title}'
@@ -175,20 +175,16 @@ class _Case:
                 yield f"{job.key} was down, and no message names it"
             if starts and job.team == TEAM and self._is_kept_from_owners(job.key):
                 yield f"the owners of {job.key} got no page"
-        within = promised(JOB_DOWN, is_direct=self._record.is_direct) + _SLACK
+        within = promised(JOB_DOWN) + _SLACK
         if self._first is None or self._first.at > self._act.made + within:
             yield "the first message is late or missing"
 
     def _is_too_frequent(self, thread: list[Message]) -> bool:
         early = [later for earlier, later in pairwise(thread) if later.at - earlier.at < UPDATE - _SLACK]
-        if not self._record.is_direct:
-            return bool(early)
         return sum(not is_end(message) for message in early) > _EARLY_UPDATES
 
     def _resolved_by(self, thread: list[Message]) -> float:
         """Return when the incident must have ended. A job that the next cascade breaks keeps it open."""
-        if not self._record.is_direct:
-            return thread[0].at + UPDATE + _SLACK
         causes = [(self._act.began, max(self._act.ended, thread[0].at))]
         for job in self._record.jobs:
             if any(is_about(message, job.key) for message in thread):

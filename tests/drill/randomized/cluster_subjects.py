@@ -6,7 +6,7 @@ from dataclasses import replace
 from tests.drill.judge.allowances import MARGIN, RECOVERY, UPDATE, Terms
 from tests.drill.judge.spans import Spans
 from tests.drill.judge.truth import Obstacles, Subject, SubjectTruth
-from tests.drill.promises import AFTER_MARKED_SECONDS
+from tests.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from tests.drill.randomized import terms
 from tests.drill.randomized.cluster_truth import ManyClients, zones_down
 from tests.drill.randomized.findings import Limit
@@ -62,33 +62,29 @@ class ClusterSubjects:
     def pages(self) -> list[SubjectTruth]:
         """Return the truth about each page."""
         record, sight = self._record, self._sight
-        is_direct = record.is_direct
-        leader_blind = self._serve_blind if is_direct else self._rules_blind
         zone = self._subject(
             PAGES[ZONE_DOWN],
-            within=promised(ZONE_DOWN, is_direct=is_direct),
+            within=promised(ZONE_DOWN),
             certain=zones_down(record, is_certain=True) - during(record, *NO_QUORUM),
             possible=zones_down(record, is_certain=False),
             blind=self._serve_blind | sight.leaderless,
         )
-        leader = self._leader(self._leaderless, promised(NO_LEADER, is_direct=is_direct), leader_blind)
+        leader = self._leader(self._leaderless, promised(NO_LEADER), self._serve_blind)
         blind = self._subject(PAGES[BLIND], possible=sight.blind.moved(_EARLIEST_BLIND, 0), blind=sight.blind)
         return [leader, self._many_clients(), zone, blind, self._rules_fail()]
 
     def stricter(self) -> Iterator[SubjectTruth]:
         """Yield the further promises about the leader's page. Each makes it due sooner in some outages."""
         record = self._record
-        is_direct = record.is_direct
         no_quorum = self._leaderless & surely_during(record, *NO_QUORUM)
-        blind = self._serve_blind if is_direct else self._rules_blind
-        yield self._leader(no_quorum, promised(QUORUM_LOST, is_direct=is_direct), blind)
+        yield self._leader(no_quorum, promised(QUORUM_LOST), self._serve_blind)
         if record.is_standalone:
             nothing_answers = surely_during(record, Kind.MONITORING_CUT) - self._sight.no_serve
             yield self._leader(nothing_answers, _CUT_OFF_PAGES, Spans())
-        elif is_direct:
-            # The fall-backs keep the relay's promises, whatever happens to `serve`.
+        else:
+            # The fall-backs keep the promises of the rules, whatever happens to `serve`.
             for certain, alert in ((self._leaderless, NO_LEADER), (no_quorum, QUORUM_LOST)):
-                yield self._leader(certain, promised(alert, is_direct=False) + record.rules_slower, self._rules_blind)
+                yield self._leader(certain, PROMISES[alert].seconds + record.rules_slower, self._rules_blind)
 
     def _leader(self, certain: Spans, within: float, blind: Spans) -> SubjectTruth:
         return self._subject(LEADER, within=within, certain=certain, possible=self._possibly_leaderless, blind=blind)
@@ -123,7 +119,7 @@ class ClusterSubjects:
         delivery = _DELIVERY + record.rules_slower
         # The first message of a shared incident names its cause, whose own alert may wait for any update.
         promise = Terms(within=within, delivery=delivery, early_update=UPDATE + delivery)
-        if not record.is_direct or subject.topic == RULES_FAIL or any(alert.is_fall_back for alert in own):
+        if subject.topic == RULES_FAIL or any(alert.is_fall_back for alert in own):
             promise = terms.of_rule(promise, self._sight, possible)
         return SubjectTruth(
             subject=subject,
@@ -132,5 +128,5 @@ class ClusterSubjects:
             possible=terms.outages(possible),
             # The prober learns some seconds late that an outage is over.
             unresolvable=terms.outages(certain.moved(0, -MARGIN)),
-            obstacles=Obstacles(blind=blind, dropping=blind, losing_ends=terms.losing_ends(self._sight, certain)),
+            obstacles=Obstacles(blind=blind, dropping=blind),
         )

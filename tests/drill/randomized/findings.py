@@ -20,19 +20,16 @@ class Flaw(Enum):
 class Limit(Enum):
     """A known limit that can mislead a person. A finding that one of them excuses is graded "limit".
 
-    The numbers are those of docs/reference/alerts.md. The relay's limits are in docs/operate/relay.md.
+    The numbers are those of docs/reference/alerts.md.
     """
 
     DEAD_CLIENT = "Nomad still reported the tasks of a lost client as running (limit 3)"
     """It covers neither the end of a page, nor a client that died together with the leader."""
     UNREAD_CHECK = "a failing check looked like a slow start (limit 4)"
     HIDDEN_SERVERS = "without `serve`, servers that Prometheus could not scrape looked dead (limit 9)"
-    LATE_RESOLVED = 'the "resolved" of a shared incident came during a new outage (a limit of the relay)'
-    LOST_RESOLVED = 'a "resolved" was lost when Prometheus and Alertmanager both stopped (a limit of the relay)'
 
 
 LIMITS = frozenset(Limit)
-RELAY_LIMITS = frozenset({Limit.LATE_RESOLVED, Limit.LOST_RESOLVED})
 
 
 @dataclass(frozen=True, slots=True)

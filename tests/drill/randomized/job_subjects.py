@@ -15,10 +15,9 @@ from tests.drill.randomized.truth import GroupTruth, Sight, promised
 
 def of_group(record: Record, sight: Sight, truth: GroupTruth, alerts: Sequence[PagerAlert]) -> SubjectTruth:
     """Return the group's outages and obstacles."""
-    certain = Spans((outage.start, outage.end) for outage in truth.certain)
     return SubjectTruth(
         subject=truth.subject,
-        terms=_terms(record, sight, truth, alerts),
+        terms=_terms(record, truth, alerts),
         certain=truth.certain,
         possible=[part for outage in truth.possible for part in _with_alerts_on(outage, truth.alerts_off)],
         unresolvable=truth.unresolvable,
@@ -27,18 +26,14 @@ def of_group(record: Record, sight: Sight, truth: GroupTruth, alerts: Sequence[P
             blind=truth.undecided,
             undelivered=sight.undelivered,
             dropping=truth.undecided,
-            losing_ends=terms.losing_ends(sight, certain),
         ),
     )
 
 
-def _terms(record: Record, sight: Sight, truth: GroupTruth, alerts: Sequence[PagerAlert]) -> Terms:
-    promise = of_job(promised(JOB_DOWN, is_direct=record.is_direct))
+def _terms(record: Record, truth: GroupTruth, alerts: Sequence[PagerAlert]) -> Terms:
+    promise = of_job(promised(JOB_DOWN))
     if not _is_called_flapping(record, truth, alerts):
         promise = replace(promise, flapping=0.0)
-    if not record.is_direct:
-        promise = replace(promise, ends_within=STEADY + promise.delivery + terms.GROUP_INTERVAL)
-        promise = terms.of_rule(promise, sight, Spans((outage.start, outage.end) for outage in truth.possible))
     return terms.on_stack(promise, record)
 
 

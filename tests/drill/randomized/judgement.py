@@ -41,8 +41,8 @@ class Judgement:
         return Fate.STRICT in self.fates or Fate.DELAYED in self.fates
 
     def is_too_blind(self, record: Record) -> bool:
-        """Return whether a direct drill of full length was blind for too long to count as a proof."""
-        is_full = record.is_direct and record.seconds >= ROUND_SECONDS
+        """Return whether a drill of full length was blind for too long to count as a proof."""
+        is_full = record.seconds >= ROUND_SECONDS
         return is_full and self.blind_seconds > BLIND_SHARE * record.seconds
 
     def passes(self, record: Record) -> bool:

@@ -27,7 +27,7 @@ def findings(
         elif alert.first.job and alert.name != JOB_DOWN and alert.is_page and not _is_raised(record, sight, alert):
             what = "the warning is critical, without that `meta` or without a fault"
             yield Finding(Flaw.LABELS, alert.opened - _DELIVERY, alert.opened, what, alert.subject)
-        if record.is_direct and any(notice.is_for_team for notice in alert.notices):
+        if any(notice.is_for_team for notice in alert.notices):
             what = "the operators' pager got the team's copy of a page"
             yield Finding(Flaw.LABELS, alert.opened, alert.opened, what, alert.subject)
 
@@ -63,7 +63,7 @@ def _is_raised(record: Record, sight: Sight, warning: PagerAlert) -> bool:
     paged = next(notice.at for notice in warning.notices if notice.severity == CRITICAL)
     own = [act for act in record.acts if act.target == job]
     raised = Spans(
-        (act.began, sight.blind.after(act.ended, _DELIVERY + record.slower))
+        (act.began, sight.blind.after(act.ended, _DELIVERY))
         for act in own
         if act.kind is Kind.SEVERITY and act.part == CRITICAL
     )

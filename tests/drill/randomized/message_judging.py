@@ -4,16 +4,14 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 
 from tests.drill.judge.allowances import MARGIN, STEADY
-from tests.drill.judge.deadlines import Deadlines
 from tests.drill.judge.mentions import Mention
 from tests.drill.judge.notifications import Notification
 from tests.drill.judge.promises import Duty, Judge
 from tests.drill.judge.spans import Spans
 from tests.drill.judge.truth import SubjectTruth, Truth
-from tests.drill.judge.violations import Breach, Violation
-from tests.drill.randomized.findings import Finding, Limit
+from tests.drill.randomized.findings import Finding
 from tests.drill.randomized.message_reader import read_messages
-from tests.drill.randomized.message_texts import linked_incident, words
+from tests.drill.randomized.message_texts import words
 from tests.drill.randomized.record import Kind, Message, Record
 from tests.drill.randomized.truth import GroupTruth, Sight, during
 
@@ -43,17 +41,13 @@ class MessageJudging:
     def __init__(self, record: Record, sight: Sight, receiver: str, groups: Sequence[SubjectTruth]) -> None:
         self.receiver = receiver
         self._record = record
-        self._sight = sight
-        self._deadlines = [Deadlines(truth, sight.serve_restarts) for truth in groups]
         truth = Truth(
             subjects=groups,
             end=record.seconds,
             restarts=sight.serve_restarts,
-            # A limit of the relay: after a restart of Alertmanager, an incident can page again.
-            repeating=Spans() if record.is_direct else sight.both_stopped,
             unconfirmed=unconfirmed(record),
         )
-        self.judge = Judge(truth, read_messages(record, receiver, self._may_be_down))
+        self.judge = Judge(truth, read_messages(record, receiver))
         self._messages = {(each.at, words(each.title)): each for each in record.messages if each.receiver == receiver}
         self._duties = list(self.judge.duties())
 
@@ -69,8 +63,7 @@ class MessageJudging:
     def findings(self) -> Iterator[Finding]:
         """Yield the broken promises."""
         for violation in self.judge.violations():
-            if Limit.LATE_RESOLVED not in self._sight.limits or not self._is_late_end(violation):
-                yield Finding.of(violation, self.receiver)
+            yield Finding.of(violation, self.receiver)
 
     def fates(self, truth: GroupTruth) -> Iterator[Fate]:
         """Yield the fate of each outage of a group."""
@@ -100,14 +93,3 @@ class MessageJudging:
     def _is_strict(self, duty: Duty) -> bool:
         waiting = self.judge.deadlines[duty.subject].waiting
         return duty.outage.start == duty.outage.stopped and not waiting.within(duty.outage.start, duty.deadline)
-
-    def _may_be_down(self, job: str, at: float) -> bool:
-        return any(each.truth.subject.name == job and each.callable_down.has(at) for each in self._deadlines)
-
-    def _is_late_end(self, violation: Violation) -> bool:
-        """Return whether a shared incident has called a job over during an outage that it has not reported."""
-        end = violation.notification
-        if violation.breach is not Breach.FALSE_OVER or end is None or not linked_incident(self.message_of(end)):
-            return False
-        ended = (mention for mention in self.mentions if mention.end is end and mention.subject == violation.subject)
-        return all(mention.last.at < violation.since for mention in ended)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from tests.drill.judge import reading
 from tests.drill.judge.notifications import Notification
-from tests.drill.randomized.label_reader import LabelReader, MayBeDown
+from tests.drill.randomized import label_reader
 from tests.drill.randomized.message_texts import incident_of, is_end, linked_incident, serves_alert, words
 from tests.drill.randomized.record import Message, Record
 
@@ -14,9 +14,8 @@ _INCIDENT_LINK = re.compile(r"/incident\?[^|\s]*")
 _FIRED = re.compile(r"[?&]fired=(\d+)")
 
 
-def read_messages(record: Record, receiver: str, may_be_down: MayBeDown) -> Iterator[Notification]:
+def read_messages(record: Record, receiver: str) -> Iterator[Notification]:
     """Yield what each message to *receiver* claims, oldest first."""
-    labels = LabelReader(record.jobs, may_be_down)
     threads = _Threads()
     jobs = [job.key for job in record.jobs]
     for message in sorted(record.messages, key=lambda message: message.at):
@@ -28,7 +27,7 @@ def read_messages(record: Record, receiver: str, may_be_down: MayBeDown) -> Iter
             title, text = words(message.title), words(message.text)
             yield reading.read(message.at, incident, title, text, jobs, is_shared=bool(shared))
         else:
-            yield labels.read(message)
+            yield label_reader.read(message)
 
 
 class _Threads:

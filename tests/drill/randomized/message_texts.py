@@ -1,6 +1,6 @@
 """Finds names and links in a message of Slack or ntfy.
 
-`serve` writes its own layout. Alertmanager builds the label layout for the alerts of Prometheus, and with the relay.
+`serve` writes its own layout. Alertmanager builds the label layout for the alerts of Prometheus.
 """
 
 import html
@@ -14,7 +14,6 @@ _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _BARE_LINK = re.compile(r"^Incident: http.*", re.MULTILINE)
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _INCIDENT = re.compile(r"[?&]incident=([0-9a-f]{8})\b")
-_OF_INCIDENTS = ("Open the incident", "An update can take", "Every alert of this incident")
 _STILL_OPEN = ("CRITICAL", "WARNING", "EXPIRED", "HEARTBEAT")
 
 
@@ -41,10 +40,7 @@ def linked_incident(message: Message) -> str:
 
 def incident_of(message: Message) -> str:
     """Return the incident number if the message is about a whole shared incident; otherwise ""."""
-    if serves_alert(message):
-        is_whole = message.receiver == OPERATORS
-    else:
-        is_whole = any(sentence in message.text for sentence in _OF_INCIDENTS)
+    is_whole = bool(serves_alert(message)) and message.receiver == OPERATORS
     return linked_incident(message) if is_whole else ""
 
 

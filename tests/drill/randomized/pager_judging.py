@@ -1,6 +1,5 @@
 """Puts the pager's notices before the judge."""
 
-import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -14,7 +13,7 @@ from tests.drill.randomized.cluster_subjects import BLIND, PAGES, RULES_FAIL, Cl
 from tests.drill.randomized.findings import Finding
 from tests.drill.randomized.pager_alerts import PagerAlert, alerts_of, own_subject
 from tests.drill.randomized.record import CRITICAL, Kind, Notice, Record
-from tests.drill.randomized.terms import GROUP_INTERVAL, losing_ends
+from tests.drill.randomized.terms import GROUP_INTERVAL
 from tests.drill.randomized.truth import Sight, during
 from tests.drill.randomized.warning_subjects import MUST_END, WarningSubjects
 
@@ -128,7 +127,6 @@ class PagerJudging:
 
 
 def still_open(record: Record) -> list[PagerAlert]:
-    """Return the pages and the judged warnings that have not resolved, unless their "resolved" may be lost."""
-    lost = losing_ends(Sight(record), Spans())
+    """Return the pages and the judged warnings that have not resolved."""
     judged = (alert for alert in alerts_of(record.notices) if alert.is_page or alert.name in MUST_END)
-    return [alert for alert in judged if alert.end is None and not lost.within(alert.opened, math.inf)]
+    return [alert for alert in judged if alert.end is None]

@@ -28,8 +28,6 @@ def by_webhook(record: Record, subject_of: SubjectOf) -> Iterator[Notification]:
         if is_shared:
             # An incident stays open for the job that caused it, which its key names.
             others |= {job.key for job in record.jobs if names(key, job.key)}
-        if is_shared and not record.is_direct:
-            others.add("relay")  # A limit of the relay: the end of a shared incident waits like any update.
         yield Notification(
             at=notices[0].at,
             incident=key,

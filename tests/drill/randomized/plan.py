@@ -106,9 +106,7 @@ class Plan:
     """The jobs of `lasting`, which have no tracks."""
 
 
-def draw(
-    seed: int, seconds: float, abilities: Abilities, *, is_direct: bool = True, is_standalone: bool = False
-) -> Plan:
+def draw(seed: int, seconds: float, abilities: Abilities, *, is_standalone: bool = False) -> Plan:
     """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
     rng = random.Random(seed)
     jobs = _jobs(rng, abilities)
@@ -123,18 +121,15 @@ def draw(
         WARM_UP_SECONDS,
         seconds,
         lambda scenes: lasting.steps(seed, others, scenes, seconds),
-        is_direct=is_direct,
         is_standalone=is_standalone,
     )
     steps = [step for step in drawn if abilities.cuts or step.kind not in CUTS]
     free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
     steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
-    avoided = Spans()
-    if is_direct:
-        if not is_standalone:
-            steps = blindness.within_share(steps, seconds)
-        steps += _crashes_during_outages(rng, free, steps)
-        avoided = blindness.predicted(steps).moved(-_JUDGED_SECONDS, 0)
+    if not is_standalone:
+        steps = blindness.within_share(steps, seconds)
+    steps += _crashes_during_outages(rng, free, steps)
+    avoided = blindness.predicted(steps).moved(-_JUDGED_SECONDS, 0)
     for job in jobs:
         registered = min(seconds / 5, 120.0) if job.namespace == LATE_NAMESPACE else 0.0
         first = registered + WARM_UP_SECONDS

@@ -162,8 +162,6 @@ CUTS = frozenset({
     Kind.SERVERS_HIDDEN, Kind.CLIENTS_HIDDEN, Kind.ANSWERS_DROPPED, Kind.PACKET_LOSS, Kind.MONITORING_CUT,
     Kind.CLIENTS_CUT, Kind.DELIVERY_CUT,
 })  # fmt: skip
-ONLY_DIRECT = frozenset({Kind.QUORUM_FROZEN, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL, Kind.DELIVERY_CUT})
-"""The kinds that a plan for the relay leaves out."""
 NO_QUORUM = (Kind.QUORUM_LOST, Kind.QUORUM_FROZEN)
 PROMETHEUS_AWAY = (Kind.PROMETHEUS_RESTARTED, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL)
 
@@ -328,7 +326,7 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     is_flapping: bool = False
     """Whether its text says so."""
     is_fall_back: bool = False
-    """Whether Prometheus decided it in place of `serve`. Set only with direct delivery."""
+    """Whether Prometheus decided it in place of `serve`."""
     is_for_team: bool = False
     """Whether it is the team's copy of a page in a shared incident."""
 
@@ -381,28 +379,16 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     """The error that aborted the drill, if any."""
     stack: str = ""
     """The stack that sent the messages; empty for the cluster's own Prometheus."""
-    slower: float = 0.0
-    """How many seconds later than the default settings this stack promises to page."""
     story: Story = Story.MIXED
     is_settled: bool = False
     """Whether the drill repaired everything, and then waited as long as any "resolved" may take."""
-    is_direct: bool = False
-    """Whether the drill ran with `delivery: direct`, and not with the relay."""
     is_standalone: bool = False
     """Whether one `serve --notify` was the only monitoring."""
     copies: tuple[Message, ...] = ()
     """What its second service received."""
     heartbeats: tuple[float, ...] = ()
     rules_slower: float = 0.0
-    """With direct delivery, a slow stack delays only the alerts of its rules. This then replaces `slower`."""
+    """How many seconds later than with the default settings this stack promises the alerts of its rules.
 
-    @property
-    def ends_later(self) -> float:
-        """The extra delay of a "resolved" notification, in seconds.
-
-        vmalert can hold a resolved alert back until its next resend; see docs/operate/back-ends.md.
-        With direct delivery, `serve` holds an end until the rules have caught up.
-        """
-        if self.is_direct:
-            return self.rules_slower
-        return 60.0 if self.stack == "victoriametrics-resend" else 0.0
+    Every "resolved" may take as much longer, because `serve` holds an end until the rules have caught up.
+    """

@@ -13,7 +13,7 @@ from tests.drill.randomized.judgement import Judgement, limits
 from tests.drill.randomized.message_judging import Fate
 from tests.drill.randomized.message_texts import is_about, names, serves_alert, words
 from tests.drill.randomized.pager_judging import still_open
-from tests.drill.randomized.record import MIXED, ONLY_DIRECT, PRESTART, Job, Kind, Message, Record
+from tests.drill.randomized.record import MIXED, PRESTART, Job, Kind, Message, Record
 from tests.drill.randomized.truth import Sight
 
 _BEFORE_SECONDS = 45.0
@@ -106,12 +106,10 @@ def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]
 def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     agents = f"Nomad {record.nomad}" if record.nomad else "Outrider's agent"
     if record.stack:
-        yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
+        yield f"stack {record.stack}: the alerts of its rules may take {record.rules_slower:.0f} s longer than on the default settings"
     yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
-    delivery = "direct" if record.is_direct else "relay"
-    yield "delivery: serve --notify" if record.is_standalone else f"delivery: {delivery}"
-    planned = MIXED if record.is_direct else MIXED - ONLY_DIRECT
-    missing = [kind.value for kind in Kind if kind in planned - {act.kind for act in record.acts}]
+    yield "delivery: serve --notify" if record.is_standalone else "delivery: Alertmanager"
+    missing = [kind.value for kind in Kind if kind in MIXED - {act.kind for act in record.acts}]
     if missing:
         yield f"not made: {', '.join(missing)}"
     fates = Counter(judgement.fates)

@@ -10,15 +10,14 @@ from typing import Any
 
 import msgspec
 
-from alert_rules.choices.settings import Delivery, RuleSettings
-from alert_rules.rule_set import rule_set
+from alert_rules.choices.settings import RuleSettings, Times
+from alert_rules.model import budget
 from compose.lab.local.cluster import LocalError
 from compose.lab.local.settings import LOOPBACK
 from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.shared.clock import Clock
 from tests.drill.drill import versions_of
-from tests.drill.judge.truth import JOB_DOWN
 from tests.drill.pause import Pause, Stopped
 from tests.drill.randomized import jobspec, lasting
 from tests.drill.randomized.consul import find_consul
@@ -76,13 +75,7 @@ class RandomDrill:
         consul = find_consul() if version else None
         abilities = replace(abilities_of(version), cuts=settings.firewall is not None, consul=consul is not None)
         self._plan = (
-            draw(
-                seed,
-                seconds,
-                abilities,
-                is_direct=settings.delivery is Delivery.DIRECT,
-                is_standalone=settings.is_standalone,
-            )
+            draw(seed, seconds, abilities, is_standalone=settings.is_standalone)
             if settings.story is Story.MIXED
             else draw_story(settings.story, seed, seconds)
         )
@@ -261,7 +254,6 @@ class RandomDrill:
             notes=tuple(self._notes),
             failure=self._failure,
             story=self._settings.story,
-            is_direct=self._stage.local.is_direct,
             is_settled=self._is_settled,
         )
         if phone := self._phone:
@@ -291,14 +283,10 @@ def of_stack(record: Record, stack: str, settings: RuleSettings) -> Record:
     own = (message for message in record.messages if message.receiver in receivers)
     messages = tuple(msgspec.structs.replace(each, receiver=receivers[each.receiver]) for each in own)
     notices = tuple(notice for notice in record.notices if notice.stack == stack)
-    default = RuleSettings(cluster=settings.cluster, regions=settings.regions)
-    relayed = replace(settings, delivery=Delivery.RELAY)
-    slower = max(_page_seconds(relayed) - _page_seconds(default), 0.0)
-    record = msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices)
-    if record.is_direct:
-        return msgspec.structs.replace(record, rules_slower=slower)
-    return msgspec.structs.replace(record, slower=slower)
+    slower = max(_rule_seconds(settings.times) - _rule_seconds(Times()), 0.0)
+    return msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices, rules_slower=slower)
 
 
-def _page_seconds(settings: RuleSettings) -> float:
-    return rule_set(settings).alert(JOB_DOWN).promised_seconds(settings.times)
+def _rule_seconds(times: Times) -> float:
+    """Return the longest time for a scrape, an evaluation and a notification."""
+    return budget.promised_seconds(budget.SCRAPE, 0.0, times)

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from tests.drill.randomized.record import CLIENTS, NEW_FIRST, OLD_FIRST, SERVES, WITH_LEADER, ZONES, Kind, Step
 
 ROUND_SECONDS = 2_100
-_RELAY_ROUND_SECONDS = 1_800
 """Every kind of step is drawn within this time."""
 FIRST_LOSS_SECONDS = 48.0
 BACK_SECONDS = 25.0
@@ -69,18 +68,15 @@ def cluster_steps(
     end: float,
     beside: Callable[[list[Step]], list[Step]],
     *,
-    is_direct: bool,
     is_standalone: bool = False,
 ) -> list[Step]:
     """Return the steps between *first* and *end*. *beside* adds steps to the scenes, before small steps take the room."""
-    round_seconds = ROUND_SECONDS if is_direct else _RELAY_ROUND_SECONDS
-    blinding = _blinding_direct if is_direct else _blinding_relay
-    steps = list(_scenes(rng, first, end, _blinding_standalone if is_standalone else blinding))
+    steps = list(_scenes(rng, first, end, _blinding_standalone if is_standalone else _blinding_installation))
     steps += beside(steps)
-    for start in range(0, round(end), round_seconds):
-        last = min(start + round_seconds, end)
-        for step in _small_steps(rng, is_direct=is_direct):
-            if rng.random() < (last - start) / round_seconds and start + first + step.seconds < last:
+    for start in range(0, round(end), ROUND_SECONDS):
+        last = min(start + ROUND_SECONDS, end)
+        for step in _small_steps(rng):
+            if rng.random() < (last - start) / ROUND_SECONDS and start + first + step.seconds < last:
                 tries = (replace(step, at=rng.uniform(start + first, last - step.seconds)) for _ in range(_TRIES))
                 if found := next((each for each in tries if fits(each, steps)), None):
                     steps.append(found)
@@ -147,7 +143,7 @@ def _seeing(rng: random.Random) -> list[Scene]:
     ]
 
 
-def _blinding_direct(rng: random.Random) -> list[Scene]:
+def _blinding_installation(rng: random.Random) -> list[Scene]:
     """Return the faults of the monitoring, each little longer than its promise. Some share one recovery."""
     between = rng.uniform
     short, long = rng.sample((Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED), 2)
@@ -193,33 +189,14 @@ def _blinding_standalone(rng: random.Random) -> list[Scene]:
     ]
 
 
-def _blinding_relay(rng: random.Random) -> list[Scene]:
-    between = rng.uniform
-    restarts = [
-        _step(Kind.ALERTMANAGER_RESTARTED, between(0, 20)),
-        _step(Kind.EXPORTER_RESTARTED, at=22),
-        _step(Kind.PROMETHEUS_RESTARTED, between(0, 60), at=30),
-    ]
-    return [
-        (105, [_step(Kind.TOKEN_REVOKED, between(92, 100))]),
-        (105, [_step(Kind.TOKEN_STRIPPED, between(92, 100)), _step(Kind.PACKET_LOSS, 60, at=between(0, 35))]),
-        (120, [_step(Kind.EXPORTER_KILLED, between(95, 110)), _step(Kind.QUORUM_LOST, between(48, 60), at=45)]),
-        (70, [_step(Kind.SERVERS_HIDDEN, between(45, 60))]),
-        (70, [_step(Kind.MONITORING_CUT, between(45, 60))]),
-        (215, [_step(Kind.QUORUM_LOST_TWICE, 100, at=5)]),
-        (65, [_step(Kind.MONITORING_RESTARTED, between(0, 15))]),
-        (95, restarts),
-    ]
-
-
-def _small_steps(rng: random.Random, *, is_direct: bool) -> Iterator[Step]:
+def _small_steps(rng: random.Random) -> Iterator[Step]:
     between = rng.uniform
     yield _step(Kind.ONE_SERVE_KILLED, between(92, 115), target=rng.choice(SERVES))
     yield _step(Kind.EXPORTER_RELOADED)
     for number in range(2):
         yield _step(Kind.ONE_SERVE_KILLED, between(0, 40), target=rng.choice(SERVES))
         yield _step(Kind.MASS_CRASH, between(70, 90))
-        if number == 0 or not is_direct:
+        if number == 0:
             yield _step(Kind.LEADER_KILLED, between(10, 40))
         yield _step(Kind.CLIENT_KILLED, between(40, 100), target=rng.choice(CLIENTS))
         yield _step(Kind.CLIENT_PAUSED, between(15, 90), target=rng.choice(CLIENTS))

@@ -11,7 +11,6 @@ from typing import Any
 
 import psutil
 
-from alert_rules.choices.settings import Delivery
 from compose.lab.local.cluster import LocalCluster, LocalError, tasks_below
 from compose.lab.local.settings import LOOPBACK, LocalRole, LocalSettings
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
@@ -66,7 +65,6 @@ class StageSettings:
     stack_ports: int = 0
     firewall: Firewall | None = None
     """None if the drill has no network namespace."""
-    delivery: Delivery = Delivery.DIRECT
     is_standalone: bool = False
     """Whether one `serve --notify` is the only monitoring."""
     story: Story = Story.MIXED
@@ -121,7 +119,6 @@ class Stage:
             alertmanager_port=settings.ports + 5,
             receiver_port=settings.ports + 6,
             exporter_port=settings.ports + 7,
-            delivery=settings.delivery,
             exporter_token_file=self._secrets / "token",
             receivers=self._receivers(""),
             # Use a long interval, because each executor scans all processes of the machine once per interval.

@@ -1,4 +1,4 @@
-"""Adapts the promises to a drill's delivery and stack. Every figure is a promised delay or a limit of the manual."""
+"""Adapts the promises to a drill's stack. Every figure is a promised delay or a limit of the manual."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -6,7 +6,6 @@ from dataclasses import replace
 from tests.drill.judge.allowances import RESOLVED_WITHIN, Terms
 from tests.drill.judge.spans import Span, Spans
 from tests.drill.judge.truth import Outage
-from tests.drill.randomized.findings import Limit
 from tests.drill.randomized.record import Record
 from tests.drill.randomized.truth import Sight
 
@@ -22,15 +21,8 @@ def outages(spans: Iterable[Span]) -> list[Outage]:
 
 
 def on_stack(terms: Terms, record: Record) -> Terms:
-    """Return *terms* with the delays of the relay, and those of a slower stack (docs/operate/relay.md)."""
-    return replace(
-        terms,
-        within=terms.within + record.slower,
-        delivery=terms.delivery + record.slower,
-        ends_within=terms.ends_within + record.slower + record.ends_later,
-        # The relay sends no early updates.
-        early_update=terms.early_update if record.is_direct else terms.update + terms.delivery,
-    )
+    """Return *terms* with the later end on a slower stack."""
+    return replace(terms, ends_within=terms.ends_within + record.rules_slower)
 
 
 def of_rule(terms: Terms, sight: Sight, possible: Spans) -> Terms:
@@ -38,10 +30,3 @@ def of_rule(terms: Terms, sight: Sight, possible: Spans) -> Terms:
     if sight.prometheus_away & possible.moved(0, RESOLVED_WITHIN):
         return replace(terms, ends_within=terms.ends_within + _EXPIRY)
     return terms
-
-
-def losing_ends(sight: Sight, certain: Spans) -> Spans:
-    """Return when the relay may lose an end: Prometheus and Alertmanager both stop after the outage is over."""
-    if Limit.LOST_RESOLVED not in sight.limits:
-        return Spans()
-    return Spans((start, end) for start, end in sight.both_stopped if not certain.has(start))

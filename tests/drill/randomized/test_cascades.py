@@ -19,9 +19,9 @@ from tests.drill.randomized.record import (
 )
 from tests.drill.randomized.story_plans import draw_story
 
-LINK = "Open the incident <http://s/incident?incident=0123abcd|Incident>"
-FIRST = Message(140, OPERATORS, "CRITICAL: Zone b is down: 1 job", f"prod/web {LINK}")
-LAST = Message(440, OPERATORS, "RESOLVED: Zone b is down: 1 job", f"Lasted {LINK}")
+LINK = "\n<http://s/incident?incident=0123abcd|Incident>\nAlert: NomadZoneDown"
+FIRST = Message(140, OPERATORS, "CRITICAL: Zone b is down", f"No agent answers.\nAffected: prod/web{LINK}")
+LAST = Message(440, OPERATORS, "RESOLVED: Zone b works again", f"It was down for 5 min.{LINK}")
 PAGE = Notice(at=140, alert="NomadZoneDown", key="zone")
 RIGHT = Record(
     seed=1,
@@ -45,8 +45,11 @@ RIGHT = Record(
         ({"messages": (replace(FIRST, title="CRITICAL: Job prod/db is down, and 1 job"), LAST)}, "wrong cause"),
         ({"messages": (replace(FIRST, text=f"prod/web Version 2 has never worked {LINK}"), LAST)}, "wrong cause"),
         ({"messages": (replace(FIRST, text=LINK), LAST)}, "no message names it"),
-        ({"messages": (FIRST, replace(FIRST, at=200), LAST)}, "within five minutes"),
-        ({"messages": (FIRST,)}, 'not one "resolved"'),
+        ({"messages": (FIRST, *(replace(FIRST, at=at) for at in (200, 260, 320)), LAST)}, "within five minutes"),
+        (
+            {"messages": (FIRST,), "lives": (*RIGHT.lives, replace(RIGHT.lives[0], start=190, end=600))},
+            'not one "resolved"',
+        ),
         ({"messages": (replace(FIRST, at=200), replace(LAST, at=500))}, "late"),
         ({"story": Story.WORKING_DAY, "notices": (replace(PAGE, at=9, key="old"), PAGE)}, "new incidents: 1"),
     ],

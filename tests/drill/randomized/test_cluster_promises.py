@@ -70,24 +70,25 @@ def test_a_lost_quorum_is_one_page(notices, expected):
     assert expected == broken(notices, leaderless=[(100, 180)])
 
 
-@pytest.mark.parametrize(("at", "expected"), [(190, [Limit.LOST_RESOLVED]), (175, [ENDLESS])])
-def test_only_a_resolved_that_is_under_way_may_be_lost_in_a_restart(at, expected):
-    """An outage that ends during the restart must be resolved."""
+@pytest.mark.parametrize("at", [175, 190])
+def test_no_resolved_about_the_quorum_may_be_lost_in_a_restart(at):
     acts = [act(kind, at, at + 6) for kind in (Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED)]
 
-    assert expected == broken(paged(QUORUM, 120), acts, leaderless=[(100, 180)])
+    assert [ENDLESS] == broken(paged(QUORUM, 120), acts, leaderless=[(100, 180)])
 
 
-def test_a_slower_stack_and_a_restart_move_the_deadline():
-    """The death of serve does not."""
+def test_the_page_about_the_leader_is_late_only_while_serve_and_the_rules_both_are():
     late, outage = paged(QUORUM, 158, 200), [(100, 180)]
+    restart, dead = act(Kind.PROMETHEUS_RESTARTED, 110, 115), act(Kind.EXPORTER_KILLED, 100, 180)
 
-    assert [] == broken(late, leaderless=outage, slower=20)
-    assert [] == broken(late, [act(Kind.PROMETHEUS_RESTARTED, 110, 115)], leaderless=outage)
-    assert [MISSED] == broken(late, [act(Kind.EXPORTER_KILLED, 100, 180)], leaderless=outage)
+    assert [MISSED] == broken(late, leaderless=outage, rules_slower=20)
+    assert [MISSED] == broken(late, [restart], leaderless=outage)
+    assert [MISSED] == broken(late, [dead], leaderless=outage)
+    assert [] == broken(late, [dead], leaderless=outage, rules_slower=20)
+    assert [] == broken(late, [dead, restart], leaderless=outage)
 
 
-@pytest.mark.parametrize(("at", "expected"), [(128, []), (129, [MISSED])])
+@pytest.mark.parametrize(("at", "expected"), [(121, []), (122, [MISSED])])
 def test_a_dead_majority_has_the_shorter_promise(at, expected):
     assert expected == broken(paged(QUORUM, at, 200), [act(Kind.QUORUM_LOST, 100, 180)], leaderless=[(100, 180)])
 
@@ -101,8 +102,8 @@ def test_a_second_outage_notifies_after_a_restart():
     assert [] == broken(paged(QUORUM, 120) + paged(QUORUM, 230, 300), restart, leaderless=twice)
 
 
-def test_a_page_that_waited_for_prometheus_excuses_no_second_one():
-    restart, twice = [act(Kind.PROMETHEUS_RESTARTED, 105, 170)], [(100, 150), (185, 285)]
+def test_a_page_that_waited_for_alertmanager_excuses_no_second_one():
+    restart, twice = [act(Kind.ALERTMANAGER_RESTARTED, 105, 170)], [(100, 150), (185, 285)]
     two = paged(QUORUM, 190, 300) + paged(QUORUM, 210, 300, key="2")
 
     assert [TWICE] == broken(two, restart, leaderless=twice)

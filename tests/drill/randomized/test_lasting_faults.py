@@ -335,7 +335,12 @@ def test_a_recovery_within_the_margin_allows_a_relapse(crashed, healthy, is_rela
 def test_a_team_may_learn_of_a_relapse_before_the_pager(start, closed, says, expected):
     lives = [life(0, 100, crashed=True), life(160, start, crashed=True), life(start + 60, END)]
     second = page(start + 42)
-    got = page(142), over(200), replace(second, title=second.title.replace(" in ", f"{says} in ")), over(closed)
+    got = (
+        page(142),
+        over(200),
+        replace(second, title=second.title.replace(" is down", says or " is down")),
+        over(closed),
+    )
     messages = [replace(each, receiver=OWNERS) for each in got]
 
     found = judge(whole(replace(WEB, team=TEAM), lives, messages=messages)).violations
@@ -353,10 +358,10 @@ def test_a_flapping_job_in_a_list_needs_no_new_page():
     """The third outage begins while the page about the second is open."""
     lives = [life(start, end, crashed=True) for start, end in ((0, 100), (160, 250), (310, 400))] + [life(470, END)]
     about = {"job": WEB.key, "group": "frontend"}
-    messages = [page(142), over(200), listed(292, [WEB]), listed(892, ())]
+    messages = [page(142), over(200), listed(292, [WEB]), listed(860, ())]
 
     found = [
-        broken(WEB, lives, paged("NomadJobDown", 292, 892, is_flapping=each, **about), messages=messages)
+        broken(WEB, lives, paged("NomadJobDown", 292, 860, is_flapping=each, **about), messages=messages)
         for each in (True, False)
     ]
 

@@ -52,12 +52,15 @@ def of_web(kind, began, ended=None, part="app"):
 
 
 def page(at, state="CRITICAL", *, job=WEB, group="frontend", receiver=OPERATORS, cause="Task app failed."):
-    name = job.name.replace("&", "&amp;")
     escaped = job.name.replace('"', '\\"')
-    link = quote(f'{{namespace="{job.namespace}",exported_job="{escaped}"}}')
-    text = f"Group {group} of Nomad job {name} is down (namespace {job.namespace}). {cause}\n"
-    title = f"{state}: NomadJobDown {job.namespace}/{name} in drill/global"
-    return Message(at, receiver, title, f"{text}<http://alertmanager/#/silences/new?filter={link}|Silence>")
+    matchers = quote(f'{{namespace="{job.namespace}",exported_job="{escaped}"}}')
+    links = [
+        f"<http://serve/incident?namespace={job.namespace}&exported_job={quote(job.name)}|Incident>",
+        f"<http://alertmanager/#/silences/new?filter={matchers}|Silence>",
+    ]
+    effect = "works again" if state == "RESOLVED" else "is down"
+    title = f"{state}: {job.key.replace('&', '&amp;')} (group {group}) {effect}"
+    return Message(at, receiver, title, f"{cause}\n{' '.join(links)}\nAlert: NomadJobDown")
 
 
 def over(at, **fields):
@@ -86,13 +89,6 @@ OUTAGE = (life(0, 100, crashed=True), life(200))
 TRUE_PAGE = (page(142), over(240))
 
 
-def test_a_page_that_was_open_for_the_whole_outage_is_not_missed_on_a_slower_stack():
-    """Its deadline lies after the end of the page."""
-    whole = record(OUTAGE, (page(90), over(240)))
-
-    assert MISSED not in [each.kind for each in judge(replace(whole, slower=100)).violations]
-
-
 def test_a_true_page_is_counted():
     """A page 42 s into an outage, resolved after 40 s of service, is no violation and is the proof."""
     judgement = judge(record(OUTAGE, TRUE_PAGE))
@@ -101,8 +97,8 @@ def test_a_true_page_is_counted():
     assert judgement.has_proof
 
 
-@pytest.mark.parametrize(("at", "expected"), [(124, [FALSE]), (126, []), (160, []), (161, [MISSED])])
-def test_a_page_comes_between_25_and_60_seconds(at, expected):
+@pytest.mark.parametrize(("at", "expected"), [(124, [FALSE]), (126, []), (150, []), (151, [MISSED])])
+def test_a_page_comes_between_25_and_50_seconds(at, expected):
     """An earlier page is false, and a later one is missed."""
     assert expected == broken(OUTAGE, [page(at), over(240)])
 
@@ -149,7 +145,7 @@ def test_each_service_is_judged_by_itself():
     assert [FALSE] == broken([life(0), replica], TRUE_PAGE, jobs=jobs)
     assert [MISSED] == broken([*OUTAGE, replica], jobs=jobs)
     assert [MISSED] == broken([life(0), replica], acts=fails, jobs=jobs)
-    assert [] == broken([life(0), replica], [page(164, cause=PRIMARY), over(245)], fails, jobs=jobs)
+    assert [] == broken([life(0), replica], [page(154, cause=PRIMARY), over(245)], fails, jobs=jobs)
 
 
 def test_a_slow_replacement_has_a_grace():
@@ -181,12 +177,12 @@ def test_a_check_that_fails_just_before_a_replacement_can_go_unread(stopped, fou
 
 
 def test_a_grace_ends_with_a_failure_and_needs_a_replacement():
-    """A bad deployment pages 60 s after its first crash, and a drain without a placement 60 s after the stop."""
+    """A bad deployment pages 50 s after its first crash, and a drain without a placement 50 s after the stop."""
     bad = [life(0, 100), life(101, 103, alloc="two", crashed=True)]
 
-    assert [MISSED] == broken(bad, [page(170)], [of_web(Kind.BAD_DEPLOY, 99)])
-    assert [] == broken(bad, [page(160)], [of_web(Kind.BAD_DEPLOY, 99)])
-    assert [MISSED] == broken([life(0, 100)], [page(165)], [act(Kind.DRAIN, 99, 300, target="client-1")])
+    assert [MISSED] == broken(bad, [page(160)], [of_web(Kind.BAD_DEPLOY, 99)])
+    assert [] == broken(bad, [page(150)], [of_web(Kind.BAD_DEPLOY, 99)])
+    assert [MISSED] == broken([life(0, 100)], [page(155)], [act(Kind.DRAIN, 99, 300, target="client-1")])
 
 
 @pytest.mark.parametrize("kind", [Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP, Kind.ALERTS_OFF])
@@ -210,8 +206,8 @@ def test_blind_time_comes_on_top():
     """40 s without the exporter, and 15 s after it, move the deadline by 55 s."""
     lives, dead = [life(0, 100, crashed=True)], [act(Kind.EXPORTER_KILLED, 110, 150)]
 
-    assert ([], [MISSED]) == (broken(lives, [page(215)], dead), broken(lives, [page(216)], dead))
-    assert (Fate.DELAYED,) == judge(record(lives, [page(215)], dead)).fates
+    assert ([], [MISSED]) == (broken(lives, [page(205)], dead), broken(lives, [page(206)], dead))
+    assert (Fate.DELAYED,) == judge(record(lives, [page(205)], dead)).fates
 
 
 @pytest.mark.parametrize(
@@ -277,30 +273,36 @@ def test_a_page_that_waits_until_nomad_marks_a_dead_client_is_a_limit():
     assert [Limit.DEAD_CLIENT] == findings(DEAD_CLIENT)
 
 
-def test_an_old_resolved_after_a_new_page_is_a_limit():
-    stale = over(170, cause="A later outage has its own notification. ?incident=0123abcd")
-
-    assert [Limit.LATE_RESOLVED] == broken(OUTAGE, [page(142), stale, over(240)])
+def test_an_old_resolved_after_a_new_page_is_false():
+    assert RESOLVED in broken(OUTAGE, [page(142), listed(170, (), over=[WEB]), over(240)])
 
 
 @pytest.mark.parametrize(
     ("wrong", "lack"),
     [
-        (replace(page(142), title="CRITICAL: NomadJobDown (2) in drill/global"), "the title does not name the job"),
-        (replace(page(142), text=page(142).text.replace("frontend", "")), "the namespace and the group"),
-        (replace(page(142), text=page(142).text.replace("exported_job", "region")), "the silence link"),
+        (
+            replace(
+                page(142),
+                title="CRITICAL: A job is down",
+                text=f"Affected: {WEB.key} (group frontend)\n{page(142).text}",
+            ),
+            "the title does not name the job",
+        ),
+        (replace(page(142), title=page(142).title.replace(" (group frontend)", "")), "does not name the group"),
+        (replace(page(142), text=page(142).text.replace("exported_job%3D", "region%3D")), "the silence link"),
         (page(142, cause="Something failed."), "the cause, app"),
     ],
 )
 def test_the_text_names_what_broke(wrong, lack):
-    """Each missing part is a violation that names it."""
+    """Each missing part is a violation that names it. The job has a second group, and the group has a second task."""
+    jobs = (replace(WEB, groups=(Group(name="frontend", has_sidecar=True), Group(name="backend"))),)
+    lives = [*OUTAGE, life(0, task=SIDECAR), life(0, group="backend", alloc="two")]
     crash = [of_web(Kind.CRASH, 100, 190)]
 
-    (violation,) = judge(record(OUTAGE, [wrong, over(240)], crash)).violations
+    found = judge(record(lives, [wrong, over(240)], crash, jobs=jobs)).violations
 
-    assert Flaw.TEXT is violation.kind
-    assert lack in violation.what
-    assert [] == broken(OUTAGE, TRUE_PAGE, crash)
+    assert [True] == [lack in each.what for each in found if each.kind is Flaw.TEXT]
+    assert [] == broken(lives, TRUE_PAGE, crash, jobs=jobs)
 
 
 def test_a_page_counts_for_its_namespace_group_and_receiver():
@@ -316,11 +318,11 @@ def test_a_page_counts_for_its_namespace_group_and_receiver():
     assert [] == broken(OUTAGE, [*TRUE_PAGE, page(142, receiver=OWNERS), over(240, receiver=OWNERS)], jobs=(owned,))
 
 
-def listed(at, down, affected=(), title="3 jobs failed together, cause unknown"):
-    lines = [
-        f"*{label}:* {', '.join(job.key for job in jobs)}" for label, jobs in (("Down", down), ("Affected", affected))
-    ]
-    lines += ["Open the incident", "<http://s/incident?alert=A&incident=0123abcd|Incident>"]
+def listed(at, down, *, over=(), title="Jobs failed together"):
+    """Return a message about a shared incident. It ends the incident if no job is *down*."""
+    lists = {"Affected": down, "Over": over}
+    lines = [f"*{label}:* {', '.join(job.key for job in jobs)}" for label, jobs in lists.items() if jobs]
+    lines = ["The cause is unknown.", *lines, "<http://s/incident?incident=0123abcd|Incident>", "Alert: NomadJobDown"]
     return Message(at, OPERATORS, f"{'CRITICAL' if down else 'RESOLVED'}: {title}", "\n".join(lines))
 
 
@@ -330,11 +332,11 @@ def test_a_job_that_joins_an_incident_is_named_by_the_next_update():
     lives, jobs = [*OUTAGE, *(replace(each, job=other.key) for each in OUTAGE)], (WEB, other)
     zone = listed(142, [other], title="Zone b is down")
 
-    assert [] == broken(lives, [listed(142, [other], [WEB]), listed(442, ())], jobs=jobs)
-    assert [] == broken(lives, [zone, listed(442, (), [WEB])], jobs=jobs)
-    assert [MISSED] == broken(lives, [zone, listed(442, ())], jobs=jobs)
-    assert [MISSED] == broken(lives, [zone, listed(470, (), [WEB])], jobs=jobs)
-    assert RESOLVED in broken(lives, [listed(142, [other], [WEB]), listed(170, ())], jobs=jobs)
+    assert [] == broken(lives, [listed(142, jobs), listed(240, ())], jobs=jobs)
+    assert [] == broken(lives, [zone, listed(190, jobs), listed(240, ())], jobs=jobs)
+    assert [MISSED] == broken(lives, [zone, listed(240, ())], jobs=jobs)
+    assert MISSED in broken(lives, [zone, listed(230, jobs), listed(240, ())], jobs=jobs)
+    assert RESOLVED in broken(lives, [listed(142, jobs), listed(170, ())], jobs=jobs)
 
 
 def test_many_jobs_come_in_one_list():
@@ -343,7 +345,7 @@ def test_many_jobs_come_in_one_list():
     lives = [replace(each, job=job.key) for job in jobs for each in OUTAGE]
     mass = [act(Kind.MASS_CRASH, 100, 190)]
 
-    shrunk, early, last = listed(240, jobs[:1]), listed(180, jobs[:-1]), listed(250, ())
+    shrunk, early, last = listed(240, jobs[:1], over=jobs[1:]), listed(180, jobs[:-1], over=jobs[-1:]), listed(250, ())
     singles = [message for job in jobs for message in (page(142, job=job), over(240, job=job))]
 
     assert [] == broken(lives, [listed(142, jobs), shrunk, last], mass, jobs=jobs)
@@ -376,7 +378,7 @@ def test_a_list_is_read_as_a_person_reads_it():
     ("judged", "code", "line"),
     [
         (record(OUTAGE, TRUE_PAGE), 0, "seconds to page: median 42, max 42, of 1 pages"),
-        (record(OUTAGE), 1, "    100.0  frontend.app one crashes\n    160.0  VIOLATION: missed page"),
+        (record(OUTAGE), 1, "    100.0  frontend.app one crashes\n    150.0  VIOLATION: missed page"),
         (DEAD_CLIENT, 0, "limit: job outages that had to page: 1, violations: 0, known limits: 1"),
         (record([life(0)]), 1, "This drill proves nothing"),
         (replace(record(OUTAGE, TRUE_PAGE), failure="at 5 s: no leader"), 1, "The drill broke off at 5 s"),
@@ -428,7 +430,7 @@ def test_an_update_may_leave_out_only_a_job_that_stays_in_its_own_page(own_page_
     ]
     whole = record(lives, sorted(messages, key=lambda message: message.at), jobs=(web,))
 
-    found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
+    found = judge(replace(whole, is_standalone=True)).violations
 
     assert expected == [each.kind for each in found if each.name and each.at == 200]
 
@@ -446,7 +448,7 @@ def test_a_page_need_not_name_the_only_group_that_is_left(removed_at, expected):
     messages = [Message(at, OPERATORS, title, "Task app failed.\nAlert: NomadJobDown") for at, title in titles.items()]
     whole = replace(record(lives, messages, [removal], jobs=(web,)), copies=tuple(messages))
 
-    found = judge(replace(whole, is_direct=True, is_standalone=True)).violations
+    found = judge(replace(whole, is_standalone=True)).violations
 
     assert expected == {each.kind for each in found if each.at == 138}
 
@@ -469,7 +471,7 @@ def test_an_update_may_leave_out_a_job_that_a_later_page_has_taken(announced_at,
         for at, title, lines, incident in sorted(said)
     ]
 
-    found = judge(replace(record(lives, messages, jobs=(web,)), is_direct=True, is_standalone=True)).violations
+    found = judge(replace(record(lives, messages, jobs=(web,)), is_standalone=True)).violations
 
     assert broken == [each.kind for each in found if each.name and each.at == 200]
 
@@ -481,6 +483,6 @@ def test_a_page_need_not_name_the_only_task_of_a_group(has_sidecar, expected):
     crash = replace(of_web(Kind.CRASH, 100, 390), target=web.key)
     messages = [Message(138, OPERATORS, "CRITICAL: prod/web is down", "Exit code 3.\nAlert: NomadJobDown")]
 
-    found = judge(replace(record(lives, messages, [crash], jobs=(web,)), is_direct=True, is_standalone=True)).violations
+    found = judge(replace(record(lives, messages, [crash], jobs=(web,)), is_standalone=True)).violations
 
     assert expected == [each.kind for each in found if each.name and each.at == 138]

@@ -16,7 +16,6 @@ GOOD = Record(
     seed=1,
     seconds=150,
     jobs=(),
-    is_direct=True,
     is_standalone=True,
     messages=(PAGE, END),
     copies=(PAGE, END),

@@ -14,7 +14,7 @@ from tests.drill.judge.allowances import MARGIN, RECOVERY, STEADY
 from tests.drill.judge.spans import Spans, union
 from tests.drill.judge.truth import JOB_DOWN, Outage, Subject
 from tests.drill.promises import PROMISES
-from tests.drill.randomized.findings import LIMITS, RELAY_LIMITS, Limit
+from tests.drill.randomized.findings import LIMITS, Limit
 from tests.drill.randomized.margins import ROLLING, SAME_MOMENT, SERVED
 from tests.drill.randomized.record import (
     CHECK_SECONDS,
@@ -41,7 +41,7 @@ LOST_WITH_LEADER = 100.0
 RESEND = 65.0
 """Prometheus resends an alert after a minute plus an evaluation, even if Alertmanager did not accept it."""
 REPOSTED = 5.0
-"""With direct delivery, Alertmanager has every alert this long after its restart, or after a cut."""
+"""Alertmanager has every alert this long after its restart, or after a cut."""
 _WRITE_GAP = 2.5
 """The longest normal gap between two writes of the prober, which writes every second."""
 _CHECK_LAG = 2 * CHECK_SECONDS
@@ -74,16 +74,16 @@ def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Sp
     return Spans((act.made, act.undoing) for act in record.acts if act.kind in kinds and target in {None, act.target})
 
 
-def promised(alert: str, *, is_direct: bool) -> float:
+def promised(alert: str) -> float:
     """Return the promised seconds of *alert* in the drill's region."""
-    return PROMISES[alert].of(servers=3, has_serve=True, is_direct=is_direct)
+    return PROMISES[alert].of(servers=3, has_serve=True, is_direct=True)
 
 
 class Sight:
     """Limits 1 and 2: when Outrider could not see or could not notify. One serve process is enough to see."""
 
     def __init__(self, record: Record, limits: frozenset[Limit] = LIMITS) -> None:
-        self.limits = limits - RELAY_LIMITS if record.is_direct else limits
+        self.limits = limits
         gaps = pairwise((0.0, *record.writes, record.seconds))
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
         self.prometheus_away = during(record, *PROMETHEUS_AWAY)
@@ -91,21 +91,18 @@ class Sight:
         self.rules_mute = starting | self.prometheus_away.moved(0, RECOVERY)
         """When the alerts of Prometheus could not arrive."""
         self.rules_mute |= during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
-        self.mute = self.rules_mute
+        refused = during(record, Kind.ALERTMANAGER_RESTARTED, Kind.DELIVERY_CUT, Kind.RECEIVER_REFUSES)
+        self.mute = starting | refused.moved(0, REPOSTED)
         """When the alerts of `serve` could not arrive."""
-        self.undelivered = Spans()
+        self.undelivered = refused.moved(0, REPOSTED + MARGIN)
         """When `serve` decided its alerts, but had to keep them."""
-        if record.is_direct:
-            refused = during(record, Kind.ALERTMANAGER_RESTARTED, Kind.DELIVERY_CUT, Kind.RECEIVER_REFUSES)
-            self.mute = starting | refused.moved(0, REPOSTED)
-            self.undelivered = refused.moved(0, REPOSTED + MARGIN)
         one, other = (during(record, *ONE_SERVE_AWAY, target=name).moved(0, RECOVERY) for name in SERVES)
         self.no_serve = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED) | (one & other)
         self.cut = during(record, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT, Kind.PACKET_LOSS)
         self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
         self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
         self.blind = self.mute | self.unseen
-        self.undecided = starting | self.unseen if record.is_direct else self.blind
+        self.undecided = starting | self.unseen
         """When the time to page does not run. `serve` keeps deciding while it cannot deliver."""
         self.serve_restarts = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, *ONE_SERVE_AWAY)
         self.both_stopped = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
@@ -145,10 +142,9 @@ class GroupTruth:
             {alloc: self._excused(alloc, 0.0, sight.limits) for alloc in self._allocs},
             sight.limits,
         )
-        # With direct delivery, no limit excuses a false "resolved".
-        limits = frozenset[Limit]() if record.is_direct else sight.limits
-        answering = {alloc: self._answering(alloc, limits) for alloc in self._allocs}
-        self.unresolvable = self._certain(answering, answering, limits)
+        # No limit excuses a false "resolved".
+        answering = {alloc: self._answering(alloc) for alloc in self._allocs}
+        self.unresolvable = self._certain(answering, answering, frozenset())
         """The certain outages during which a page must not resolve.
 
         They are not backdated, because Nomad reports tasks as running until it marks their client down. But the tasks
@@ -274,9 +270,9 @@ class GroupTruth:
             return maybe & running
         return maybe - (self._lost_with_leader.get(self._allocs[alloc][0].client, Spans()) - running)
 
-    def _answering(self, alloc: str, limits: frozenset[Limit]) -> Spans:
+    def _answering(self, alloc: str) -> Spans:
         """Return when an allocation may count towards a recovery. `serve` needs a moment to notice a dead client."""
-        excused = self._excused(alloc, 0.0, limits)
+        excused = self._excused(alloc, 0.0, frozenset())
         if self.job.disconnects:
             return excused
         dead = surely_during(self._record, Kind.CLIENT_KILLED, target=self._allocs[alloc][0].client)
@@ -457,7 +453,7 @@ def _lost_with_leader(record: Record, sight: Sight) -> dict[str, Spans]:
     leaders += [act.made for act in record.acts if act.kind is Kind.LEADER_KILLED]
     # The promise includes the election that follows, but no other blindness.
     blind = (sight.serves_blind | during(record, *NO_QUORUM)).moved(0, RECOVERY)
-    unnoticed = LOST_WITH_LEADER - promised(JOB_DOWN, is_direct=record.is_direct)
+    unnoticed = LOST_WITH_LEADER - promised(JOB_DOWN)
     lost: dict[str, Spans] = defaultdict(Spans)
     for act in record.acts:
         if act.kind is Kind.CLIENT_KILLED and any(abs(act.made - at) <= MARGIN for at in leaders):

@@ -76,7 +76,7 @@ class WarningSubjects:
             possible = union(self._causes(alert, faults) for alert in alerts)
             waits_for_health = subject.topic != BATCH_FAILED and any(alert.is_flapping for alert in alerts)
             promise = Terms(within=0.0, delivery=RESOLVED_WITHIN, flapping=FLAPPING if waits_for_health else 0.0)
-            if not self._record.is_direct or any(alert.is_fall_back for alert in alerts):
+            if any(alert.is_fall_back for alert in alerts):
                 promise = terms.of_rule(promise, self._sight, possible)
             yield SubjectTruth(
                 subject=subject,
@@ -86,7 +86,6 @@ class WarningSubjects:
                     blind=self._sight.blind,
                     # Limit 8: Alertmanager holds the end of an inhibited warning.
                     undelivered=inhibited if subject.topic == CLIENT_DOWN else Spans(),
-                    losing_ends=terms.losing_ends(self._sight, faults.certain),
                 ),
             )
 
@@ -125,10 +124,8 @@ class WarningSubjects:
         for message in record.messages if faults.due else ():
             if not is_end(message) and is_about(message, name):
                 notifications += _in_passing(subject, message)
-        # The end of an earlier fault may arrive during this one. With the relay, it may wait for an update.
+        # The end of an earlier fault may arrive during this one.
         promise = Terms(within=faults.within, delivery=RESOLVED_WITHIN)
-        if not record.is_direct and any(alert.first.is_shared for alert in own):
-            promise = replace(promise, delivery=RESOLVED_WITHIN + promise.update)
         truth = _demanded(subject, terms.on_stack(promise, record), faults.due, blind)
         return Demand(replace(truth, unresolvable=terms.outages(faults.certain)), notifications)
 
@@ -142,12 +139,11 @@ class WarningSubjects:
         yield self._demand("blindness", unseen, _UNWATCHED, _SERVE_DOWN, BLIND, QUORUM_LOST, NO_LEADER)
         yield self._demand("long blindness", unseen, BLIND)
         yield self._demand("a dead serve", surely_during(record, *ONE_SERVE_AWAY) - sight.rules_mute, _SERVE_DOWN)
-        if record.is_direct:
-            # Without a leader, the page about the quorum replaces the warning.
-            cut = surely_during(record, Kind.DELIVERY_CUT) - sight.rules_mute - sight.leaderless.moved(MARGIN, 0)
-            yield self._demand("a serve that cannot deliver", cut.moved(_COUNTS_AS_BLIND, 0), _UNWATCHED)
-            away = surely_during(record, *PROMETHEUS_AWAY) - sight.mute - sight.no_serve.moved(0, RECOVERY)
-            yield self._demand("the absence of Prometheus", away, PROMETHEUS_DOWN)
+        # Without a leader, the page about the quorum replaces the warning.
+        cut = surely_during(record, Kind.DELIVERY_CUT) - sight.rules_mute - sight.leaderless.moved(MARGIN, 0)
+        yield self._demand("a serve that cannot deliver", cut.moved(_COUNTS_AS_BLIND, 0), _UNWATCHED)
+        away = surely_during(record, *PROMETHEUS_AWAY) - sight.mute - sight.no_serve.moved(0, RECOVERY)
+        yield self._demand("the absence of Prometheus", away, PROMETHEUS_DOWN)
 
     def _demand(self, topic: str, due: Spans, *names: str) -> Demand:
         """Return the demand for any of the alerts *names*, within the promise of the first."""

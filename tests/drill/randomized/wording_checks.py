@@ -6,7 +6,6 @@ from tests.drill.judge.allowances import MARGIN, STEADY
 from tests.drill.judge.mentions import Incident
 from tests.drill.judge.spans import Spans
 from tests.drill.judge.truth import JOB_DOWN
-from tests.drill.promises import PROMISES
 from tests.drill.randomized.cluster_subjects import LEADER, NO_LEADER, QUORUM_LOST, cut_off
 from tests.drill.randomized.findings import Finding, Flaw
 from tests.drill.randomized.label_reader import alert_in_title
@@ -23,9 +22,10 @@ from tests.drill.randomized.pager_alerts import PagerAlert
 from tests.drill.randomized.record import OWNERS, Group, Kind, Message, Record
 from tests.drill.randomized.truth import GroupTruth, Sight
 
-_PAGED_WITHIN = PROMISES[JOB_DOWN].seconds
+_PAGED_WITHIN = 60.0
+"""The page about a job arrives within this time, with a margin."""
 _DELIVERY = _PAGED_WITHIN - STEADY
-"""Time for a scrape, an evaluation and `group_wait`."""
+"""How old the facts in a message may be."""
 _TOGETHER = 10
 """Operators get more jobs than this as one list."""
 
@@ -49,7 +49,7 @@ def of_messages(
 
 def of_pager(record: Record, sight: Sight, alerts: Sequence[PagerAlert]) -> Iterator[Finding]:
     """Check that a page says "cut off" if the region had a leader, and only the monitoring could not reach it."""
-    delay = _DELIVERY + record.slower + record.rules_slower
+    delay = _DELIVERY + record.rules_slower
 
     def delayed(spans: Spans) -> Spans:
         return Spans((start, sight.blind.after(end, delay)) for start, end in spans)
@@ -65,20 +65,16 @@ def of_pager(record: Record, sight: Sight, alerts: Sequence[PagerAlert]) -> Iter
 def _lacks(record: Record, page: Message, truth: GroupTruth) -> Iterator[str]:
     """Yield the details that are missing from a page about one job."""
     job, group, text = truth.job, truth.group.name, words(page.text)
-    is_from_serve = bool(serves_alert(page))
     if not is_about(page, job.key, in_title=True):
         yield "the title does not name the job"
     groups = [each for each in job.groups if not _is_removed(record, job.key, each.name, page.at)]
-    if is_from_serve and len(groups) > 1 and not names(title_and_lists(page), group):
+    if len(groups) > 1 and not names(title_and_lists(page), group):
         yield "the message does not name the group"
-    if not is_from_serve and not names(text, job.namespace, group):
-        yield "the text does not name the namespace and the group"
     labels = silenced_labels(page)
     if not record.is_standalone and (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
         yield "the silence link is not for this job alone"
-    cause = _only_cause(truth, page.at, record.slower)
-    is_left_out = is_from_serve and _is_only_task(cause, truth.group)
-    if cause and not is_left_out and not names(text, cause):
+    cause = _only_cause(truth, page.at)
+    if cause and not _is_only_task(cause, truth.group) and not names(text, cause):
         yield f"the text does not name the cause, {cause}"
 
 
@@ -92,10 +88,10 @@ def _is_only_task(name: str, group: Group) -> bool:
     return group.tasks == (name,) and not group.has_sidecar and not group.has_prestart
 
 
-def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:
+def _only_cause(truth: GroupTruth, time: float) -> str:
     """Return the task or service that broke, if that is the only possible cause of the outage at *time*; else ""."""
     outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
-    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY - slower, time):
+    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY, time):
         return ""
     if truth.has_mass_crash(outage.stopped - _PAGED_WITHIN, time):
         return ""
@@ -111,8 +107,7 @@ def _of_incident(judging: MessageJudging, incident: Incident) -> Iterator[Findin
     if judging.receiver == OWNERS and first.is_shared:
         yield Finding(Flaw.TEXT, first.at, first.at, "a team got a list of jobs", receiver=OWNERS)
     is_about_jobs = (serves_alert(message) or alert_in_title(message)) == JOB_DOWN
-    is_list = first.is_shared and not serves_alert(message)
-    if (is_about_jobs or is_list) and not first.is_end and not (first.down or first.over):
+    if is_about_jobs and not first.is_end and not (first.down or first.over):
         yield Finding(Flaw.TEXT, first.at, first.at, "no job is named", receiver=judging.receiver)
 
 
@@ -139,7 +134,7 @@ def _ungrouped(record: Record, sight: Sight, judging: MessageJudging) -> Iterato
     """Check that operators get a mass crash as one list."""
     singles = [mention for mention in judging.mentions if not mention.first.is_shared]
     for act in record.acts if judging.receiver != OWNERS else ():
-        until = act.began + _PAGED_WITHIN + record.slower
+        until = act.began + _PAGED_WITHIN
         jobs = {mention.subject.name for mention in singles if act.began + STEADY < mention.first.at < until}
         if act.kind is Kind.MASS_CRASH and len(jobs) > _TOGETHER and not sight.blind.within(act.began, until):
             what = f"each of more than {_TOGETHER} jobs has its own notification, not one list"

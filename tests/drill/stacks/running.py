@@ -187,7 +187,7 @@ def watched_by(stacks: Sequence[Stack], cluster: LocalSettings, first_port: int 
     watching = layouts(stacks, cluster, first_port)
     slowest = max(watching, key=lambda each: each.settings().rules.times.scrape_interval_seconds)
     settings = {**cluster.more_settings, **slowest.stack.settings}
-    if cluster.is_direct:
+    if cluster.exporter_port is not None:
         settings["alertmanager"] = [layout.address(ALERTMANAGER) for layout in watching]
         settings["prometheus"] = slowest.address(STORAGE)
     return replace(cluster, has_watchers=False, more_settings=settings)

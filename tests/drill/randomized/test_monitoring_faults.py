@@ -1,6 +1,5 @@
-"""The judge and the plan for direct delivery. Each promise has a record that keeps it, and one that breaks it."""
+"""The judge and the plan while parts of the monitoring fail. Each promise has a record that keeps it, and one that breaks it."""
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -10,7 +9,7 @@ from tests.drill.randomized.cascades import check_story
 from tests.drill.randomized.findings import Flaw
 from tests.drill.randomized.judgement import judge
 from tests.drill.randomized.plan import Abilities, draw
-from tests.drill.randomized.record import MIXED, ONLY_DIRECT, OPERATORS, PARTS, WARNING, Kind, Message, Record
+from tests.drill.randomized.record import OPERATORS, WARNING, Kind, Message
 from tests.drill.randomized.test_cascades import FIRST, LAST, LINK, RIGHT
 from tests.drill.randomized.test_cluster_promises import ENDLESS, QUORUM, TWICE, broken, paged
 from tests.drill.randomized.test_promises import (
@@ -28,14 +27,6 @@ from tests.drill.randomized.test_promises import (
 from tests.drill.randomized.warning_subjects import PROMETHEUS_DOWN
 
 
-def direct(*arguments, **fields):
-    return broken(*arguments, is_direct=True, **fields)
-
-
-def test_a_record_without_a_delivery_is_of_the_relay():
-    assert not msgspec.json.decode('{"seed": 1, "seconds": 1, "jobs": []}', type=Record).is_direct
-
-
 @pytest.mark.parametrize(
     ("acts", "deadline"),
     [
@@ -47,8 +38,8 @@ def test_a_record_without_a_delivery_is_of_the_relay():
     ],
 )
 def test_the_deadline_of_a_job_that_dies_at_100_s(acts, deadline):
-    assert [] == direct(acts=acts, lives=OUTAGE, messages=[page(deadline - 1), over(240)])
-    assert [MISSED] == direct(acts=acts, lives=OUTAGE, messages=[page(deadline + 1), over(240)])
+    assert [] == broken(acts=acts, lives=OUTAGE, messages=[page(deadline - 1), over(240)])
+    assert [MISSED] == broken(acts=acts, lives=OUTAGE, messages=[page(deadline + 1), over(240)])
 
 
 @pytest.mark.parametrize(
@@ -60,15 +51,15 @@ def test_the_deadline_of_a_job_that_dies_at_100_s(acts, deadline):
     ],
 )
 def test_the_deadline_of_a_quorum_that_is_lost_at_101_s(acts, deadline):
-    assert [] == direct(paged(QUORUM, deadline, 200), acts, leaderless=[(100, 160)])
-    assert [MISSED] == direct(paged(QUORUM, deadline + 1, 200), acts, leaderless=[(100, 160)])
+    assert [] == broken(paged(QUORUM, deadline, 200), acts, leaderless=[(100, 160)])
+    assert [MISSED] == broken(paged(QUORUM, deadline + 1, 200), acts, leaderless=[(100, 160)])
 
 
 def test_serve_takes_a_fall_back_over_only_in_its_group():
     fall_back = paged(QUORUM, 120, is_fall_back=True)
 
-    assert [] == direct(fall_back + paged(QUORUM, 150, 200), leaderless=[(100, 160)])
-    assert TWICE in direct(fall_back + paged(QUORUM, 150, 200, key="other"), leaderless=[(100, 160)])
+    assert [] == broken(fall_back + paged(QUORUM, 150, 200), leaderless=[(100, 160)])
+    assert TWICE in broken(fall_back + paged(QUORUM, 150, 200, key="other"), leaderless=[(100, 160)])
 
 
 @pytest.mark.parametrize(
@@ -77,7 +68,7 @@ def test_serve_takes_a_fall_back_over_only_in_its_group():
 def test_a_fall_back_may_page_again_only_after_serve_has_been_away(killed_at, is_fall_back, is_twice):
     notices = paged(QUORUM, 120, 260) + paged(QUORUM, 175, 260, key="other", is_fall_back=is_fall_back)
 
-    found = direct(notices, [act(Kind.EXPORTER_KILLED, killed_at, 190)], leaderless=[(100, 220)])
+    found = broken(notices, [act(Kind.EXPORTER_KILLED, killed_at, 190)], leaderless=[(100, 220)])
 
     assert is_twice == (TWICE in found)
 
@@ -88,22 +79,21 @@ def test_a_fall_back_may_page_again_only_after_serve_has_been_away(killed_at, is
 def test_a_long_outage_of_the_monitoring_needs_a_warning(kind, alert):
     acts = [act(kind, 100, 320)]
 
-    assert [] == direct(paged(alert, 180, 380, severity=WARNING), acts)
-    assert [MISSED] == direct([], acts)
+    assert [] == broken(paged(alert, 180, 380, severity=WARNING), acts)
+    assert [MISSED] == broken([], acts)
 
 
 def test_a_restart_of_all_monitoring_loses_no_resolved():
     acts = [act(Kind.PROMETHEUS_RESTARTED, 235, 240), act(Kind.ALERTMANAGER_RESTARTED, 235, 240)]
 
-    assert [ENDLESS] == direct(acts=acts, lives=OUTAGE, messages=[page(142)])
+    assert [ENDLESS] == broken(acts=acts, lives=OUTAGE, messages=[page(142)])
 
 
 def test_a_dead_client_excuses_no_false_resolved():
     acts = [act(Kind.CLIENT_KILLED, 215, 400, target="client-1")]
     fields = {"lives": [OUTAGE[0], life(200, 215)], "messages": [page(142), over(228)]}
 
-    assert RESOLVED not in broken(acts=acts, **fields)
-    assert RESOLVED in direct(acts=acts, **fields)
+    assert RESOLVED in broken(acts=acts, **fields)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +104,7 @@ def test_a_shared_incident_reaches_the_pager_once_and_ends_within_100_s(closed, 
         "NomadJobDown", 142, closed, key='{}:{about="x"}', job=WEB.key, group="frontend", is_for_team=is_for_team
     )
 
-    assert expected == direct(notices, lives=OUTAGE, messages=TRUE_PAGE)
+    assert expected == broken(notices, lives=OUTAGE, messages=TRUE_PAGE)
 
 
 @pytest.mark.parametrize("is_listed", [True, False])
@@ -125,15 +115,17 @@ def test_a_job_that_only_the_last_message_lists_keeps_its_incident_open(is_liste
     if is_listed:
         notices.append(replace(notices[-1], job=WEB.key))
 
-    assert is_listed == (ENDLESS not in direct(notices, lives=lives, messages=TRUE_PAGE, jobs=(WEB, other)))
+    assert is_listed == (ENDLESS not in broken(notices, lives=lives, messages=TRUE_PAGE, jobs=(WEB, other)))
 
 
-@pytest.mark.parametrize(("at", "line", "is_missed"), [(189, "New", False), (191, "New", True), (189, "Over", True)])
+@pytest.mark.parametrize(
+    ("at", "line", "is_missed"), [(189, "Affected", False), (191, "Affected", True), (189, "Over", True)]
+)
 def test_the_first_later_job_is_announced_within_a_minute(at, line, is_missed):
-    first = Message(120, OPERATORS, "CRITICAL: Zone b is down", LINK)
-    update = replace(first, at=at, text=f"*{line}:* {WEB.key}\n{LINK}")
+    first = Message(120, OPERATORS, "CRITICAL: Zone b is down", f"No agent answers.{LINK}")
+    update = replace(first, at=at, text=f"No agent answers.\n*{line}:* {WEB.key}{LINK}")
 
-    assert is_missed == (MISSED in direct(lives=OUTAGE, messages=[first, update]))
+    assert is_missed == (MISSED in broken(lives=OUTAGE, messages=[first, update]))
 
 
 @pytest.mark.parametrize(
@@ -143,14 +135,14 @@ def test_a_cascade_has_few_updates_and_ends_soon(updates, end, is_kept):
     lives = (*RIGHT.lives, replace(RIGHT.lives[0], start=190, end=600))
     messages = (FIRST, *(replace(FIRST, at=at) for at in updates), replace(LAST, at=end))
 
-    assert is_kept == check_story(replace(RIGHT, is_direct=True, lives=lives, messages=messages)).is_kept
+    assert is_kept == check_story(replace(RIGHT, lives=lives, messages=messages)).is_kept
 
 
 @pytest.mark.parametrize(("seconds", "passes"), [(15, True), (30, False)])
 def test_a_full_drill_fails_if_it_was_blind_for_over_a_third(seconds, passes):
     acts = [act(Kind.TOKEN_REVOKED, at, at + seconds) for at in range(300, 2_100, 100)]
     whole = record([OUTAGE[0], life(200, 2_100)], TRUE_PAGE, acts)
-    whole = replace(whole, seconds=2_100, writes=tuple(range(2_100)), is_direct=True)
+    whole = replace(whole, seconds=2_100, writes=tuple(range(2_100)))
 
     assert passes == judge(whole).passes(whole)
 
@@ -161,14 +153,8 @@ def test_a_plan_of_any_length_is_blind_for_at_most_a_third(minutes):
         assert blindness.predicted(draw(seed, minutes * 60, Abilities()).steps).seconds <= minutes * 20
 
 
-def test_the_plan_for_the_relay_has_all_other_kinds():
-    plan = draw(1, 1_800, Abilities(), is_direct=False)
-
-    assert ONLY_DIRECT | {Kind.OLD_DEAD_CLIENT} == MIXED - PARTS - {step.kind for step in (plan.old_fault, *plan.steps)}
-
-
 @pytest.mark.parametrize(("opened", "expected"), [(300, []), (500, [Breach.FALSE_DOWN])])
 def test_rules_may_fail_only_soon_after_a_freeze(opened, expected):
     notices = paged("OutriderRulesFailing", opened, opened + 60, severity=WARNING)
 
-    assert expected == direct(notices, [act(Kind.PROMETHEUS_FROZEN, 50, 100)])
+    assert expected == broken(notices, [act(Kind.PROMETHEUS_FROZEN, 50, 100)])
