@@ -28,7 +28,7 @@ from compose.install.builder.merge_prometheus import merged_prometheus, with_the
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
 from compose.install.builder.serve_files import build_warnings, password_warnings
 from compose.install.builder.their_texts import preview
-from compose.lab.local.links import LOOPBACK
+from compose.lab.local.settings import LOOPBACK
 from compose.settings.file import Settings, load_settings
 from compose.settings.mixin import load_mixin_settings
 from compose.settings.receiver_warnings import receiver_warnings

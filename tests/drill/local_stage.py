@@ -14,7 +14,6 @@ from pathlib import Path
 
 from alert_rules.choices.settings import RuleSettings, Times
 from compose.lab.local.cluster import LocalCluster, LocalError
-from compose.lab.local.links import Cut
 from compose.lab.local.settings import (
     LOOPBACK,
     PORTS_PER_AGENT,
@@ -37,6 +36,7 @@ from tests.drill.fault import WITH_EXPORTER, Setup, Stage, Unable
 from tests.drill.fleet import PROCESSES, Fleet
 from tests.drill.host import SmallDisk, chroot_files
 from tests.drill.jobs import DATACENTERS, TIMEOUT_SECONDS, Jobs, job
+from tests.drill.links import Cut
 from tests.drill.network import Network
 from tests.drill.nodes import Nodes
 from tests.drill.observe import Observer, RecordTail

@@ -15,8 +15,8 @@ from itertools import product
 from pathlib import Path
 from typing import Any, Self
 
-from compose.lab.local.links import LOOPBACK, PORTS_PER_SERVER, Cut, Link, Pair, PortBlock, Relays
 from compose.lab.local.settings import LocalAgent, LocalSettings
+from tests.drill.links import LOOPBACK, PORTS_PER_SERVER, Cut, Link, Pair, PortBlock, Relays
 
 PROMETHEUS = "prometheus"
 _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))

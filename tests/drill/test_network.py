@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from compose.lab.local.links import Cut
 from compose.lab.local.settings import LocalSettings
+from tests.drill.links import Cut
 from tests.drill.network import Network
 from tests.drill.ports import BLOCK
 from tests.harness.ports import free_ports

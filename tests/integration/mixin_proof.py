@@ -13,7 +13,7 @@ from pathlib import Path
 
 import yaml
 
-from compose.lab.local.links import Cut
+from tests.drill.links import Cut
 from tests.harness.cluster import behind_relays, local_settings, watched
 from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.harness.versions import versions_line

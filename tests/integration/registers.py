@@ -23,8 +23,8 @@ from pathlib import Path
 
 import requests
 
-from compose.lab.local.links import Cut
 from compose.lab.local.settings import server_config
+from tests.drill.links import Cut
 from tests.drill.network import Network
 from tests.harness.agents import Agent, Ports, batch_job, leader_of
 from tests.harness.cluster import behind_relays, local_settings, running

@@ -11,9 +11,9 @@ from typing import Any
 import psutil
 import yaml
 
-from compose.lab.local.links import Cut
 from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority
+from tests.drill.links import Cut
 from tests.harness.agents import ADVERTISE, Agent, Ports
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

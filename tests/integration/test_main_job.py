@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from compose.lab.local.links import Cut
+from tests.drill.links import Cut
 from tests.drill.promises import PROMISES
 from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.integration.watch import OF_A_BUSY_MACHINE, Watch

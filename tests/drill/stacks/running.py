@@ -11,11 +11,11 @@ from functools import partial
 import requests
 
 from compose.lab.local.cluster import LocalError, with_start_delay
-from compose.lab.local.links import Cut
 from compose.lab.local.processes import ProcessTable, Running
 from compose.lab.local.settings import LocalSettings
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, write_files
+from tests.drill.links import Cut
 from tests.drill.network import PROMETHEUS, ScrapeRelays
 from tests.drill.observe import Observer, RecordTail
 from tests.drill.pause import Pause

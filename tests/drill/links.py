@@ -1,7 +1,7 @@
 """TCP relays between the processes of a local cluster, so that the network can be cut while they keep running.
 
 `Relays` is the base class: a thread, listeners, and links that can be cut. Its subclasses for a cluster's ports are in
-`tests.drill.network`.
+`network`.
 """
 
 import asyncio

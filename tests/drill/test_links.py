@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from compose.lab.local.links import PORTS_PER_SERVER, Cut, Link, PortBlock, Relays
+from tests.drill.links import PORTS_PER_SERVER, Cut, Link, PortBlock, Relays
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 
