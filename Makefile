@@ -86,6 +86,7 @@ nomad: ## Fetch a real Nomad and print where it is: VERSION=1.11.3
 
 release-surface: $(TESTS) ## Record a release for the compatibility tests: FROM=COMMIT
 	@$(BIN)/python -m tests.releases.surface $(FROM)
+	@$(BIN)/python -m tests.releases.stored $(FROM)
 	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 
 lock: $(TESTS) ## Update the lock files to the newest allowed versions. To follow only a change of pyproject.toml: KEEP=1

@@ -1,6 +1,6 @@
 """What each release's `serve` and exporter stored opens whole. `tests/releases/stored_by_serve.py` records it.
 
-Today's commands run on a copy, two minutes after the recording by their clock. Nomad gives its recorded answers.
+Today's `serve` runs on a copy, two minutes after the recording by its clock. Nomad gives its recorded answers.
 """
 
 import json
@@ -23,6 +23,7 @@ from tests.telemetry.watching.fake_nomad import FakeNomad
 pytestmark = pytest.mark.slow
 
 RELEASES = sorted(path.parent for path in Path(__file__).parents[1].glob("releases/*/nomad.json"))
+WITH_EXPORTER = [release for release in RELEASES if (release / "exporter.json").exists()]
 AWAY_SECONDS = 120
 PAGED = {"check-fails", "crashed", "unreplaced"}
 
@@ -36,9 +37,13 @@ main()
 
 
 @contextmanager
-def restarted(release, program, folder, failing=()):
-    """Run today's *program* on a copy of what *release* stored. Nomad answers the *failing* paths with an error."""
+def restarted(release, folder, failing=(), *, stored_by="serve"):
+    """Run today's `serve` on a copy of what *release* stored. Nomad answers the *failing* paths with an error."""
     shutil.copytree(release, folder, dirs_exist_ok=True)
+    if stored_by == "exporter":
+        shutil.rmtree(folder / "serve")
+        (folder / "serve").mkdir()
+        shutil.copy(release / "exporter.json", folder / "serve/checks@production@global.json")
     recorded = json.loads((release / "nomad.json").read_text())
     command = (sys.executable, "-c", _SHIFTED.format(int(time.time() - recorded["at"] - AWAY_SECONDS)))
     with closing(FakeNomad("s1", leads=True)) as nomad:
@@ -49,16 +54,16 @@ def restarted(release, program, folder, failing=()):
         host = {"Timestamp": int(recorded["at"] * 1e9), "Uptime": 86_400}
         nomad.answers["/v1/client/stats"] = 200, json.dumps(host).encode()
         nomad.answers |= dict.fromkeys(failing, (500, b"No cluster leader"))
-        with watching(command, program, nomad.target.address, folder) as watcher:
+        with watching(command, nomad.target.address, folder) as watcher:
             yield SimpleNamespace(
-                release=release, watcher=watcher, nomad=nomad, command=command, pages=recorded["pages"][program]
+                release=release, watcher=watcher, nomad=nomad, command=command, pages=recorded["pages"][stored_by]
             )
 
 
 @pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
 def serve(request, tmp_path_factory):
     """`outrider serve` after the upgrade."""
-    with restarted(request.param, "serve", tmp_path_factory.mktemp("serve")) as running:
+    with restarted(request.param, tmp_path_factory.mktemp("serve")) as running:
         yield running
 
 
@@ -80,10 +85,10 @@ def test_the_open_pages_of_serve_stay_open_with_the_same_start(serve):
     assert_pages_go_on(serve)
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+@pytest.mark.parametrize("release", WITH_EXPORTER, ids=lambda path: path.name)
 def test_the_open_pages_of_the_exporter_stay_open_with_the_same_start(release, tmp_path):
-    """The same with `-state-file`."""
-    with restarted(release, "exporter", tmp_path) as running:
+    """Its state file has the format of `checks@CLUSTER@REGION.json`."""
+    with restarted(release, tmp_path, stored_by="exporter") as running:
         assert_pages_go_on(running)
 
 
@@ -128,7 +133,7 @@ def test_why_names_the_failures_that_nomad_has_forgotten(serve, job, facts):
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 def test_the_stored_clients_stay_targets_while_nomad_cannot_list_them(release, tmp_path):
     """Prometheus would stop scraping them during an outage."""
-    with restarted(release, "serve", tmp_path, failing=["/v1/nodes"]) as running:
+    with restarted(release, tmp_path, failing=["/v1/nodes"]) as running:
         _, answer = wait_until(lambda: running.watcher.get("/targets?role=client"), 10, "the list")
 
     assert [AGENT_HOST] == [target.partition(":")[0] for group in answer.json() for target in group["targets"]]
@@ -147,7 +152,7 @@ def test_every_stored_job_run_and_outage_outlasts_the_first_write(tmp_path):
 
     release = next(path for path in RELEASES if path.name == "2e06d74f")
     last_write, *stored = rows(shutil.copytree(release, tmp_path / "before"))
-    with restarted(release, "serve", tmp_path / "after"):
+    with restarted(release, tmp_path / "after"):
         wait_until(lambda: rows(tmp_path / "after")[0] != last_write, 60, "a write")
 
     _, *kept = rows(tmp_path / "after")

@@ -1,4 +1,4 @@
-"""What each release stored opens whole; `make upgrade` upgrades a running cluster of it, server by server."""
+"""What each release stored opens whole; `make upgrade` upgrades a running cluster of the last one."""
 
 from pathlib import Path
 
@@ -8,29 +8,26 @@ import pytest
 from tests.harness.agents import batch_job, server_agents
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import end
-from tests.releases.stored import BOTH_ROLES, LARGE, RECORDS, SOURCE, WITHOUT_FILES, record
+from tests.releases.stored import BOTH_ROLES, LARGE, RECORDS, SOURCE
 from tests.unpacking import unpack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
-RELEASED = Path(__file__).parent / "data" / "written-by-0.1.0.tar.gz"
+RECORDED = {path.parent.name: path for path in sorted(Path(__file__).parents[1].glob("releases/*/agent.tar.*"))}
 """The data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""
+WITHOUT_VARIABLES = ("28eb2f2",)
+WITHOUT_FILES = ("28eb2f2", "6adc53b")
+"""The releases that store neither job files nor compressed commands."""
 
 STORED_INDEX = 60
 JOBS = {*(f"job-{number:02}" for number in range(25)), "runs"}
 
 
-@pytest.fixture(params=["0.1.0", "6adc53b", "df76fb2c", "d34599e1", "2e06d74f", "d8d04147", "90deab4c"])
+@pytest.fixture(params=RECORDED)
 def agent(request, tmp_path):
     """Return an agent of today's code on a copy of such a folder."""
     (agent,) = server_agents(tmp_path, 1, BOTH_ROLES)
-    archive = RELEASED if request.param == "0.1.0" else tmp_path / "written.tar.gz"
-    if archive != RELEASED:
-        try:
-            record(request.param, archive)
-        except SystemExit as unavailable:
-            pytest.skip(str(unavailable))
-    unpack(archive, tmp_path / "data-s1")
+    unpack(RECORDED[request.param], tmp_path / "data-s1")
     yield agent
     agent.close()
     # A task and its log writer outlive their agent.
@@ -50,10 +47,11 @@ def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path, request):
     assert [node] == [each["ID"] for each in agent.get("/v1/nodes").json()]
     assert ["Received", "Task Setup", "Started"] == [event["Type"] for event in task["Events"]][:3]
     assert agent.put("/v1/jobs", batch_job("afterwards")).json()["Index"] > STORED_INDEX
-    if "0.1.0" not in request.node.name:  # which had no variables
+    release = request.node.callspec.params["agent"]
+    if release not in WITHOUT_VARIABLES:
         assert {"a": "b"} == agent.get("/v1/var/kept").json()["Items"]
         assert ["kept", "kept"] == [agent.get(path).json()["Description"] for path in RECORDS]
-    if request.node.callspec.params["agent"] not in WITHOUT_FILES:
+    if release not in WITHOUT_FILES:
         assert SOURCE == agent.get("/v1/job/job-00/submission?version=0").json()["Source"]
         assert [LARGE] * 3 == [group["Meta"] for group in agent.get("/v1/job/job-24").json()["TaskGroups"]]
 

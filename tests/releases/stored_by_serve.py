@@ -1,6 +1,6 @@
-"""Records what a release's `serve` and exporter store: `python -m tests.releases.stored_by_serve COMMIT`. Two minutes.
+"""Records what a release's `serve` stores: `python -m tests.releases.stored_by_serve COMMIT`. Two minutes.
 
-Both watch the release's agent while jobs fail. Then the agent collects its garbage, so that only the stored files know
+It watches the release's agent while jobs fail. Then the agent collects its garbage, so that only the stored files know
 the past. `tests/releases/COMMIT/` gets those files, and in `nomad.json` the agent's answers at the end.
 """
 
@@ -26,7 +26,6 @@ from tests.integration.upgrade import code_of
 NAMESPACE = "shop"
 AGENT_HOST = "127.0.7.1"
 """The address that the agent advertises. No test listens there, so a stored list of agents leads to no other test."""
-PROGRAMS = ("serve", "exporter")
 LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments", "/v1/evaluations", "/v1/nodes", "/v1/namespaces")
 
 _PURGED = ("purged", "unplaced")
@@ -44,7 +43,7 @@ serve: {history: {logs: true}}
 
 
 class Watcher:
-    """A running `serve` or exporter."""
+    """A running `serve`."""
 
     def __init__(self, port):
         self.url = f"http://127.0.0.1:{port}"
@@ -73,16 +72,16 @@ class Watcher:
 
 
 @contextmanager
-def watching(command, program, nomad, folder):
-    """Run *program*, "serve" or "exporter", of the `outrider` *command*. It reads the address *nomad*, and stores in *folder*."""
+def watching(command, nomad, folder):
+    """Run `serve` of the `outrider` *command*. It reads the address *nomad*, and stores in *folder*."""
     (port,) = free_ports(1)
-    state = ("--state-dir", folder / "serve") if program == "serve" else ("--state-file", folder / "exporter.json")
+    options = ("--listen", f"127.0.0.1:{port}", "--state-dir", folder / "serve")
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         print(_SETTINGS.replace("ADDRESS", nomad), file=file, flush=True)
-        process = subprocess.Popen([*command, program, "-f", file.name, "--listen", f"127.0.0.1:{port}", *state])
+        process = subprocess.Popen([*command, "serve", "-f", file.name, *options])
         try:
             watcher = Watcher(port)
-            wait_until(lambda: watcher.get("/livez"), 60, f"{program} answers")
+            wait_until(lambda: watcher.get("/livez"), 60, "serve answers")
             yield watcher
         finally:
             process.terminate()
@@ -105,7 +104,7 @@ def _job(name, script="exec sleep 600", *, checked_port=0, **fields):
     return {"Job": job}
 
 
-def _live(agent, watchers):
+def _live(agent, watcher):
     """Run the jobs until three of them page, and until the agent has collected every allocation that it can."""
     passes, fails, never = free_ports(3)
     report = 'echo no rows >&2; exit "$NOMAD_META_code"'
@@ -124,20 +123,16 @@ def _live(agent, watchers):
                 agent.put("/v1/jobs", body).raise_for_status()
             for code in "07":
                 agent.put(f"/v1/job/report/dispatch?namespace={NAMESPACE}", {"Meta": {"code": code}}).raise_for_status()
-            # Both are scraped all the time, because a scrape can change what they store.
-            wait_until(
-                lambda: min("crashed" in each.jobs("outrider_job_down")[0] for each in watchers), 90, "the crash"
-            )
+            wait_until(lambda: "crashed" in watcher.jobs("outrider_job_down")[0], 90, "the crash")
         (stopped,) = _read(agent, "/v1/job/unreplaced/allocations")
         agent.put(f"/v1/node/{stopped['NodeID']}/eligibility", {"Eligibility": "ineligible"}).raise_for_status()
         agent.put(f"/v1/allocation/{stopped['ID']}/stop?namespace={NAMESPACE}", {}).raise_for_status()
         for job in _PURGED:
             agent.ask("", "DELETE", f"/v1/job/{job}?namespace={NAMESPACE}&purge=true").raise_for_status()
-        wait_until(lambda: [len(each.pages()) for each in watchers] == [3, 3], 90, "the pages")
+        wait_until(lambda: len(watcher.pages()) == 3, 90, "the pages")
         agent.put("/v1/system/gc", {}).raise_for_status()
         wait_until(lambda: len(_read(agent, "/v1/allocations")) == 4, 30, "three run, and that of `crashed` stays")
-        pages = {program: each.pages() for program, each in zip(PROGRAMS, watchers, strict=True)}
-        return {"at": time.time(), "pages": pages, **_answers(agent)}
+        return {"at": time.time(), "pages": {"serve": watcher.pages()}, **_answers(agent)}
 
 
 def _read(agent, path):
@@ -180,12 +175,12 @@ def record(commit, out):
         ends.callback(_end_jobs, agent)
         (stored := folder / "stored").mkdir()
         address = f"127.0.0.1:{agent.ports.http}"
-        with ExitStack() as running:
-            seen = _live(agent, [running.enter_context(watching(command, each, address, stored)) for each in PROGRAMS])
+        with watching(command, address, stored) as watcher:
+            seen = _live(agent, watcher)
         (stored / "nomad.json").write_text(json.dumps(seen, indent=1) + "\n")
         for file in (each for each in stored.rglob("*") if each.is_file()):
             assert name.encode() not in file.read_bytes(), f"{file} names a path of this machine"
-        shutil.copytree(stored, out)
+        shutil.copytree(stored, out, ignore=shutil.ignore_patterns("*.lock"), dirs_exist_ok=True)
 
 
 if __name__ == "__main__":

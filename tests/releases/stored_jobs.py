@@ -1,6 +1,6 @@
 """Runs with a release's code: registers the jobs that it accepts, and writes its log, snapshot and client state.
 
-The first argument is a folder with `posted.json`. Only names that every release has are used.
+The first argument is a folder with `posted.json`.
 """
 
 import logging
@@ -12,7 +12,7 @@ import msgspec
 from agent.client.state import StateStore
 from agent.http.decode import read_json
 from agent.http.jobs import posted_job
-from agent.model import canonical, command, limits
+from agent.model import canonical, command, limits, validation
 from agent.model.alloc import Allocation
 from agent.state import fsm, snapshot
 from agent.state.store import State
@@ -22,7 +22,7 @@ def accepted(body):
     """Return the job that the release stores for *body*; None if the release refuses it."""
     try:
         job = canonical.canonicalize(posted_job(read_json(msgspec.json.encode({"Job": body}))))
-        return None if canonical.refusal(job) or limits.refusal(job) else job
+        return None if validation.refusal(job) or limits.refusal(job) else job
     except Exception:  # noqa: BLE001 - a release answers each of these with an error
         return None
 

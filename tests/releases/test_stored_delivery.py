@@ -1,16 +1,17 @@
-"""An open page in the outbox or the notifications of releases 0.5.0 and 0.6.0 goes on, and ends once.
+"""An open page in the outbox or the notifications of a release goes on, and ends once.
 
 Each release's `tests/compose/delivery/world.py` and `tests/compose/notify/world.py` wrote the files, 30 s after the
 job `web` went down. The service `phone` had refused the page. In `answered.json` it had accepted the page, a person
 had acknowledged it, and the job `importer` was silenced for an hour.
 
-The files `shared-*.json` are from `shared_story` in the worlds of 0.6.0. The first of two Alertmanagers, and `phone`,
+The files `shared-*.json` are from `shared_story` in the same worlds. The first of two Alertmanagers, and `phone`,
 did not answer in its last 15 s. `shared-posts.json` has the requests that this Alertmanager had accepted.
+
+`link.json` is the query of the signed link in `linked-outbox.json`. Each line of `*-additions.jsonl` is a file that the
+release encoded, and together they have its optional fields. The keys and signatures are counted up from 1.
 """
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
@@ -18,13 +19,17 @@ import msgspec
 import pytest
 
 from compose.alertmanager.api import PostedAlert
+from compose.install.standalone.roster import read_roster
+from compose.serve.alertmanager import stored as outbox
+from compose.serve.notify import stored as notifications
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.watching.state import saved_state
+from tests.compose.delivery.test_acknowledging import SIGNED
 from tests.compose.delivery.world import World
 from tests.compose.notify import world as notify
-from tests.unpacking import check_out
 
-RELEASES = ["d8d04147", "90deab4c"]
+RELEASES = ["d8d04147", "90deab4c", "67a2f9de"]
+WITH_ANSWERS = ["90deab4c", "67a2f9de"]
 DRIVER = Cause(CauseKind.DRIVER, "docker")
 
 
@@ -52,11 +57,31 @@ def test_stored_notifications_go_only_to_the_service_that_lacks_them(release):
     assert (["CRITICAL", "resolved"], ["resolved"]) == (world.phone.states, world.chat.states)
 
 
-def test_a_stored_acknowledgement_silence_and_link_still_apply():
+def open_page(file):
+    """Return the page of the only open incident in a file of `--notify`, as JSON."""
+    content = json.loads(file)
+    if content["version"] == 1:
+        [page] = content["open_groups"].values()
+    else:
+        [page] = (link["told"] for link in content["links"].values() if not link.get("end"))
+    return page
+
+
+def test_a_signed_link_of_a_stored_outbox_still_opens():
+    world = World(text=SIGNED).wait(10).down("web").wait(20)
+    world.serve.start(file=stored("67a2f9de", "linked-outbox.json"))
+
+    incident = world.wait(5).serve.answers.of_link(json.loads(stored("67a2f9de", "link.json")))
+
+    assert "CRITICAL: web is down" == incident.notified.told.title
+
+
+@pytest.mark.parametrize("release", WITH_ANSWERS)
+def test_a_stored_acknowledgement_silence_and_link_still_apply(release):
     world = notify.World()
     world.now += 30
-    world.file = stored("90deab4c", "answered.json")
-    [page] = json.loads(world.file)["open_groups"].values()
+    world.file = stored(release, "answered.json")
+    page = open_page(world.file)
 
     world.restart().down("web").wait(200, step=10).down("importer").wait(1_800, step=10)
 
@@ -82,14 +107,15 @@ def shared_story(world):
     return world.up("b").down("e", cause=DRIVER).wait(15).up("web").wait(15)
 
 
-def shared_records():
-    return saved_state.decoded(stored("90deab4c", "shared-checks.json")).records
+def shared_records(release):
+    return saved_state.decoded(stored(release, "shared-checks.json")).records
 
 
-def test_a_stored_outbox_continues_its_shared_incident():
+@pytest.mark.parametrize("release", WITH_ANSWERS)
+def test_a_stored_outbox_continues_its_shared_incident(release):
     world = World(alertmanagers=2)
     world.serve.is_running = False
-    posts = msgspec.json.decode(stored("90deab4c", "shared-posts.json"), type=list[tuple[float, list[PostedAlert]]])
+    posts = msgspec.json.decode(stored(release, "shared-posts.json"), type=list[tuple[float, list[PostedAlert]]])
     step = world.alertmanager.model.step
 
     def replay():
@@ -99,7 +125,7 @@ def test_a_stored_outbox_continues_its_shared_incident():
     world.alertmanager.model.step = replay
     assert ["web/", "a b c/", "b c d/a"] == shared_story(world).got()
 
-    world.serve.start(file=stored("90deab4c", "shared-outbox.json"), records=shared_records())
+    world.serve.start(file=stored(release, "shared-outbox.json"), records=shared_records(release))
 
     assert ["/web"] == world.wait(15).got()[3:]
     assert ["/web", "c d e/b"] == world.wait(600).got()[3:]
@@ -107,11 +133,12 @@ def test_a_stored_outbox_continues_its_shared_incident():
     assert 2 == len({each.group for each in world.alertmanager.notifications})
 
 
-def test_stored_notifications_continue_their_shared_incident():
+@pytest.mark.parametrize("release", WITH_ANSWERS)
+def test_stored_notifications_continue_their_shared_incident(release):
     world = shared_story(notify.World())
     world.phone.got, world.chat.got = [], []
-    world.file, world.saved_records = stored("90deab4c", "shared-notifications.json"), shared_records()
-    [page] = json.loads(world.file)["open_groups"].values()
+    world.file, world.saved_records = stored(release, "shared-notifications.json"), shared_records(release)
+    page = open_page(world.file)
 
     assert ["RESOLVED: web works again"] == [each.title for each in world.restart().wait(15).phone.got]
     assert [] == world.chat.got
@@ -124,91 +151,31 @@ def test_stored_notifications_continue_their_shared_incident():
     assert world.chat.got == world.phone.got[1:]
 
 
-# These scripts run in the code of 0.6.0, with its worlds. Its `serve` reads the files in the same way.
-_ROLLED_BACK = """
-import sys
-from pathlib import Path
-import msgspec
-from compose.alertmanager.api import PostedAlert
-from compose.serve.damaged_state import read_state
-from compose.serve.notify import notifications
-from compose.serve.outbox import entries
-from telemetry.alerting.alerts import JOB_DOWN
-from telemetry.watching.state import saved_state
-from tests.compose.delivery import world as direct
-from tests.compose.notify import world as notify
-
-folder = Path(sys.argv[1])
-
-def records():
-    return read_state(folder / "checks.json", saved_state.decoded, "the records").records
-"""
-_WITH_STAMPS = """
-world = direct.World()
-world.serve.is_running = False
-world.wait(60).alertmanager.post_alerts(msgspec.json.decode((folder / "alerts.json").read_bytes(), type=list[PostedAlert]))
-world.serve.start(keeps_state=False)
-world.serve.can_see = False
-print(*sorted(job for _, job, _ in world.wait(30).serve.region_state.alert_store.open(JOB_DOWN)))
-world.serve.can_see = True
-print(*sorted(world.down("web").up("web").wait(60).got()), sep=",")
-"""
-_WITH_OUTBOX = """
-world = direct.World().wait(60).down("web")
-stored = read_state(folder / "outbox.json", entries.decoded, "the sent alerts") or ()
-world.serve.outbox.entries = {entries.fingerprint_of(entry.labels): entry for entry in stored}
-world.serve.region_state.alert_store.records = records
-world.serve.start()
-print(*world.wait(30).up("web").wait(30).got())
-"""
-_WITH_NOTIFICATIONS = """
-world = notify.World().wait(60).down("web")
-stored = read_state(folder / "notifications.json", notifications.decoded, "the notifications")
-world.file, world.saved_records = notifications.encoded(stored) if stored else b"", records()
-print(*world.restart().wait(30).up("web").wait(30).phone.states)
-"""
+def values_in(stored, place=()):
+    """Yield each value of the JSON *stored* with its place. A list can be a set, so its items have no number."""
+    if isinstance(stored, dict):
+        for key, value in stored.items():
+            yield from values_in(value, (*place, key))
+    elif isinstance(stored, list):
+        for value in stored:
+            yield from values_in(value, place)
+    else:
+        yield place, stored
 
 
-@pytest.fixture(scope="module")
-def former_code(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("0.6.0")
-    check_out("90deab4c", folder)
-    return folder
+@pytest.mark.parametrize(
+    ("name", "written_again"),
+    [
+        ("outbox", lambda file: outbox.encoded(*outbox.decoded_with_links(file))),
+        ("notifications", lambda file: notifications.encoded(notifications.decoded(file))),
+    ],
+)
+def test_no_optional_field_of_a_stored_file_is_lost(name, written_again):
+    for file in stored("67a2f9de", f"{name}-additions.jsonl").splitlines():
+        assert set() == set(values_in(json.loads(file))) - set(values_in(json.loads(written_again(file))))
 
 
-def rolled_back(code, script, folder):
-    done = subprocess.run(
-        [sys.executable, "-c", _ROLLED_BACK + script, folder], cwd=code, capture_output=True, text=True, check=False
-    )
-    assert 0 == done.returncode, done.stderr
-    return done.stdout.splitlines()
+def test_the_stored_servers_open_whole():
+    folder = Path(__file__).with_name("d8d04147")
 
-
-def saved_records(region_state):
-    return saved_state.encoded(saved_state.SavedState(region_state.alert_store.records()))
-
-
-@pytest.mark.slow
-def test_release_0_6_0_takes_over_the_alerts_from_their_stamps(former_code, tmp_path):
-    world = World().down("web").wait(30).down("a", "b", cause=DRIVER).down("c", cause=DRIVER, extra_for_seconds=20)
-    (tmp_path / "alerts.json").write_bytes(msgspec.json.encode(world.wait(30).alertmanager.firing()))
-
-    assert ["a b web", "/a b,/web,a b/,web/"] == rolled_back(former_code, _WITH_STAMPS, tmp_path)
-
-
-@pytest.mark.slow
-def test_release_0_6_0_pages_an_open_outage_with_the_present_outbox(former_code, tmp_path):
-    serve = World().down("web").wait(60).serve
-    (tmp_path / "outbox.json").write_bytes(serve.saved())
-    (tmp_path / "checks.json").write_bytes(saved_records(serve.region_state))
-
-    assert ["web/ /web"] == rolled_back(former_code, _WITH_OUTBOX, tmp_path)
-
-
-@pytest.mark.slow
-def test_release_0_6_0_pages_an_open_outage_with_the_present_notifications(former_code, tmp_path):
-    world = notify.World().down("web").wait(60).stop()
-    (tmp_path / "notifications.json").write_bytes(world.file)
-    (tmp_path / "checks.json").write_bytes(saved_records(world.region_state))
-
-    assert ["CRITICAL resolved"] == rolled_back(former_code, _WITH_NOTIFICATIONS, tmp_path)
+    assert json.loads((folder / "servers.json").read_bytes()) == json.loads(msgspec.json.encode(read_roster(folder)))

@@ -1,10 +1,7 @@
 """A job's blocks have types, and the data that any release stored for them stays as it is."""
 
 import logging
-import os
 import random
-import subprocess
-import sys
 from pathlib import Path
 
 import msgspec
@@ -21,7 +18,7 @@ from agent.state import fsm, snapshot
 from agent.state.jobs import spec_changed
 from agent.state.store import State
 from tests.agent.scheduler.test_process import World
-from tests.unpacking import check_out_agent
+from tests.unpacking import unpack
 
 PREFERENCES = {"Affinities": [{"LTarget": "${node.class}", "RTarget": "a"}]}
 SPREADS = {"Spreads": [{"Attribute": "${node.datacenter}", "SpreadTarget": [{"Value": "dc1", "Percent": 5}]}]}
@@ -146,26 +143,14 @@ def test_a_typed_block_registers_as_its_plain_data_does():
     assert data == typed
 
 
-WITH_TYPED_BLOCKS = [
-    pytest.param(commit, marks=pytest.mark.slow)
-    for commit in ("df76fb2c", "d34599e1", "2e06d74f", "d8d04147", "90deab4c")
-]
+RECORDED = {path.parent.name: path for path in sorted(Path(__file__).parents[2].glob("releases/*/jobs.tar.xz"))}
 
 
-@pytest.fixture(scope="module", params=["28eb2f2", "6adc53b", *WITH_TYPED_BLOCKS])
+@pytest.fixture(scope="module", params=RECORDED)
 def written(request, tmp_path_factory):
-    """Return a folder that a release has filled with jobs. Some were posted twice, and some have several versions."""
-    folder, rng = tmp_path_factory.mktemp(request.param), random.Random(7)
-    try:
-        check_out_agent(request.param, folder / "code")
-    except SystemExit as unavailable:
-        pytest.skip(str(unavailable))
-    posted = [body(f"job-{rng.randrange(100)}", rng) for _ in range(300)]
-    (folder / "posted.json").write_bytes(msgspec.json.encode([*posted, *posted[-100:], *WELL_FORMED]))
-    script = Path(__file__).parents[2] / "releases" / "stored_jobs.py"
-    subprocess.run(
-        [sys.executable, "-P", script, folder], env=os.environ | {"PYTHONPATH": f"{folder}/code"}, check=True
-    )
+    """Return a folder that a release has filled with jobs: see `tests/releases/stored.py`."""
+    folder = tmp_path_factory.mktemp(request.param)
+    unpack(RECORDED[request.param], folder)
     return folder
 
 
@@ -188,13 +173,14 @@ def test_what_a_release_stored_opens_whole(written):
     )
 
 
-@pytest.mark.parametrize("written", ["6adc53b", *WITH_TYPED_BLOCKS], indirect=True)
+@pytest.mark.parametrize("written", [release for release in RECORDED if release != "28eb2f2"], indirect=True)
 def test_a_job_that_is_posted_again_after_the_upgrade_has_no_new_version(written):
     """Registration stores the same data as the release did."""
     jobs = snapshot.load((written / "snapshot").read_bytes()).jobs_by_key
-    posted = [each for each in WELL_FORMED if ("default", each["ID"]) in jobs]
+    posted = msgspec.json.decode((written / "posted.json").read_bytes())
+    well_formed = [each for each in posted if each["ID"].startswith("well-formed") and ("default", each["ID"]) in jobs]
 
-    again = [canonicalize(posted_job({"Job": each})) for each in posted]
+    again = [canonicalize(posted_job({"Job": each})) for each in well_formed]
 
     assert len(again) > 20
     assert [] == [job.id for job in again if spec_changed(jobs[job.key], job)]
