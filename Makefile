@@ -84,8 +84,7 @@ docs: $(TESTS) ## Build the manual as a site with search, in .outrider/site.
 nomad: ## Fetch a real Nomad and print where it is: VERSION=1.11.3
 	@compose/fetch-nomad $(VERSION)
 
-release-surface: $(TESTS) ## Record a release for the compatibility tests: FROM=COMMIT
-	@$(BIN)/python -m tests.releases.surface $(FROM)
+release-fixtures: $(TESTS) ## Record the files that a release stores: FROM=COMMIT
 	@$(BIN)/python -m tests.releases.stored $(FROM)
 	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 

@@ -2,8 +2,3 @@
 
 docs/contributing/architecture.md describes the folders.
 """
-
-from alert_rules.former import FORMER_NAMES
-from telemetry.former_names import keep_importable
-
-keep_importable(__name__, FORMER_NAMES)

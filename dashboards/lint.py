@@ -22,7 +22,6 @@ from alert_rules.queries.tree import (
     selectors,
 )
 from dashboards.lint_shapes import foreign_keys
-from dashboards.modern import OLDER_LINKS_ROW
 from dashboards.panel import GRID_WIDTH, VARIABLES, substituted
 
 Document = dict[str, Any]
@@ -147,7 +146,7 @@ def _kinds(document: Document) -> _Found:
     for panel in document.get("panels", []):
         if panel.get("type") not in KINDS:
             yield _name(panel), f"its type is {panel.get('type')!r}; use one of {', '.join(sorted(KINDS))}"
-        if panel.get("panels") and panel.get("id") != OLDER_LINKS_ROW:
+        if panel.get("panels"):
             yield _name(panel), "a row is collapsed over its panels, which nobody sees; open it"
 
 

@@ -7,8 +7,6 @@ otherwise migrate on every load. Source: Grafana's dashboard JSON model, schema 
 from typing import Any
 
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
-OLDER_LINKS_ROW = 999
-"""The id of the collapsed row with the panels of `former/links.py`."""
 
 _DEAD_DASHBOARD_KEYS = {"__inputs", "gnetId", "hideControls", "inputs", "rows", "sharedCrosshair", "style", "version"}
 _DEAD_PANEL_KEYS = {

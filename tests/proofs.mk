@@ -7,7 +7,6 @@ SEED ?= 1
 SECONDS := 300
 DRIVERS := docker exec
 AGENTS := nomad outrider
-RELEASES := $(basename $(notdir $(wildcard tests/releases/*.json)))
 CONTAINER_TESTS := tests/compose/test_compose_up.py tests/drill/test_containers.py
 DRILL := $(BIN)/python -m tests.drill
 
@@ -178,11 +177,9 @@ crash-points: $(TESTS) ## A server's log, vote and snapshot, cut and damaged at 
 histories: $(TESTS) ## Real servers under faults: the histories of all clients are linearizable. SEED=7 SECONDS=600
 	@$(BIN)/python -m tests.integration.registers --seed $(SEED) --seconds $(SECONDS) $(ARGS)
 
-upgrade: $(TESTS) ## A running cluster of each release is upgraded one agent at a time: by the manual's loop, and under writes. FROM=COMMIT
-	@for release in $(or $(FROM),$(RELEASES)); do \
-		$(BIN)/python -m tests.integration.upgrade_loop --from $$release || exit 1; \
-		$(BIN)/python -m tests.integration.upgrade --from $$release || exit 1; \
-	done
+upgrade: $(TESTS) ## A running cluster of the last release is upgraded one agent at a time: by the manual's loop, and under writes. FROM=COMMIT
+	@$(BIN)/python -m tests.integration.upgrade_loop $(if $(FROM),--from $(FROM))
+	@$(BIN)/python -m tests.integration.upgrade $(if $(FROM),--from $(FROM))
 
 sequences: $(TESTS) needs-root ## 500 generated sequences of jobs and commands, on our agent and on a real Nomad. ARGS="--only 7"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.agent.sequences.compare "$$program" --seed $(SEED) $(ARGS)

@@ -3,7 +3,6 @@
 Source: Nomad, job specification.
 """
 
-from collections.abc import Mapping
 from typing import Any, TypeAlias, TypeVar
 
 import msgspec
@@ -19,29 +18,13 @@ Unread: TypeAlias = object
 """Data that this agent stores and returns, and never looks into."""
 
 
-@Mapping.register
 class Block(Model, frozen=True, dict=True, gc=True):
-    """A block whose plain data a job keeps; see `agent.model.stored`.
-
-    Programs for release 0.1.0 read it as a mapping of that data. `agent.former` adds the methods for that.
-    """
+    """A block whose plain data a job keeps; see `agent.model.stored`."""
 
     def plain(self) -> dict[str, Any]:
         """Return the block's source data, including unknown keys; for a block built in code, its fields."""
         data: dict[str, Any] = vars(self)["data"] if "data" in vars(self) else msgspec.to_builtins(self)
         return data
-
-    def __bool__(self) -> bool:
-        """Return True. Without this method, `if block` would call the deprecated `__len__`."""
-        return True
-
-    def __eq__(self, other: object) -> bool:
-        return self.plain() == other if isinstance(other, dict) else Model.__eq__(self, other)
-
-    def __ne__(self, other: object) -> bool:
-        return not self == other
-
-    __hash__ = Model.__hash__
 
 
 class Constraint(Model, frozen=True):

@@ -10,8 +10,6 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from dashboards.modern import OLDER_LINKS_ROW
-
 GRID_WIDTH = 24
 """Columns of Grafana's grid."""
 
@@ -209,9 +207,6 @@ def _sections(panels: Sequence[Mapping[str, Any]]) -> Iterator[Section]:
     for each in panels:
         if each["type"] != "row":
             inside.append(each)
-            continue
-        # This row exists only for links to single panels, which the preview does not support.
-        if each.get("id") == OLDER_LINKS_ROW and each.get("collapsed"):
             continue
         if inside or title:
             yield _section(title, inside, is_collapsed=is_collapsed)

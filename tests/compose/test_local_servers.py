@@ -3,16 +3,34 @@
 import io
 import socket
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import pytest
 
 from compose.lab.local import receiver
 from dashboards.preview import server as preview
 from telemetry.shared.clock import SystemClock
-from tests.releases.test_former_http import rest, trickle
 
 REQUEST = b"GET /static/page.css HTTP/1.0\r\nHost: localhost\r\n\r\n"
+
+
+def rest(sock):
+    """Return what comes until the other side ends it; raises TimeoutError where it does not within 10 s."""
+    parts = []
+    with suppress(ConnectionError):
+        while part := sock.recv(4096):
+            parts.append(part)
+    return b"".join(parts)
+
+
+def trickle(sock, data, over, pause_seconds=0.02):
+    """Send *data* byte by byte, for ever its last byte, until *over* or nobody takes them; return how many were taken."""
+    sent = 0
+    with suppress(OSError):
+        while not over.wait(pause_seconds):
+            sock.sendall(data[min(sent, len(data) - 1) :][:1])
+            sent += 1
+    return sent
 
 
 @pytest.fixture(params=["receiver", "preview"])

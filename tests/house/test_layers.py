@@ -32,7 +32,7 @@ def test_the_suite_imports_without_the_agents_packages():
 
 
 def test_one_file_imports_pysyncobj():
-    """The engine stays exchangeable: only its adapter knows the library, and the former adapters, which no agent loads."""
+    """The engine stays exchangeable: only its adapter knows the library."""
     importing = {
         str(path.relative_to(ROOT))
         for package in ("agent", "telemetry", "alert_rules", "dashboards", "compose")
@@ -40,7 +40,7 @@ def test_one_file_imports_pysyncobj():
         if any(words in path.read_text() for words in ("import pysyncobj", "from pysyncobj", "_SyncObj__"))
     }
 
-    assert {"agent/consensus/engine/pysyncobj_adapter.py", "agent/former/adapters.py"} == importing
+    assert {"agent/consensus/engine/pysyncobj_adapter.py"} == importing
 
 
 @pytest.mark.parametrize("command", [["agent", "-dev"], ["up"]], ids=" ".join)

@@ -96,19 +96,6 @@ def test_the_wheel_has_the_whole_manual_which_holds_no_code() -> None:
     assert {".md", ".png"} == {path.suffix for path in files}
 
 
-@pytest.mark.parametrize(
-    ("page", "leads_to"),
-    [
-        ("delivery.md", "relay.md#switch-to-direct-delivery"),
-        ("back-ends.md", "relay.md#times"),
-        ("serve.md", "relay.md#the-exporter-alone"),
-    ],
-)
-def test_a_page_that_a_release_prints_leads_to_its_subject(page: str, leads_to: str) -> None:
-    """Up to 0.6.0, `check`, `configure`, `build` and the exporter's unit name these pages for the relay."""
-    assert f"]({leads_to})" in (DOCS / "operate" / page).read_text("utf-8")
-
-
 def test_the_readme_is_short() -> None:
     assert len((ROOT / "README.md").read_text("utf-8").split()) <= 800
 

@@ -18,15 +18,14 @@ from tests.harness.agents import batch_job, client_of, leader_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.writers import Writer, agreed
-from tests.unpacking import check_out_agent
+from tests.unpacking import LAST_RELEASE, check_out
 
-RELEASED = "28eb2f2"
 HEALTHY_SECONDS = 60
 
 
 def code_of(commit, folder):
     """Unpack *commit* into *folder*, and return the command that runs its `outrider`."""
-    check_out_agent(commit, folder)
+    check_out(commit, folder)
     # Without -P the working directory would come first, and with it today's code.
     return ("env", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", "from compose.cli import main; main()")
 
@@ -50,7 +49,7 @@ def end(task):
 
 
 def deployed(server, version):
-    """Run a version of a service in a namespace that nobody created, and wait until it has replaced the last one."""
+    """Run a version of a service in the namespace `team`, and wait until it has replaced the last one."""
     body = batch_job("web", 2, "/bin/sleep", str(300 + version))
     body["Job"] |= {"Namespace": "team", "Update": {"MinHealthyTime": 10**9}}
     assert server.put("/v1/jobs", body).ok
@@ -65,17 +64,14 @@ def deployed(server, version):
     wait_until(lambda: running() == [version] * 2, HEALTHY_SECONDS, f"version {version} runs")
 
 
-def upgrade(servers, client, *, released):
+def upgrade(servers, client):
     """Restart each agent with today's code: a follower, the leader, the other follower, the client. Deploy between them."""
     leader = wait_until(lambda: leader_of(servers), HEALTHY_SECONDS, "a leader")[1]
     first, last = (each for each in servers if each is not leader)
-    if not released:
-        first.put("/v1/namespace/team", {})
+    first.put("/v1/namespace/team", {})
     for version, agent in enumerate([first, leader, last, client]):
         if agent is client:
             wait_until(lambda: first.put("/v1/var/x", {"Items": {"a": "b"}}).ok, HEALTHY_SECONDS, "a variable is taken")
-        elif released:
-            assert not first.put("/v1/var/x", {"Items": {"a": "b"}}).ok, "an old server would lose this write"
         deployed(first, version)
         agent.kill(signal.SIGINT)
         agent.wait(30)
@@ -88,7 +84,7 @@ def upgrade(servers, client, *, released):
 def main():
     """Upgrade, compare, and return the exit code."""
     parser = argparse.ArgumentParser(prog="python -m tests.integration.upgrade")
-    parser.add_argument("--from", dest="commit", default=RELEASED, help=f"the commit to upgrade from ({RELEASED})")
+    parser.add_argument("--from", dest="commit", default=LAST_RELEASE, help="the commit to upgrade from")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, ExitStack() as ends:
         folder = Path(name)
@@ -104,7 +100,7 @@ def main():
         ends.callback(end, task)
 
         with Writer(servers) as writer:
-            upgrade(servers, client, released=options.commit == RELEASED)
+            upgrade(servers, client)
         deployed(servers[0], 4)
         assert [4, 3] == [
             each["JobVersion"] for each in servers[0].get("/v1/job/web/deployments?namespace=team").json()

@@ -18,9 +18,10 @@ from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.quorum.lab import POLICY
 from tests.integration.restart_loop import Operator
-from tests.integration.upgrade import HEALTHY_SECONDS, RELEASED, code_of
+from tests.integration.upgrade import HEALTHY_SECONDS, code_of
 from tests.integration.writers import agreed
 from tests.releases.stored import BOTH_ROLES
+from tests.unpacking import LAST_RELEASE
 
 SECOND = 10**9
 APP = """
@@ -44,7 +45,7 @@ def read_only_token(agents):
     return first.put("/v1/acl/token", {"Type": "client", "Policies": ["outrider"]}).json()["SecretID"]
 
 
-def run_job(name, agents, ports_folder, *, has_checks):
+def run_job(name, agents, ports_folder):
     """Run one web server on each of the *agents*."""
     body = batch_job(name, len(agents), sys.executable, "-S", "-c", APP, str(ports_folder))
     (group,) = body["Job"]["TaskGroups"]
@@ -52,11 +53,10 @@ def run_job(name, agents, ports_folder, *, has_checks):
         {"Operand": "distinct_hosts"},
         {"LTarget": "${node.unique.name}", "Operand": "regexp", "RTarget": "|".join(agent.name for agent in agents)},
     ]
-    if has_checks:
-        check = {"Name": "up", "Type": "http", "Path": "/", "Interval": SECOND, "Timeout": 5 * SECOND}
-        group["Networks"] = [{"DynamicPorts": [{"Label": "http"}]}]
-        group["Services"] = [{"Name": name, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}]
-        group["Update"] = {"MinHealthyTime": SECOND}
+    check = {"Name": "up", "Type": "http", "Path": "/", "Interval": SECOND, "Timeout": 5 * SECOND}
+    group["Networks"] = [{"DynamicPorts": [{"Label": "http"}]}]
+    group["Services"] = [{"Name": name, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}]
+    group["Update"] = {"MinHealthyTime": SECOND}
     answer = agents[0].put("/v1/jobs", body)
     assert answer.ok, answer.text
 
@@ -107,8 +107,8 @@ def prove(commit, *, has_acls):
         operator = Operator(folder / "operator", agents, read_only_token(agents) if has_acls else "")
         ports = folder / "ports"
         ports.mkdir()
-        run_job("web", agents, ports, has_checks=commit != RELEASED)
-        run_job("single", agents[:1], ports, has_checks=commit != RELEASED)
+        run_job("web", agents, ports)
+        run_job("single", agents[:1], ports)
         wait_until(lambda: len(processes(ports)) == len(running_allocations(agents[0])) == 4, HEALTHY_SECONDS, "tasks")
         before = processes(ports), running_allocations(agents[0])
 
@@ -125,11 +125,10 @@ def prove(commit, *, has_acls):
 def main():
     """Prove the upgrade from one commit."""
     parser = argparse.ArgumentParser(prog="python -m tests.integration.upgrade_loop")
-    parser.add_argument("--from", dest="commit", required=True, help="the commit to upgrade from")
+    parser.add_argument("--from", dest="commit", default=LAST_RELEASE, help="the commit to upgrade from")
     commit = parser.parse_args().commit
     prove(commit, has_acls=False)
-    if commit != RELEASED:  # The first release has no ACLs, ports or checks.
-        prove(commit, has_acls=True)
+    prove(commit, has_acls=True)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,291 @@
+# Merged by `outrider build --merge-alertmanager`: what is named outrider/demo/… is generated, all else is as it was.
+route:
+  receiver: theirs
+  routes:
+  - receiver: outrider/demo/nobody
+    matchers:
+    - alertname=~"NomadAclReplicationStalled|NomadAllocationNotStarting|NomadBatchJobFailed|NomadBatchJobSlow|NomadCertificateAlmostExpired|NomadCertificateExpiring|NomadClientDiskFilling|NomadClientDown|NomadClientExhausted|NomadClientIneligible|NomadClusterShrunk|NomadCommitSlow|NomadConsulSyncFailing|NomadCsiUnhealthy|NomadDeploymentFailed|NomadDeploymentStuck|NomadDrainStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing|NomadEvaluationsStuck|NomadExpectedServersOutdated|NomadFileDescriptorsLow|NomadFollowerLagging|NomadFollowersSlow|NomadHeartbeatsMissed|NomadHeartbeatsStretched|NomadJobAllocationsMissing|NomadJobAtMaximum|NomadJobCrashLooping|NomadJobDown|NomadJobOutOfMemory|NomadLeaderFlapping|NomadLeaseLost|NomadManyClientsDown|NomadMemberFailed|NomadMemberFlapping|NomadMembersDisagree|NomadMetricsFrozen|NomadMetricsMissing|NomadNoLeader|NomadNoRoomForLostClient|NomadPeriodicJobMissed|NomadPlanQueueBacklog|NomadPlanRejections|NomadQuorumAtRisk|NomadQuorumLost|NomadRaftLogGrowing|NomadRaftSaturated|NomadRegionCutOff|NomadSchedulingSlow|NomadScrapeSlow|NomadServerCountUnwise|NomadServerDown|NomadServerUnhealthy|NomadSystemJobMissing|NomadTaskMemoryFilling|NomadTaskThrottled|NomadTwoLeaders|NomadVersionSkew|NomadZoneDown|OutriderAlertmanagerDown|OutriderConfigRejected|OutriderExporterDown|OutriderPrometheusDown|OutriderTest|Watchdog"
+    - cluster="demo"
+    group_by:
+    - alertname
+    - cluster
+    - region
+    - incident
+    group_wait: 5s
+    group_interval: 1m
+    repeat_interval: 4h
+    routes:
+    - receiver: outrider/demo/nobody
+      matchers:
+      - alertname="Watchdog"
+      group_wait: 0s
+      group_interval: 1m
+      repeat_interval: 50s
+      routes:
+      - receiver: outrider/demo/screen
+        matchers:
+        - alertname="Watchdog"
+        continue: true
+    - receiver: outrider/demo/screen
+      matchers:
+      - severity=~"critical|warning"
+      continue: true
+  - receiver: outrider/demo/nobody
+    matchers:
+    - alertname=~"OutriderNotificationsFailing|OutriderRulesFailing"
+    group_by:
+    - alertname
+    - cluster
+    - region
+    - incident
+    group_wait: 5s
+    group_interval: 1m
+    repeat_interval: 4h
+    routes:
+    - receiver: outrider/demo/nobody
+      matchers:
+      - alertname="Watchdog"
+      group_wait: 0s
+      group_interval: 1m
+      repeat_interval: 50s
+      routes:
+      - receiver: outrider/demo/screen
+        matchers:
+        - alertname="Watchdog"
+        continue: true
+    - receiver: outrider/demo/screen
+      matchers:
+      - severity=~"critical|warning"
+      continue: true
+receivers:
+- name: theirs
+- name: outrider/demo/nobody
+- name: outrider/demo/screen
+  webhook_configs:
+  - url: http://receiver:9095/
+    send_resolved: true
+inhibit_rules:
+- source_matchers:
+  - alertname="NomadQuorumLost"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadNoLeader"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadZoneDown"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadManyClientsDown|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadQuorumAtRisk"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadMetricsMissing"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadServerDown|NomadMetricsFrozen"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadClusterShrunk"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadMemberFailed"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadServerDown"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadFollowersSlow"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadServerUnhealthy"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadLeaseLost"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadLeaderFlapping"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadRaftSaturated"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadFollowersSlow|NomadCommitSlow"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadManyClientsDown"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadClientDown"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadDrainStuck"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadClientIneligible"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadCommitSlow"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadSchedulingSlow"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadPlanQueueBacklog|NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadPlanQueueBacklog"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadEvaluationsStuck"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadMemberFlapping"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"NomadMemberFailed|NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadServerUnhealthy"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadMemberFailed"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadMembersDisagree"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadScrapeSlow"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadMetricsFrozen"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadCertificateAlmostExpired"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname="NomadCertificateExpiring"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident!~""
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident=""
+  equal:
+  - alertname
+  - cluster
+  - region
+  - instance
+  - node_id
+  - scheduler
+  - namespace
+  - exported_job
+  - task_group
+  - disk
+- source_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident!~"|2"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident="2"
+  equal:
+  - alertname
+  - cluster
+  - region
+  - instance
+  - node_id
+  - scheduler
+  - namespace
+  - exported_job
+  - task_group
+  - disk
+- source_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident!~"|2|3"
+  - outrider_merged_by!="outrider/demo/"
+  target_matchers:
+  - alertname=~"(Nomad|Outrider).+"
+  - incident="3"
+  equal:
+  - alertname
+  - cluster
+  - region
+  - instance
+  - node_id
+  - scheduler
+  - namespace
+  - exported_job
+  - task_group
+  - disk
+templates:
+- outrider.tmpl
