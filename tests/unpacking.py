@@ -6,7 +6,7 @@ import tarfile
 from importlib.util import find_spec
 from pathlib import Path
 
-LAST_RELEASE = "90deab4c"
+LAST_RELEASE = "67a2f9de"
 CAN_RUN_OLD_AGENTS = sys.version_info < (3, 14) or find_spec("immutables") is not None
 """Agents up to 0.6.0 import `immutables`. It is locked below Python 3.14, so there its absence is a failure."""
 

@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
-from alert_rules.alertmanager.routes import label, names_by_route, route_of
+from alert_rules.alertmanager.routes import label, route_of
+from alert_rules.alertmanager.shared_routes import names_by_route
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.settings import NOBODY, PREFIX, WATCHDOG, RuleSettings, Severity
 from alert_rules.queries.dialect import INHIBITOR

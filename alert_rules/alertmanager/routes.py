@@ -4,10 +4,10 @@ Alerts are grouped by name and region, so a page never waits for the `group_inte
 are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from alert_rules.alerts import BY_NAME
+from alert_rules.alertmanager.shared_routes import names_by_route
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, AFTER_LATE, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
@@ -221,17 +221,3 @@ def _scope(settings: RuleSettings, receiver: Receiver) -> Iterator[str]:
     if receiver.clusters:
         # If the alerts have no cluster label, this matcher matches none of them.
         yield one_of(label(settings, "cluster") or "cluster", receiver.clusters)
-
-
-def names_by_route(alerts: Sequence[str]) -> Iterator[list[str]]:
-    """Split *alerts* into the names for each route. Each list keeps the order of *alerts*."""
-    releases = {name: _route_of_release(name) for name in alerts}
-    for release in sorted(set(releases.values()) - {""}, key=lambda release: [*map(int, release.split("."))]):
-        yield [name for name in alerts if releases[name] == release]
-    yield from ([name] for name in alerts if not releases[name])
-
-
-def _route_of_release(alert: str) -> str:
-    if alert == "OutriderTest":  # The alert of `outrider alert test` has no spec.
-        return "0.4"
-    return BY_NAME[alert].route_of_release if alert in BY_NAME else ""

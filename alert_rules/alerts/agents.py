@@ -47,7 +47,6 @@ MISSING = AlertSpec(
         Also(TELEMETRY, ("Agent memory usage",), "whether an agent ran out of memory"),
     ),
     fault="metrics-off",
-    route_of_release="0.4",
 )
 
 FROZEN = AlertSpec(
@@ -102,7 +101,6 @@ FROZEN = AlertSpec(
         "NomadScrapeSlow",
     ),
     no_fault="Needs an agent that answers while its collection hangs.",
-    route_of_release="0.4",
 )
 
 SCRAPE_SLOW = AlertSpec(
@@ -147,7 +145,6 @@ SCRAPE_SLOW = AlertSpec(
         "Samples per scrape",
     ),
     no_fault="Needs an agent that answers late.",
-    route_of_release="0.4",
 )
 
 _EXPIRES = f"""
@@ -200,7 +197,6 @@ CERTIFICATE_EXPIRING = AlertSpec(
             " fail.",
         )
     ),
-    route_of_release="0.4",
 )
 
 CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
@@ -245,7 +241,6 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
             " goes down, and a server leaves the quorum.",
         )
     ),
-    route_of_release="0.4",
 )
 
 DESCRIPTORS = AlertSpec(
@@ -285,7 +280,6 @@ DESCRIPTORS = AlertSpec(
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),
     fault="few-descriptors",
-    route_of_release="0.4",
 )
 
 VERSION_SKEW = AlertSpec(
@@ -328,7 +322,6 @@ VERSION_SKEW = AlertSpec(
     dashboard=FLEET,
     panels=("Server versions by region",),
     no_fault="Needs two versions of the agent.",
-    route_of_release="0.4",
 )
 
 ALERTS = (

@@ -79,7 +79,6 @@ EXPORTER_DOWN = AlertSpec(
     panels=("Target availability", _SIGHT, "Servers reached by serve"),
     special=Special(is_about_serve=True),
     fault="exporter-dead",
-    route_of_release="0.4",
 )
 
 _WITHOUT_RECORD = (
@@ -122,7 +121,6 @@ JOBS_UNWATCHED = decided(
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by serve"),
     fault="exporter-misdirected",
-    route_of_release="0.4",
 )
 
 BLIND = AlertSpec(
@@ -165,7 +163,6 @@ BLIND = AlertSpec(
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
     fault="exporter-dead-for-long",
-    route_of_release="0.4",
 )
 
 NAMESPACES_UNWATCHED = decided(
@@ -183,7 +180,6 @@ NAMESPACES_UNWATCHED = decided(
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
     no_fault=_NEEDS_ACLS,
-    route_of_release="0.4",
 )
 
 EXPORTER_DENIED = decided(
@@ -200,7 +196,6 @@ EXPORTER_DENIED = decided(
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault=_NEEDS_ACLS,
-    route_of_release="0.4",
 )
 
 JOBS_SKIPPED = decided(
@@ -214,7 +209,6 @@ JOBS_SKIPPED = decided(
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
     no_fault="Needs a job past a limit, or thousands of checks.",
-    route_of_release="0.4",
 )
 
 RENEWAL_LEFT = Number(
@@ -262,7 +256,6 @@ CREDENTIAL_EXPIRING = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
     no_fault=_NEEDS_ACLS,
-    route_of_release="0.4",
 )
 
 DISCOVERY_STALE = AlertSpec(
@@ -293,7 +286,6 @@ DISCOVERY_STALE = AlertSpec(
     panels=("Target availability",),
     special=Special(is_about_serve=True),
     no_fault="The drill's clusters list their agents in outrider.yaml.",
-    route_of_release="0.4",
 )
 
 HISTORY_FAILING = AlertSpec(
@@ -319,7 +311,6 @@ HISTORY_FAILING = AlertSpec(
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
     fault="history-unwritable",
-    route_of_release="0.4",
 )
 
 ALERTS = (

@@ -42,7 +42,6 @@ NO_SPARE_CLIENT = AlertSpec(
         "CPU allocated by client",
     ),
     fault="no-spare-client",
-    route_of_release="0.4",
 )
 
 DISK_FILLING = AlertSpec(
@@ -99,7 +98,6 @@ DISK_FILLING = AlertSpec(
             " disk is full.",
         )
     ),
-    route_of_release="0.4",
 )
 
 NODE_PRESSURE = AlertSpec(
@@ -136,7 +134,6 @@ NODE_PRESSURE = AlertSpec(
         "Host disk usage",
     ),
     fault="client-out-of-inodes",
-    route_of_release="0.4",
 )
 
 
@@ -184,7 +181,6 @@ MEMORY_FILLING = AlertSpec(
     dashboard=CLIENTS,
     panels=("Task memory usage",),
     fault="memory-leak",
-    route_of_release="0.4",
 )
 
 THROTTLED = AlertSpec(
@@ -217,7 +213,6 @@ THROTTLED = AlertSpec(
     dashboard=CLIENTS,
     panels=("Task CPU usage",),
     no_fault="Only the docker driver limits CPU, and no receiver gets an alert of severity info.",
-    route_of_release="0.4",
 )
 
 AT_MAXIMUM = decided(
@@ -241,7 +236,6 @@ AT_MAXIMUM = decided(
     """,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
     fault="scaled-to-maximum",
-    route_of_release="0.4",
 )
 
 CANNOT_RESTART = decided(
@@ -254,7 +248,6 @@ CANNOT_RESTART = decided(
     description=f"Create the missing variable. {CAUSE}",
     panels=("Task groups",),
     no_fault="The simulated region deletes a variable.",
-    route_of_release="0.5",
 )
 
 ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM, CANNOT_RESTART)

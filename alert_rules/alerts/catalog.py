@@ -22,7 +22,6 @@ STALE_INSTANCE = decided(
     dashboard=JOBS,
     panels=("Jobs",),
     no_fault="Nomad leaves an instance behind only in a race. The simulated region does it.",
-    route_of_release="0.5",
 )
 
 ALERTS = (STALE_INSTANCE,)

@@ -87,7 +87,6 @@ MANY_DOWN = decided(
         Also(CLUSTER, ("Evaluations by state",), "whether their allocations are placed on other clients"),
     ),
     fault="zone-lost",
-    route_of_release="0.4",
 )
 
 CLIENT_DOWN = decided(
@@ -130,7 +129,6 @@ CLIENT_DOWN = decided(
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     fault="kill-client",
-    route_of_release="0.4",
 )
 
 FLAPPING = decided(
@@ -169,7 +167,6 @@ FLAPPING = decided(
     dashboard=CLIENTS,
     panels=("Client availability", "Host CPU usage"),
     no_fault="The simulated region stalls a client three times.",
-    route_of_release="0.5",
 )
 
 _INITIALIZING = 'nomad_client_allocations_running{node_status="initializing"}'
@@ -202,7 +199,6 @@ NOT_READY = AlertSpec(
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
     silenced_by=(*OUTAGE, "NomadKeyringBroken"),
     no_fault="Needs a client that has never registered.",
-    route_of_release="0.4",
 )
 
 HEARTBEATS_MISSED = AlertSpec(
@@ -247,7 +243,6 @@ HEARTBEATS_MISSED = AlertSpec(
         ),
     ),
     fault="cut-client",
-    route_of_release="0.4",
 )
 
 HEARTBEATS_STRETCHED = AlertSpec(
@@ -288,7 +283,6 @@ HEARTBEATS_STRETCHED = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),
     no_fault="Needs thousands of clients.",
-    route_of_release="0.4",
 )
 
 INELIGIBLE = AlertSpec(
@@ -315,7 +309,6 @@ INELIGIBLE = AlertSpec(
     ),
     silenced_by=("NomadDrainStuck",),
     no_fault="Fires only after hours.",
-    route_of_release="0.4",
 )
 
 DRAIN_STUCK = decided(
@@ -349,7 +342,6 @@ DRAIN_STUCK = decided(
         "Running allocations by client",
     ),
     fault="drained-too-long",
-    route_of_release="0.4",
 )
 
 ALERTS = (MANY_DOWN, CLIENT_DOWN, FLAPPING, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)

@@ -83,7 +83,6 @@ FLAPPING = AlertSpec(
     panels=("Gossip member changes",),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk"),
     fault="member-flapping",
-    route_of_release="0.4",
 )
 
 FAILED = AlertSpec(
@@ -160,7 +159,6 @@ FAILED = AlertSpec(
         "NomadMemberFlapping",
     ),
     fault="member-failed",
-    route_of_release="0.4",
 )
 
 
@@ -210,7 +208,6 @@ DISAGREE = AlertSpec(
         "NomadMemberFailed",
     ),
     no_fault="A partition between servers also makes a member fail, which inhibits this alert.",
-    route_of_release="0.4",
 )
 
 ALERTS = (FLAPPING, FAILED, DISAGREE)

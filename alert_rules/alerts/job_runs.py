@@ -54,7 +54,6 @@ FAILED = decided(
     description=CAUSE,
     panels=("Last run", "Task restarts and failures"),
     fault="batch-job-failed",
-    route_of_release="0.4",
 )
 
 MISSED = decided(
@@ -76,7 +75,6 @@ MISSED = decided(
     description=CAUSE,
     panels=("Last run",),
     fault="periodic-job-missed",
-    route_of_release="0.4",
 )
 
 SLOW = decided(
@@ -104,7 +102,6 @@ SLOW = decided(
     description=CAUSE,
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
-    route_of_release="0.4",
 )
 
 NOT_STARTING = decided(
@@ -126,7 +123,6 @@ NOT_STARTING = decided(
     description=CAUSE,
     panels=("Last run",),
     fault="batch-run-waits",
-    route_of_release="0.4",
 )
 
 BLOCKED = decided(
@@ -148,7 +144,6 @@ BLOCKED = decided(
     description=CAUSE,
     panels=("Last run", "CPU usage by allocation"),
     fault="periodic-job-blocked",
-    route_of_release="0.4",
 )
 
 ALERTS = (FAILED, MISSED, SLOW, NOT_STARTING, BLOCKED)

@@ -83,7 +83,6 @@ DOWN = decided(
         ),
     ),
     fault="job-down",
-    route_of_release="0.4",
 )
 
 CRASH_LOOPING = decided(
@@ -113,7 +112,6 @@ CRASH_LOOPING = decided(
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
     see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
     fault="crash-looping-task",
-    route_of_release="0.4",
 )
 
 OUT_OF_MEMORY = decided(
@@ -132,7 +130,6 @@ OUT_OF_MEMORY = decided(
     panels=("Out-of-memory kills", "Memory usage by allocation"),
     see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are affected"),),
     fault="out-of-memory",
-    route_of_release="0.4",
 )
 
 DEPLOYMENT_FAILED = decided(
@@ -146,7 +143,6 @@ DEPLOYMENT_FAILED = decided(
     panels=("Last deployment", "Last failures", "Task groups"),
     see_also=(Also(JOBS, ("Failed deployments",), "whether others failed, too"),),
     fault="deployment-failed",
-    route_of_release="0.4",
 )
 
 DEPLOYMENT_STUCK = decided(
@@ -177,7 +173,6 @@ DEPLOYMENT_STUCK = decided(
     description=CAUSE,
     panels=("Last deployment", "Task groups"),
     fault="deployment-stuck",
-    route_of_release="0.4",
 )
 
 NOT_STARTING = decided(
@@ -199,7 +194,6 @@ NOT_STARTING = decided(
     description=CAUSE,
     panels=("Task groups",),
     fault="task-waits",
-    route_of_release="0.4",
 )
 
 _PLACED_AGAIN = "Nomad reschedules a failed allocation after 30 s, and the next time after a minute."
@@ -215,7 +209,6 @@ ALLOCATIONS_MISSING = decided(
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
     see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs cannot be placed either"),),
     fault="job-too-large",
-    route_of_release="0.4",
 )
 
 SYSTEM_MISSING = decided(
@@ -228,7 +221,6 @@ SYSTEM_MISSING = decided(
     description=CAUSE,
     panels=("Task groups", "Allocations"),
     fault="system-job-missing",
-    route_of_release="0.4",
 )
 
 SIDECAR_DOWN = decided(
@@ -247,7 +239,6 @@ SIDECAR_DOWN = decided(
     description=CAUSE,
     panels=("Last failures", "Sidecars, checks and placement"),
     fault="sidecar-dead",
-    route_of_release="0.4",
 )
 
 SERVICE_FAILING = decided(
@@ -263,7 +254,6 @@ SERVICE_FAILING = decided(
     """,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="check-never-passes",
-    route_of_release="0.4",
 )
 
 ALLOCATIONS_UNKNOWN = decided(
@@ -276,7 +266,6 @@ ALLOCATIONS_UNKNOWN = decided(
     description=CAUSE,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="client-disconnected",
-    route_of_release="0.4",
 )
 
 ALERTS = (

@@ -52,7 +52,6 @@ SERVER_MEMORY = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Agent memory usage",),
     fault="server-memory-low",
-    route_of_release="0.4",
 )
 
 ALERTS = (SERVER_MEMORY,)

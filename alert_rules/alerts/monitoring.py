@@ -68,7 +68,6 @@ RULES_FAILING = AlertSpec(
         "Rule evaluation duration",
     ),
     no_fault="Needs a rule that fails when it is evaluated.",
-    route_of_release="0.4",
 )
 
 CONFIG_REJECTED = AlertSpec(
@@ -95,7 +94,6 @@ CONFIG_REJECTED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
     fault="configuration-refused",
-    route_of_release="0.4",
 )
 
 NOTIFICATIONS_FAILING = AlertSpec(
@@ -158,7 +156,6 @@ NOTIFICATIONS_FAILING = AlertSpec(
         ),
     ),
     no_fault="The receiver that fails is the one that would be notified.",
-    route_of_release="0.4",
 )
 
 ALERTMANAGER_DOWN = AlertSpec(
@@ -199,7 +196,6 @@ ALERTMANAGER_DOWN = AlertSpec(
         ),
     ),
     no_fault="Needs a second Alertmanager that notifies about the first.",
-    route_of_release="0.4",
 )
 
 PROMETHEUS_DOWN = AlertSpec(
@@ -224,7 +220,6 @@ PROMETHEUS_DOWN = AlertSpec(
         "Prometheus series",
     ),
     no_fault="Needs a second Prometheus that watches the first.",
-    route_of_release="0.4",
 )
 
 COPY_DOWN = AlertSpec(
@@ -252,7 +247,6 @@ COPY_DOWN = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     no_fault="Needs a deployed job with two copies. `make year` drains and moves one.",
-    route_of_release="0.4",
 )
 
 ALERTS = (COPY_DOWN, PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NOTIFICATIONS_FAILING)
@@ -300,6 +294,5 @@ DEAD_MANS_SWITCH = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),
     no_fault="It always fires.",
-    route_of_release="0.4",
 )
 """Fires once for each cluster."""

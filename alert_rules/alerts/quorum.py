@@ -92,7 +92,6 @@ QUORUM_LOST = decided(
         "Server state",
     ),
     fault="kill-majority",
-    route_of_release="0.4",
 )
 
 NO_LEADER = decided(
@@ -159,7 +158,6 @@ NO_LEADER = decided(
         ),
     ),
     fault="cut-all",
-    route_of_release="0.4",
 )
 
 TWO_LEADERS = decided(
@@ -192,7 +190,6 @@ TWO_LEADERS = decided(
     ),
     see_also=(Also(FLEET, ("Leader by region",), "the names of both leaders"),),
     no_fault="The drill cannot produce two leaders: the old leader steps down within its lease.",
-    route_of_release="0.4",
 )
 
 AT_RISK = decided(
@@ -242,7 +239,6 @@ AT_RISK = decided(
     see_also=(Also(FLEET, ("Regions at risk",), "whether other regions are at risk too"),),
     silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-leader",
-    route_of_release="0.4",
 )
 
 SHRUNK = decided(
@@ -277,7 +273,6 @@ SHRUNK = decided(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-minority",
-    route_of_release="0.4",
 )
 
 SERVER_DOWN = decided(
@@ -310,7 +305,6 @@ SERVER_DOWN = decided(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadClusterShrunk"),
     fault="kill-leader",
-    route_of_release="0.4",
 )
 
 SERVER_UNHEALTHY = decided(
@@ -356,7 +350,6 @@ SERVER_UNHEALTHY = decided(
         "NomadFollowersSlow",
     ),
     fault="cut-leader",
-    route_of_release="0.4",
 )
 
 EXPECTED_OUTDATED = AlertSpec(
@@ -386,7 +379,6 @@ EXPECTED_OUTDATED = AlertSpec(
         "Failures tolerated by region",
     ),
     fault="expected-size-outdated",
-    route_of_release="0.4",
 )
 
 COUNT_UNWISE = AlertSpec(
@@ -424,7 +416,6 @@ COUNT_UNWISE = AlertSpec(
         "Failures tolerated by region",
     ),
     no_fault="It never notifies.",
-    route_of_release="0.4",
 )
 
 _FAILED_CONNECTIONS = Onset(scrapes=1, seconds=30.0)
@@ -452,7 +443,6 @@ CONNECTIONS_BLOCKED = decided(
     dashboard=CLUSTER,
     panels=("Server state", On(TELEMETRY, "File descriptor usage")),
     no_fault=_NO_BLOCKING_FAULT,
-    route_of_release="0.7",
 )
 
 SERVER_BLOCKED = decided(
@@ -471,7 +461,6 @@ SERVER_BLOCKED = decided(
     dashboard=CLUSTER,
     panels=("Server state", On(TELEMETRY, "File descriptor usage")),
     no_fault=_NO_BLOCKING_FAULT,
-    route_of_release="0.7",
 )
 
 ALERTS = (

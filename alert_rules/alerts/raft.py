@@ -63,7 +63,6 @@ FLAPPING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadLeaseLost"),
     fault="leader-flapping",
-    route_of_release="0.4",
 )
 
 LEASE_LOST = AlertSpec(
@@ -99,7 +98,6 @@ LEASE_LOST = AlertSpec(
     ),
     silenced_by=OUTAGE,
     fault="lease-flapping",
-    route_of_release="0.4",
 )
 
 FOLLOWERS_SLOW = AlertSpec(
@@ -151,7 +149,6 @@ FOLLOWERS_SLOW = AlertSpec(
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
     special=Special(same_onset_as="NomadRaftSaturated"),
     no_fault="Needs latency between the servers, which takes privileges on one machine.",
-    route_of_release="0.4",
 )
 
 COMMIT_SLOW = AlertSpec(
@@ -192,7 +189,6 @@ COMMIT_SLOW = AlertSpec(
     silenced_by=("NomadRaftSaturated",),
     special=Special(same_onset_as="NomadRaftSaturated"),
     fault="disk-slow",
-    route_of_release="0.4",
 )
 
 LOG_GROWING = AlertSpec(
@@ -256,7 +252,6 @@ LOG_GROWING = AlertSpec(
         "Log entries since last snapshot",
     ),
     no_fault="Needs 40,000 entries without a snapshot.",
-    route_of_release="0.4",
 )
 
 LAGGING = AlertSpec(
@@ -295,7 +290,6 @@ LAGGING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown"),
     no_fault="In the drill, a follower is either down or less than one scrape behind.",
-    route_of_release="0.4",
 )
 
 SATURATED = AlertSpec(
@@ -337,7 +331,6 @@ SATURATED = AlertSpec(
         Also(CLUSTER, ("RPC requests",), "whether the server is flooded with requests"),
     ),
     fault="disk-slow",
-    route_of_release="0.4",
 )
 
 ALERTS = (SATURATED, LEASE_LOST, FLAPPING, FOLLOWERS_SLOW, COMMIT_SLOW, LOG_GROWING, LAGGING)

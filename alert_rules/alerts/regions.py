@@ -47,7 +47,6 @@ ZONE_DOWN = decided(
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
     fault="zone-lost-labelled",
-    route_of_release="0.4",
 )
 
 CUT_OFF = AlertSpec(
@@ -74,7 +73,6 @@ CUT_OFF = AlertSpec(
     panels=("Gossip members", On(FLEET, "Region status")),
     silenced_by=OUTAGE,
     fault="cut-regions",
-    route_of_release="0.4",
 )
 
 REPLICATION_STALLED = AlertSpec(
@@ -105,7 +103,6 @@ REPLICATION_STALLED = AlertSpec(
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
     fault="replication-token-revoked",
-    route_of_release="0.4",
 )
 
 CONSUL_FAILING = AlertSpec(
@@ -140,7 +137,6 @@ CONSUL_FAILING = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     no_fault="The drill's clusters have no Consul. `make production` stops one and expects this alert.",
-    route_of_release="0.4",
 )
 
 BETWEEN_REGIONS = (CUT_OFF, REPLICATION_STALLED)

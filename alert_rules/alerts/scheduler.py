@@ -61,7 +61,6 @@ SCHEDULING_SLOW = AlertSpec(
     silenced_by=("NomadCommitSlow",),
     special=Special(same_onset_as="NomadCommitSlow"),
     no_fault="Needs ten thousand placements at once.",
-    route_of_release="0.4",
 )
 
 STUCK = AlertSpec(
@@ -103,7 +102,6 @@ STUCK = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that hangs.",
-    route_of_release="0.4",
 )
 
 PLAN_QUEUE = AlertSpec(
@@ -141,7 +139,6 @@ PLAN_QUEUE = AlertSpec(
         "NomadSchedulingSlow",
     ),
     no_fault="Needs more writers than a machine with two cores can feed.",
-    route_of_release="0.4",
 )
 
 BACKLOG = AlertSpec(
@@ -186,7 +183,6 @@ BACKLOG = AlertSpec(
         *NOT_SCHEDULING,
     ),
     no_fault="Needs more evaluations than a machine with two cores can create.",
-    route_of_release="0.4",
 )
 
 BLOCKED = AlertSpec(
@@ -225,7 +221,6 @@ BLOCKED = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     fault="unplaceable-job",
-    route_of_release="0.4",
 )
 
 REJECTED = AlertSpec(
@@ -267,7 +262,6 @@ REJECTED = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),
     no_fault="Needs schedulers that disagree for long.",
-    route_of_release="0.4",
 )
 
 _FOLLOW_UPS = 'nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up"}'
@@ -315,7 +309,6 @@ FAILING = AlertSpec(
     ),
     silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that fails each time.",
-    route_of_release="0.4",
 )
 
 ALERTS = (SCHEDULING_SLOW, STUCK, PLAN_QUEUE, BACKLOG, BLOCKED, REJECTED, FAILING)

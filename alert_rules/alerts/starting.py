@@ -35,7 +35,6 @@ KEYRING = decided(
     panels=("Evaluation throughput", "Missed heartbeats"),
     special=Special(lengthens_holds=False),
     fault="keyring-locked",
-    route_of_release="0.4",
 )
 
 BROKER_PAUSED = decided(
@@ -52,7 +51,6 @@ BROKER_PAUSED = decided(
     panels=("Evaluation throughput",),
     special=Special(lengthens_holds=False),
     fault="broker-paused",
-    route_of_release="0.4",
 )
 
 NO_WORKERS = AlertSpec(
@@ -79,7 +77,6 @@ NO_WORKERS = AlertSpec(
     panels=("Evaluation queue", "Busy workers"),
     special=Special(lengthens_holds=False),
     fault="backlog",
-    route_of_release="0.4",
 )
 
 DRIVER = decided(
@@ -93,7 +90,6 @@ DRIVER = decided(
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
     fault="docker-dead",
-    route_of_release="0.4",
 )
 
 VAULT = decided(
@@ -119,7 +115,6 @@ VAULT = decided(
     dashboard=JOBS,
     panels=("Jobs",),
     fault="vault-sealed",
-    route_of_release="0.4",
 )
 
 _STEPS = {
@@ -153,7 +148,6 @@ TEST_JOB = AlertSpec(
     dashboard=SCHEDULER,
     panels=("Evaluation throughput", On(CLIENTS, "Ineligible clients")),
     fault="test-job-unplaced",
-    route_of_release="0.4",
 )
 
 TEST_JOB_DENIED = AlertSpec(
@@ -183,7 +177,6 @@ TEST_JOB_DENIED = AlertSpec(
     dashboard=TELEMETRY,
     panels=("Target availability",),
     fault="test-job-denied",
-    route_of_release="0.4",
 )
 
 ALERTS = (KEYRING, BROKER_PAUSED, NO_WORKERS, DRIVER, VAULT, TEST_JOB, TEST_JOB_DENIED)

@@ -23,7 +23,6 @@ CSI_UNHEALTHY = decided(
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),
     fault="csi-plugin-silent",
-    route_of_release="0.4",
 )
 
 ALERTS = (CSI_UNHEALTHY,)

@@ -185,12 +185,6 @@ class AlertSpec:
     no_fault: str = ""
     """Why the drill has no such fault."""
     special: Special = Special()
-    route_of_release: str = ""
-    """The alerts with the same value share a route in Alertmanager. Without a value, the alert gets its own route.
-
-    The matchers of a route are part of the key by which Alertmanager and the pager know an open page. One more name in
-    a matcher would send the open pages of its other alerts again. So no alert ever joins or leaves a released route.
-    """
 
     @property
     def is_about_a_cluster(self) -> bool:

@@ -88,7 +88,7 @@ def amtool(request):
 
 
 OUR_ROUTES = 6
-"""An alert without `route_of_release` adds one."""
+"""A new alert adds one."""
 
 
 def alerts(settings):

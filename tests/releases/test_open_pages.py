@@ -9,7 +9,6 @@ from itertools import product
 import pytest
 import yaml
 
-from alert_rules.queries.dialect import AFTER_LATE
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts as definitions
@@ -48,8 +47,6 @@ SUBJECTS = (
     {"exported_job": "web", "team": "shop"},
     {"exported_job": "web", "team": "shop", "together": "yes", "about": "a client"},
 )
-NEW_LABELS = {AFTER_LATE}
-"""No alert of the last release has them, and a group key holds only the labels that its alerts have."""
 BUILD = """
 import json, pathlib, sys
 from compose.install.builder import generate
@@ -81,9 +78,7 @@ def load(text):
 def groups(route, labels):
     """Return the receiver, the matchers on the path and the grouping labels of each group that an alert joins."""
     found = routes_of(route, labels)
-    return {
-        (options.get("receiver"), path, frozenset(options.get("group_by", ())) - NEW_LABELS) for path, options in found
-    }
+    return {(options.get("receiver"), path, frozenset(options.get("group_by", ()))) for path, options in found}
 
 
 def regrouped(names, before, after):
