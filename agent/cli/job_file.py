@@ -11,6 +11,7 @@ from agent.cli.session import World, exit_on_error, uses_api
 from agent.errors import ConfigError
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.saved_text import NoText, decode_saved
 from telemetry.shared.terminal import fail, say, say_lines
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
@@ -107,11 +108,11 @@ def _text(file: str) -> str:
     try:
         with click.open_file(file, "rb") if file == "-" else Path(file).open("rb") as source:
             data = source.read(JOB_BYTES_MAX + 1)
-        text = data.decode("utf-8-sig")
+        text = decode_saved(data)
     except OSError as error:
         raise ConfigError(f"{name}: {error.strerror or error}") from error
-    except UnicodeDecodeError as error:
-        raise ConfigError(f"{name}: the file is not text in UTF-8") from error
+    except NoText as error:
+        raise ConfigError(f"{name}: the file {error}") from error
     if len(data) > JOB_BYTES_MAX:
         raise ConfigError(f"{name}: the file is larger than {JOB_BYTES_MAX} bytes")
     return text

@@ -14,6 +14,7 @@ import click
 from telemetry.apis.nomad_api import ApiFailure, NomadApi, from_options
 from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.saved_text import NoText, decode_saved
 from telemetry.shared.terminal import fail, say_lines
 
 
@@ -89,11 +90,11 @@ def text_of(file: str) -> str:
     try:
         with click.open_file(file, "rb") as opened:
             data: bytes = opened.read()
-        return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
+        return decode_saved(data)
     except OSError as error:
         fail(f"Failed to read {file}: {error.strerror}")
-    except UnicodeError:
-        fail(f"Failed to read {file}: save it as UTF-8")
+    except NoText as error:
+        fail(f"Failed to read {file}: it {error}")
 
 
 def pairs(words: Sequence[str]) -> dict[str, str]:

@@ -26,6 +26,7 @@ from agent.hcl.ast import HclError, Position
 from agent.hcl.parser import Dialect, parse, parse_json_object
 from agent.tls.identity import TlsRole
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.saved_text import NoText, decode_saved
 
 if TYPE_CHECKING:
     from agent.tls.contexts import Tls
@@ -165,8 +166,8 @@ def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list
         and "consul.token" not in reading.settings
     ):
         try:
-            values["CONSUL_HTTP_TOKEN"] = Path(file).read_text("utf-8-sig").strip()
-        except (OSError, UnicodeError) as error:
+            values["CONSUL_HTTP_TOKEN"] = decode_saved(Path(file).read_bytes()).strip()
+        except (OSError, NoText) as error:
             problems.append(Problem(Position(TOKEN_FILE), f"cannot read the token: {error}."))
     for variable, text in values.items():
         key, place = CONSUL.find(ENVIRONMENT[variable]), Position(variable)
@@ -303,10 +304,9 @@ def _read_file(path: Path) -> Reading:
             ]
         )
     try:
-        text = data.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        return Reading(problems=[Problem(Position(str(path), line, 1), "is no UTF-8 text: save the file as UTF-8.")])
+        text = decode_saved(data)
+    except NoText as error:
+        return Reading(problems=[Problem(place, f"{error}.")])
     try:
         if path.suffix == ".json" or text.lstrip().startswith("{"):
             body = parse_json_object(text, str(path)) if text.strip() else parse("", str(path), Dialect.AGENT)

@@ -34,6 +34,7 @@ from agent.rpc.caller import Caller
 from agent.rpc.methods import Method, Request, Response
 from agent.rpc.records import Asked, Found, Put
 from agent.state.store import State
+from telemetry.shared.saved_text import decode_saved
 
 RESET_FILE = "acl-bootstrap-reset"
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -119,7 +120,7 @@ class AclEndpoint:
         config = self._context.config
         folder = config.server.data_dir or (config.data_dir and config.data_dir / "server")
         try:
-            return Path(folder, RESET_FILE).read_text(encoding="utf-8-sig").strip() if folder else ""
+            return decode_saved(Path(folder, RESET_FILE).read_bytes()).strip() if folder else ""
         except (OSError, ValueError):
             return ""
 

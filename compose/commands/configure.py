@@ -220,4 +220,4 @@ def _old(file: Path) -> str:
     except OSError as error:
         raise ConfigureError(f"{file} cannot be read: {error.strerror}; give another file with -f") from None
     except NoText as error:
-        raise ConfigureError(f"{file} {error}, so the file was not changed; give another file with -f") from None
+        raise ConfigureError(f"{file} was not changed, because it {error}") from None

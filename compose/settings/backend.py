@@ -89,7 +89,7 @@ class Login:
         except OSError as error:
             problem = f"{shown_path(path)} cannot be read: {error.strerror}; correct the path or the file's permissions"
         except NoText as error:
-            problem = f"{path}: {error}; save only the password in the file"
+            problem = f"{path}: {error}"
         except TokenError as error:
             problem = str(error)
         raise SettingsError(f"{self.section}.{name}: {problem}")

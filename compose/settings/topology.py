@@ -29,7 +29,7 @@ def read_text(path: Path) -> str:
     except OSError as error:
         raise SettingsError(f"{path}: cannot be read: {error.strerror}") from None
     except NoText as error:
-        raise SettingsError(f"{path}: the file {error}; check that the path is correct") from None
+        raise SettingsError(f"{path}: the file {error}") from None
 
 
 def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:

@@ -29,7 +29,7 @@ def password_in(path: str, setting: str = "serve.password_file") -> str:
     except OSError as error:
         problem = f"cannot be read: {error.strerror}"
     except NoText as error:
-        problem = str(error)
+        raise ValueError(f"{setting} is {path}, which {error}") from None
     raise ValueError(f"{setting} is {path}, which {problem}; save only the password in that file")
 
 

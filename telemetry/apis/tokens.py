@@ -41,7 +41,7 @@ def read_token(path: Path, names: tuple[str, ...] = NOMAD_NAMES) -> str:
     try:
         return token_in(read_saved(path, TOKEN_BYTES_MAX), str(path), names)
     except NoText as error:
-        raise TokenError(f"{path}: {error}; save only the token in it") from None
+        raise TokenError(f"{path}: {error}") from None
 
 
 def token_or_remedy(path: Path, remedy: str, names: tuple[str, ...] = NOMAD_NAMES) -> str:

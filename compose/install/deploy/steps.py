@@ -105,10 +105,8 @@ def _saved(path: str) -> str | None:
     except FileNotFoundError:
         return None
     except (OSError, NoText) as error:
-        why = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else str(error)
-        raise DeployError(
-            f"{path} {why}; fix the file, or store the secret in the Nomad variable {OPERATORS_VARIABLE}"
-        ) from None
+        why = f"cannot be read: {error.strerror}; fix the file" if isinstance(error, OSError) else str(error)
+        raise DeployError(f"{path} {why}, or store the secret in the Nomad variable {OPERATORS_VARIABLE}") from None
     if not text:
         raise DeployError(f"{path} is empty; write the secret into it")
     return text

@@ -63,7 +63,7 @@ def _in_file(file: Path) -> Iterator[GivenUrl]:
     except OSError as error:
         raise SettingsError(f"{file} cannot be read: {error.strerror}; correct --notify-file") from None
     except NoText as error:
-        raise SettingsError(f"{file} {error}; write one notification URL on each line") from None
+        raise SettingsError(f"{file} {error}") from None
     lines = [_split(_COMMENT.sub("", line)) for line in text.splitlines()]
     if not any(lines):
         raise SettingsError(f"{file} has no URL; write one notification URL on each line")

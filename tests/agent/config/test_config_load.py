@@ -471,7 +471,10 @@ def test_a_wrong_variable_names_itself(tmp_path, environ, message):
 
 @pytest.mark.parametrize(
     ("content", "message"),
-    [(None, "there is no such file or directory"), (b'region = "x"\nname = "\xff"\n', r"a\.hcl:2: is no UTF-8 text")],
+    [
+        (None, "there is no such file or directory"),
+        (b'region = "x"\nname = "\xff"\n', r"a\.hcl: is not text in UTF-8 or UTF-16 \(line 2\); save it as UTF-8"),
+    ],
 )
 def test_a_file_that_cannot_be_read_is_an_error(tmp_path, content, message):
     """
