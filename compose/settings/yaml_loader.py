@@ -17,12 +17,6 @@ VALUES_MAX = 200_000
 DEPTH_MAX = 100
 """Python stops at 1,000 nested calls, and a walk takes up to three for each level."""
 
-_FAST_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_LENIENT_BYTES_MAX = 32 * 1024
-"""The size limit for retrying with PyYAML's Python parser, which takes up to half a second at this size.
-
-That parser accepts `{a:[b]}`, which libyaml rejects.
-"""
 _TAG_DIRECTIVES_MAX = 100
 """libyaml compares each `%TAG` with all earlier ones before it reports anything."""
 _NUMBER_LENGTH_MAX = 100
@@ -63,12 +57,8 @@ def load_nodes(text: str) -> yaml.Node | None:
     if text.count("%TAG") > _TAG_DIRECTIVES_MAX:
         raise YamlError(1, f"the YAML has more than {_TAG_DIRECTIVES_MAX} %TAG directives; remove them")
     try:
-        try:
-            return _composed(text, _FAST_LOADER)
-        except yaml.YAMLError:
-            if len(text) > _LENIENT_BYTES_MAX:
-                raise
-            return _composed(text, yaml.SafeLoader)
+        _measure(yaml.parse(text, Loader=yaml.CSafeLoader))
+        node: yaml.Node | None = yaml.compose(text, Loader=yaml.CSafeLoader)
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
         raise YamlError(line, f"this is not YAML: {error.problem}; {_remedy(error)}") from None
@@ -78,10 +68,13 @@ def load_nodes(text: str) -> yaml.Node | None:
         raise YamlError(
             line, "the YAML has a control character or an invalid character; remove the character"
         ) from None
+    return node
 
 
 def _remedy(error: yaml.MarkedYAMLError) -> str:
     """Return what to check. The parser notices an unclosed bracket or quote only later, so name where it opens."""
+    if error.problem == "found unexpected ':'":
+        return "write a space after the colon, or put the value in quotes"
     for context, closing in _CLOSING.items():
         if error.context_mark and context in (error.context or ""):
             return f"check line {error.context_mark.line + 1} for a missing {closing}"
@@ -123,18 +116,6 @@ def pairs_of(node: yaml.MappingNode) -> list[tuple[yaml.Node, yaml.Node]]:
             names.add(key.value)
             pairs.append((key, value))
     return pairs
-
-
-def _composed(text: str, loader: Any) -> yaml.Node | None:
-    try:
-        _measure(yaml.parse(text, Loader=loader))
-    except (ValueError, OverflowError) as error:
-        if isinstance(error, YamlError):
-            raise
-        # PyYAML lets the errors of chr() and int() through, as for "\UFFFFFFFF".
-        raise yaml.YAMLError from None
-    node: yaml.Node | None = yaml.compose(text, Loader=loader)
-    return node
 
 
 def _measure(events: Iterable[Any]) -> None:

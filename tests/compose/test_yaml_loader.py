@@ -26,6 +26,8 @@ def test_yaml_beyond_a_limit_is_refused(name):
         ("a: 1\nservers:\n  - {name: s1, address: x\n  - {name: s2}\n", "line 3 for a missing }"),
         ("a: 1\nb: [1, 2\nc: 3\n", "line 2 for a missing ]"),
         ('a: 1\nb: "x\nc: 3\n', "line 2 for a missing closing quote"),
+        ("{a:[b]}", "a space after the colon"),
+        ('a: "\\UFFFFFFFF"', "closing quote"),
         ("a:\n    b: 1\n  c: 2\n", "indentation"),
     ],
 )
@@ -65,13 +67,12 @@ def test_anchors_and_merge_keys_work_in_the_settings():
 @pytest.mark.parametrize(
     ("text", "value"),
     [
-        ("{a:[b], c:{d: 1}}", {"a": ["b"], "c": {"d": 1}}),
         ("[10:30, 2026-13-45, !!int many, !!bool maybe, 0x_]", ["10:30", "2026-13-45", "many", "maybe", "0x_"]),
         pytest.param("9" * 5000, "9" * 5000, id="long number"),
     ],
 )
 def test_odd_values_are_read(text, value):
-    """Only PyYAML's own parser takes the first, and its constructor fails on the others."""
+    """PyYAML's own constructor fails on them."""
     assert value == load_values(text)
 
 
