@@ -9,6 +9,7 @@ import click
 
 from agent.cli import COMMANDS, SHORTHANDS, SUMMARIES
 from telemetry.cli.process_list import hide_secrets
+from telemetry.shared.go_patterns import InvalidPattern
 from telemetry.shared.whole_files import NotWritten
 
 _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
@@ -87,7 +88,7 @@ _NOT_ALL_OF_NOMAD = (
     " works with this agent."
 )
 
-_AGENT_PACKAGES = frozenset({"dns", "jwt", "aiohttp", "grpc", "psutil", "pysyncobj", "re2", "rpds"})
+_AGENT_PACKAGES = frozenset({"dns", "jwt", "aiohttp", "grpc", "psutil", "pysyncobj", "rpds"})
 
 
 class LazyGroup(click.Group):
@@ -111,7 +112,7 @@ class LazyGroup(click.Group):
         _write_sections(formatter, _MAIN_COMMANDS)
 
     def invoke(self, ctx: click.Context) -> object:
-        """Run a command. Exit with a short message if a file cannot be written or the agent's packages are missing."""
+        """Run a command. Exit with a short message for an unwritable file, an invalid pattern or a missing package."""
         try:
             return super().invoke(ctx)
         except click.UsageError as error:
@@ -119,7 +120,7 @@ class LazyGroup(click.Group):
             if ctx.invoked_subcommand not in {*COMMANDS, *SHORTHANDS} or not error.message.startswith("No such "):
                 raise
             raise click.UsageError(f"{error.format_message()}\n{_NOT_ALL_OF_NOMAD}", error.ctx) from None
-        except NotWritten as error:
+        except (NotWritten, InvalidPattern) as error:
             raise click.ClickException(str(error)) from None
         except ModuleNotFoundError as error:
             if (error.name or "").partition(".")[0] not in _AGENT_PACKAGES:

@@ -4,7 +4,6 @@ import asyncio
 import gc
 import os
 import sys
-from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -94,7 +93,6 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
 
 def _require_packages() -> None:
     """Raise ModuleNotFoundError now if a lazily loaded package is missing; the command line prints the remedy."""
-    import_module("re2")  # Its compiled part can be present and still fail to load.
     for name in ("aiohttp", "cryptography", "dns", "grpc", "jwt", "psutil", "pysyncobj", "rpds"):
         if find_spec(name) is None:
             raise ModuleNotFoundError(f"No module named {name!r}", name=name)

@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
 
+import re2
+
 PATTERN_MAX = 8192
 UNICODE_CLASSES_MAX = 100
 r"""RE2 holds the interpreter's lock while it compiles, and needs up to 0.2 ms for each class such as \pL."""
@@ -137,8 +139,6 @@ def wildcard_matches(pattern: str, name: str) -> bool:
 @lru_cache(maxsize=128)
 def _compiled(pattern: str, memory_bytes: int) -> Any:
     """Return the compiled RE2 pattern, or RE2's error message."""
-    import re2  # noqa: PLC0415 - commands that read job files work without the agent's packages
-
     options = re2.Options()
     options.max_mem, options.log_errors = memory_bytes, False
     try:

@@ -19,6 +19,7 @@ from alert_rules.queries.tree import (
     transformed,
 )
 from telemetry.scrape.description import SERVER_AND_CLIENT
+from telemetry.shared.go_patterns import matches_whole
 
 CLUSTER, REGION, INSTANCE, ROLE = "cluster", "region", "instance", "role"
 SERVER_ROLE, CLIENT_ROLE, PROMETHEUS_ROLE, ALERTMANAGER_ROLE = "server", "client", "prometheus", "alertmanager"
@@ -153,13 +154,13 @@ def matchers_of(selector: str) -> list[tuple[str, str, str]]:
 
 
 def holds(operator: str, pattern: str, value: str) -> bool:
-    """Return whether a label of *value* passes the matcher with *operator* and *pattern*."""
+    """Return whether a label of *value* passes the matcher with *operator* and *pattern*. Raises InvalidPattern."""
     match operator:
         case "=":
             return value == pattern
         case "!=":
             return value != pattern
         case "=~":
-            return re.fullmatch(pattern, value) is not None
+            return matches_whole(pattern, value)
         case _:
-            return re.fullmatch(pattern, value) is None
+            return not matches_whole(pattern, value)

@@ -20,6 +20,7 @@ from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.nomad_api import time_of_date_header
 from telemetry.apis.prometheus_api import Credentials, PrometheusFailure
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
+from telemetry.shared.go_patterns import InvalidPattern
 
 CONNECT_SECONDS = 3.0
 """How long to wait for a connection before trying the next Alertmanager."""
@@ -127,6 +128,13 @@ class Matcher:
         signs = {(False, True): "=", (False, False): "!=", (True, True): "=~", (True, False): "!~"}
         return signs[self.is_regex, self.is_equal]
 
+    def holds(self, text: str) -> bool:
+        """Return whether a label with the value *text* matches. An invalid pattern does not, so it hides no alert."""
+        try:
+            return Condition(self.name, self.sign, self.value).holds(text)
+        except InvalidPattern:
+            return False
+
     def __str__(self) -> str:
         return f'{self.name}{self.sign}"{self.value}"'
 
@@ -145,9 +153,7 @@ class Silence:
 
     def covers(self, labels: Mapping[str, str]) -> bool:
         """Return whether the matchers select an alert with *labels*."""
-        return all(
-            Condition(each.name, each.sign, each.value).holds(labels.get(each.name, "")) for each in self.matchers
-        )
+        return all(each.holds(labels.get(each.name, "")) for each in self.matchers)
 
 
 class Alertmanagers:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import yaml
 
+from alert_rules.queries.dialect import holds
 from compose.settings.yaml_lists import items_at, node_at, text_at
 
 _MATCHER = re.compile(r'\s*("?)([^"=!~,{}\s]+)\1\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|([^",{}]*))\s*(?:,|\Z)')
@@ -20,12 +21,8 @@ class Condition:
     value: str
 
     def holds(self, text: str) -> bool:
-        """Return whether a label with the value *text* matches."""
-        try:
-            is_met = re.fullmatch(self.value, text) is not None if "~" in self.sign else self.value == text
-        except re.error:  # Python does not support all of Go's regex syntax
-            return True
-        return is_met != self.sign.startswith("!")
+        """Return whether a label with the value *text* matches. Raises InvalidPattern."""
+        return holds(self.sign, self.value, text)
 
 
 def conditions_of(rule: yaml.Node, side: str = "") -> Iterator[Condition]:

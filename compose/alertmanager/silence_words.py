@@ -26,7 +26,6 @@ from alert_rules.queries.dialect import (
 from alert_rules.queries.matchers import alternatives
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher, Silence
-from compose.alertmanager.conditions import Condition
 from compose.alertmanager.job_patterns import pattern_in, unescaped
 from compose.alertmanager.maintenance import AT_RISK, NEVER_SILENCED
 from compose.settings.file import Settings
@@ -370,7 +369,7 @@ def _literals_in(matcher: Matcher) -> list[str]:
 
 
 def _all_hold(matchers: Iterable[Matcher], value: str) -> bool:
-    return all(Condition(matcher.name, matcher.sign, matcher.value).holds(value) for matcher in matchers)
+    return all(matcher.holds(value) for matcher in matchers)
 
 
 def _matcher_words(matchers: Iterable[Matcher]) -> str:

@@ -28,6 +28,7 @@ from alert_rules.queries.dialect import (
     REGION,
     SERVER_ROLE,
     SHIPPED_SELECTORS,
+    matchers_of,
 )
 from alert_rules.queries.promql import is_selector
 from compose.settings.yaml_reader import Section
@@ -35,6 +36,7 @@ from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.thresholds import JobRules
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration, parse_duration
+from telemetry.shared.go_patterns import InvalidPattern, go_pattern
 
 _SPECS = {spec.alert: spec for spec in SPECS}
 _SEVERITIES: dict[str, Severity] = {
@@ -242,6 +244,12 @@ def selectors(top: Section) -> dict[str, str]:
             raise section.error(
                 word, f"""is {text!r}; write PromQL label matchers without the braces, such as 'job="nomad"'"""
             )
+        try:
+            for _, operator, value in matchers_of(text):
+                if "~" in operator:
+                    go_pattern(value)
+        except InvalidPattern as error:
+            raise section.error(word, f"is not valid: {error}") from None
         chosen[role] = text
     section.finish()
     return chosen

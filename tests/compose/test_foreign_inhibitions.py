@@ -2,6 +2,7 @@
 
 import random
 import re
+from contextlib import suppress
 from datetime import UTC, datetime
 
 import pytest
@@ -9,6 +10,7 @@ from click.testing import CliRunner
 
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
 from compose.commands.build import build_command
+from telemetry.shared.go_patterns import InvalidPattern
 from tests.harness.monitoring import run_alertmanager
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
@@ -63,17 +65,15 @@ def test_a_rule_is_named_when_it_can_silence_ours(rule, expected):
     assert expected == found(rule)
 
 
-def test_any_rule_is_read_without_an_error():
+def test_any_rule_is_read_or_refused_for_its_pattern():
     """Whatever stands in a matcher, the search ends; the seed replays it."""
     for seed in range(300):
         chance = random.Random(seed)
         matcher = "".join(chance.choices('ab=!~"\\\\{},.*+([ é', k=chance.randrange(12)))
 
-        found(
-            f"{{source_matchers: [{matcher!r}], target_matchers: [{matcher!r}], equal: [instance]}}".replace(
-                "\\\\", "/"
-            )
-        )
+        rule = f"{{source_matchers: [{matcher!r}], target_matchers: [{matcher!r}], equal: [instance]}}"
+        with suppress(InvalidPattern):
+            found(rule.replace("\\\\", "/"))
 
 
 def built(tmp_path, theirs):

@@ -83,6 +83,7 @@ rules:
             "labels: {cluster: x, region: x}",
             "labels has a duplicate among the label names x, x; use each name only once",
         ),
+        ("""selectors: {servers: 'job=~"(?x)nomad"'}""", "selectors.servers is not valid: the pattern"),
         (
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",

@@ -4,21 +4,20 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from telemetry.shared.go_patterns import go_pattern
+
 _REFERENCE = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 
 
 def name_after(name: str, configs: Iterable[Mapping[str, Any]]) -> str:
     """Return the metric *name* after applying *configs*; empty if they drop it.
 
-    Rules that read other labels are skipped, and so are patterns that Python cannot compile.
+    Rules that read other labels are skipped. Raises InvalidPattern.
     """
     for config in configs:
         if list(config.get("source_labels") or ()) != ["__name__"]:
             continue
-        try:
-            found = re.fullmatch(str(config.get("regex", "(.*)")), name)
-        except re.error:
-            continue
+        found = go_pattern(str(config.get("regex", "(.*)"))).fullmatch(name)
         action = config.get("action", "replace")
         if (action == "drop" and found) or (action == "keep" and not found):
             return ""

@@ -1,6 +1,5 @@
 """Checks that Prometheus's targets are the cluster's agents, and that the rules give each the right role."""
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache
 from itertools import chain
@@ -62,10 +61,7 @@ _matchers = cache(matchers_of)
 
 def _holds(matcher: tuple[str, str, str], target: ScrapeTarget) -> bool:
     name, operator, pattern = matcher
-    try:
-        return holds(operator, pattern, target.labels.get(name, ""))
-    except re.error:
-        return True  # Python cannot compile this Prometheus pattern
+    return holds(operator, pattern, target.labels.get(name, ""))
 
 
 def roles_of(target: ScrapeTarget, dialect: Dialect) -> Role:

@@ -13,6 +13,7 @@ from alert_rules.queries.parsing import check_syntax
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
+from telemetry.shared.go_patterns import InvalidPattern, go_pattern
 
 _LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
 
@@ -85,6 +86,6 @@ def _twice(what: str, names: list[str]) -> Iterator[str]:
 
 def _pattern(regex: str) -> Iterator[str]:
     try:
-        re.compile(regex)
-    except re.error as error:
-        yield f"the pattern {regex!r} cannot be read: {error}"
+        go_pattern(regex)
+    except InvalidPattern as error:
+        yield str(error)

@@ -72,13 +72,6 @@ def selected(jobs: Sequence[TheirJob], role: str, settings: Settings) -> list[Th
 
     def is_met(job: TheirJob, label: str, operator: str, pattern: str) -> bool:
         values = job.values(label)
-        return any(takes_unknown if value is None else _holds(operator, pattern, value) for value in values)
+        return any(takes_unknown if value is None else holds(operator, pattern, value) for value in values)
 
     return [job for job in jobs if job.scrapes_nomad == is_agent and all(is_met(job, *each) for each in matchers)]
-
-
-def _holds(operator: str, pattern: str, value: str) -> bool:
-    try:
-        return holds(operator, pattern, value)
-    except re.error:  # Python does not support all of Go's regex syntax
-        return False
