@@ -1,13 +1,15 @@
 """Limits the total time and size of an HTTP response: status line, headers and body.
 
-The socket timeout of `requests` restarts with every byte, so a server that sends a byte every few seconds could block
-its caller forever.
+The timeouts of `requests` and urllib3 restart with every byte, and neither has one for a whole response. Without that,
+pages would be lost: a round of probes waits for every agent, and a region's alerts go to its Alertmanagers in turn, so one
+peer that sends a byte every few seconds would stop them all.
 """
 
 import http.client
 import io
 import socket
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import Any, cast
 
 import requests
@@ -30,18 +32,11 @@ class AnswerTooLarge(Exception):
     """A body is too large; the message has the limit."""
 
 
-class TimedAnswer(http.client.HTTPResponse):
-    """A response that must arrive completely within its socket's timeout."""
-
-    def __init__(self, sock: socket.socket, *args: Any, **options: Any) -> None:
-        super().__init__(sock, *args, **options)
-        self.fp.close()
-        self.reader = TimedReader(sock, sock.gettimeout(), _CLOCK, "the answer did not come in time")
-        self.fp = _Lines(self.reader)
-
-
 class _Lines(io.BufferedReader):
-    """Reads "HTTP/0.0" as HTTP/1.1. Some builds of Nomad 1.11.2 start their event stream with it."""
+    """Reads "HTTP/0.0" as HTTP/1.1. Some builds of Nomad 1.11.2 start their event stream with it.
+
+    `http.client` refuses that version, and no job of such a region could page.
+    """
 
     _is_first = True
 
@@ -57,10 +52,11 @@ class _Connection(HTTPConnection):
     reader: TimedReader
     """Reads the present response."""
 
-    def response_class(self, *args: Any, **options: Any) -> TimedAnswer:  # type: ignore[override]
-        answer = TimedAnswer(*args, **options)
-        self.reader = answer.reader
-        return answer
+    def response_class(self, sock: socket.socket, *args: Any, **options: Any) -> http.client.HTTPResponse:  # type: ignore[override]
+        """Return a response that must arrive completely within the timeout of *sock*."""
+        reader = self.reader = TimedReader(sock, sock.gettimeout(), _CLOCK, "the answer did not come in time")
+        source: Any = SimpleNamespace(makefile=lambda _mode: _Lines(reader))
+        return http.client.HTTPResponse(source, *args, **options)
 
 
 class _SecuredConnection(_Connection, HTTPSConnection):

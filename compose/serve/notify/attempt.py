@@ -1,13 +1,19 @@
 """Watches the connections of one attempt to notify. Apprise reports only whether a plugin thinks that it has succeeded.
 
-Its plugins call `requests.post`, and take no session. So this module wraps `requests.Session.request`, and the two
-methods that show whether the text was sent. The wrappers change nothing outside an attempt, or in another thread.
+Its plugins call `requests.post`, and take no session. So this module wraps `requests.Session.request`. The wrapper changes
+nothing outside an attempt, or in another thread. Without it, pages would be lost:
+
+- A redirect to a login page would count as delivered.
+- Apprise's result has no status, so a text that the service refuses would be repeated forever, and never shortened.
+- Some plugins sleep for as long as a 429 asks. Apprise's own time limit does not help: it runs all services on a few
+  shared threads, which one hanging service would use up.
 """
 
 import functools
 import logging
 import smtplib
 import sys
+import traceback
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -20,7 +26,7 @@ from urllib3.connection import HTTPSConnection
 
 from compose.serve.notify.failures import failure_of_answer, failure_of_error, unexplained
 from compose.serve.notify.service import NotSent
-from telemetry.apis.answer_time import use_in
+from telemetry.apis.answer_time import causes_of, use_in
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
 
 
@@ -30,8 +36,6 @@ class _Attempt:
     """The exception that the caller was handling when the attempt began."""
     complete: Callable[[dict[str, Any]], None] | None
     accepts_redirects: bool
-    may_be_sent: bool = False
-    """Whether the present connection may have carried the text."""
     failure: NotSent | None = None
     """The last one, because a plugin may recover from an earlier failure."""
     redirect: requests.Response | None = None
@@ -40,8 +44,6 @@ class _Attempt:
 
 _CURRENT: ContextVar[_Attempt | None] = ContextVar("attempt", default=None)
 _plain_request = requests.Session.request
-_plain_connect = HTTPSConnection.connect
-_plain_data = smtplib.SMTP.data
 
 
 def attempt(
@@ -79,17 +81,14 @@ def _request(session: requests.Session, method: str, url: str, *args: Any, **opt
     if current.complete:
         current.complete(options)
     session.hooks["response"] = [refuse_lossy_redirect]
-    current.may_be_sent = True
     try:
         answer = _plain_request(session, method, url, *args, **options)
     except LossyRedirect as error:
         current.redirect = error.response
         raise
     except OSError as error:
-        current.failure = failure_of_error(error, may_be_sent=current.may_be_sent)
+        current.failure = failure_of_error(error, may_be_sent=not _is_raised_in(error, HTTPSConnection.connect))
         raise
-    finally:
-        current.may_be_sent = False
     if answer.is_redirect:  # The plugin follows no redirect.
         current.redirect = answer
     elif failure := failure_of_answer(answer, accepts_redirects=current.accepts_redirects):
@@ -100,23 +99,14 @@ def _request(session: requests.Session, method: str, url: str, *args: Any, **opt
     return answer
 
 
-@functools.wraps(_plain_connect)
-def _connect(connection: HTTPSConnection) -> None:
-    """`requests` reports a TLS handshake that hangs as it reports an answer that hangs."""
-    _note_progress(may_be_sent=False)
-    _plain_connect(connection)
-    _note_progress(may_be_sent=True)
+def _is_raised_in(error: BaseException, function: Callable[..., object]) -> bool:
+    """Return whether *error* or one of its causes has passed through *function*.
 
-
-@functools.wraps(_plain_data)
-def _data(client: smtplib.SMTP, msg: Any) -> tuple[int, bytes]:
-    _note_progress(may_be_sent=True)
-    return _plain_data(client, msg)
-
-
-def _note_progress(*, may_be_sent: bool) -> None:
-    if current := _CURRENT.get():
-        current.may_be_sent = may_be_sent
+    The libraries raise the same exceptions before and after they send the text. The manual promises a retry in 5 s for
+    the first case, and up to five minutes for the second.
+    """
+    frames = (frame for cause in causes_of(error) for frame, _ in traceback.walk_tb(cause.__traceback__))
+    return any(frame.f_code is function.__code__ for frame in frames)
 
 
 def _note_logged_error(_record: logging.LogRecord) -> bool:
@@ -128,12 +118,10 @@ def _note_logged_error(_record: logging.LogRecord) -> bool:
     if current is None or error is current.earlier_error or isinstance(error, requests.RequestException):
         return True
     if isinstance(error, OSError) and error.filename is None:  # Apprise also logs the errors of its files.
-        current.failure = failure_of_error(error, may_be_sent=current.may_be_sent)
+        current.failure = failure_of_error(error, may_be_sent=_is_raised_in(error, smtplib.SMTP.data))
     return True
 
 
 requests.Session.request = _request  # type: ignore[method-assign,assignment]
-HTTPSConnection.connect = _connect  # type: ignore[method-assign,assignment]
-smtplib.SMTP.data = _data  # type: ignore[method-assign,assignment]
 logging.getLogger("apprise").addFilter(_note_logged_error)
 logging.getLogger("apprise").setLevel(logging.DEBUG)

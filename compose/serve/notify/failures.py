@@ -3,16 +3,14 @@
 import smtplib
 import socket
 import ssl
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
 import requests
-from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ProtocolError
+from urllib3.exceptions import ConnectTimeoutError, InvalidHeader, NewConnectionError, ProtocolError
+from urllib3.util import Retry
 
 from compose.serve.notify.service import NotSent, SendOutcome
 from telemetry.apis.answer_time import causes_of
-from telemetry.shared.clock import SystemClock
 
 
 class _Meaning(NamedTuple):
@@ -115,23 +113,10 @@ def _meaning_of(protocol: str, code: int) -> _Meaning:
 
 def _retry_after(answer: requests.Response) -> float:
     """Return the seconds that the header Retry-After asks for; 0 if it is missing or invalid."""
-    value = answer.headers.get("Retry-After", "").strip()
-    if value.replace(".", "", 1).isdecimal():
-        return float(value)
-    retry_at = _time_of(value)
-    if retry_at is None:
-        return 0.0
-    # The date is by the service's clock, which may differ from ours.
-    now = _time_of(answer.headers.get("Date", "")) or SystemClock().wall()
-    return max(0.0, retry_at - now)
-
-
-def _time_of(date: str) -> float | None:
     try:
-        moment = parsedate_to_datetime(date)
-    except (ValueError, OverflowError):
-        return None
-    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+        return Retry().parse_retry_after(answer.headers.get("Retry-After", ""))
+    except (InvalidHeader, ValueError, OverflowError):
+        return 0.0
 
 
 def _of_mail_server(error: smtplib.SMTPException) -> NotSent:

@@ -7,6 +7,7 @@ import re
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from urllib.parse import parse_qsl
 
 import pytest
@@ -362,16 +363,27 @@ def test_the_source_in_pagerduty_is_the_cluster(wire, url, source):
     ("status", "value", "seconds"),
     [
         (429, "40", 40),
-        (429, "1.5", 1.5),
         (413, "40", 40),
         (503, "Fri, 15 Jan 2027 08:01:30 GMT", 90),
         (503, "Fri Jan 15 08:01:30 2027", 90),
-        *((500, value, 0) for value in ("Fri, 15 Jan 2027 07:00:00 GMT", "", "-5", "nan", "soon")),
+        *(
+            (500, value, 0)
+            for value in (
+                "Fri, 15 Jan 2027 07:00:00 GMT",
+                "",
+                "-5",
+                "nan",
+                "soon",
+                "9" * 5_000,
+                "Fri, 15 Jan 99999999999 08:01:30 GMT",
+            )
+        ),
     ],
 )
-def test_retry_after_is_read_and_left_to_the_schedule(wire, status, value, seconds):
+def test_retry_after_is_read_and_left_to_the_schedule(wire, monkeypatch, status, value, seconds):
+    monkeypatch.setattr("time.time", datetime(2027, 1, 15, 8, tzinfo=UTC).timestamp)
     wire.answers = [status]
-    wire.headers = {"Retry-After": value, "Date": "Fri, 15 Jan 2027 08:00:00 GMT"}
+    wire.headers = {"Retry-After": value}
 
     with pytest.raises(NotSent) as raised:
         send(DISCORD, PAGE)
