@@ -1,11 +1,8 @@
-"""Writes a set of files atomically: either all of them change, or none.
+"""Writes a set of files: either all of them change, or none.
 
-Every file is first written as a draft in its folder, so a full disk stops the set before anything has changed. Then the
-drafts are renamed into place.
-
-A bind mount of a single file follows the inode, so after a plain rename a container would still see the old content.
-The old inode is therefore kept under a second name, rewritten while the draft is in place, and renamed back. The path
-always points to a complete file, which keeps its owner, mode, ACL and hard links.
+A new file and a state file are written as a draft and then renamed, so they are never half written. Configuration is
+rewritten in place, because a bind mount of a single file follows the inode. Every step that needs space comes first, so a
+full disk stops the set before any content is lost.
 """
 
 import errno
@@ -20,9 +17,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 _STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
-_CLOSED_FOLDER = {errno.EACCES, errno.EPERM, errno.EROFS}
-_NO_LINK = {errno.EXDEV, errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS}
-"""The file is a mount point, or its file system has no hard links."""
+_NO_LINK = {errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS}
+"""The file system has no hard links."""
 _NO_SPACE = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
 
 
@@ -65,20 +61,24 @@ def write_files(files: Iterable[File]) -> list[Path]:
     """
     with ExitStack() as cleanup, ExitStack() as undo:
         writes = [_Write(file, undo, cleanup) for file in files]
-        _each(writes, _Write.draft)
-        writes = [write for write in writes if write.has_changed]
+        _each(writes, _Write.prepare)
+        created = [write for write in writes if write.way is Way.CREATE]
+        rewritten = [write for write in writes if write.way is Way.REWRITE]
+        replaced = [write for write in writes if write.way is Way.REPLACE]
+        # A stop between these steps would leave the user's own configuration half written.
         cleanup.callback(
             signal.pthread_sigmask, signal.SIG_SETMASK, signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
         )
-        _each(writes, _Write.publish)
-        for folder in {write.path.parent for write in writes}:
-            _sync(folder)
-        # Extend all files before overwriting any, because extending is the step that fails on a full disk.
-        _each(writes, _Write.grow)
-        _each(writes, _Write.overwrite)
-        _each(writes, _Write.restore_inode)
+        # A backup must be on the disk before its original changes.
+        _each(created, _Write.create)
+        _sync_folders(created)
+        _each(rewritten, _Write.grow)
+        _each(rewritten, _Write.overwrite)
+        # These renames come last, because they cannot be undone.
+        _each(replaced, _Write.replace)
+        _sync_folders(replaced)
         undo.pop_all()
-    return [write.file.path for write in writes]
+    return [write.file.path for write in writes if write.way is not None]
 
 
 def is_missing(path: Path) -> bool:
@@ -99,17 +99,17 @@ class _Write:
 
     def __init__(self, file: File, undo: ExitStack, cleanup: ExitStack) -> None:
         self.file = file
+        self.way: Way | None = None
+        """What `prepare` has found necessary: CREATE for any new file, and None if nothing is left to do."""
         self.path = file.path if file.way is Way.CREATE else Path(os.path.realpath(file.path))
-        self.has_changed = False
+        # No pattern such as *.yml matches this name.
+        self._draft = self.path.parent / f".outrider-{os.urandom(8).hex()}.tmp"
         self._undo, self._cleanup = undo, cleanup
         self._content = file.content.encode() if isinstance(file.content, str) else file.content
-        self._draft: Path | None = None
-        self._inode: Path | None = None
-        """A path to the old inode, if that inode is to be rewritten."""
         self._old = self._new = b""
 
-    def draft(self) -> None:
-        """Write the content to a draft next to the file, unless the content is unchanged."""
+    def prepare(self) -> None:
+        """Choose the way, and write the draft if that way has one."""
         old = None
         if self.file.way is not Way.CREATE:
             self._make(self.path.parent)
@@ -120,37 +120,27 @@ class _Write:
             with self.file.path.open("wb") as device:
                 self._fill(device)
             return
-        if old is not None:
-            if self.file.secrets_of is not None:
-                _narrow(self.path, self.path, old.st_mode, self.file.secrets_of)
-            if isinstance(self._content, bytes):
-                self._old, self._new = self.path.read_bytes(), self._content
-                if self._old == self._new:
-                    return
-                self._inode = self.path if self.file.way is Way.REWRITE else None
-        self.has_changed = True
-        draft = self._scratch()
+        if old is not None and self.file.secrets_of is not None:
+            _narrow(self.path, self.path, old.st_mode, self.file.secrets_of)
+        if old is not None and isinstance(self._content, bytes):
+            self._old, self._new = self.path.read_bytes(), self._content
+            if self._old == self._new:
+                return
+            if self.file.way is Way.REWRITE:
+                self.way = Way.REWRITE
+                return
+        self.way = Way.CREATE if old is None else Way.REPLACE
         is_private = old is not None or self.file.secrets_of is not None
-        try:
-            descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if is_private else self.file.mode)
-        except OSError as error:
-            if self._inode is None or error.errno not in _CLOSED_FOLDER:
-                raise
-            return
+        self._cleanup.callback(_quietly, self._draft.unlink)
+        descriptor = os.open(self._draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if is_private else self.file.mode)
         with os.fdopen(descriptor, "wb") as opened:
             self._set_access(descriptor, old)
             self._fill(opened)
             opened.flush()
             os.fsync(descriptor)
-        self._draft = draft
 
-    def publish(self) -> None:
-        """Move the draft to the file's path. If it cannot replace the file, `overwrite` later writes in place."""
-        if self._inode is not None:
-            # Check for write access, because a rename would replace even a write-protected file.
-            self._inode.open("r+b").close()
-        if self._draft is None:
-            return
+    def create(self) -> None:
+        """Give the draft the path of a file that did not exist."""
         if self.file.way is Way.CREATE:
             # Unlike a rename, both of these fail if the name is taken.
             is_linked = _link(self._draft, self.path)
@@ -159,34 +149,25 @@ class _Write:
             self._on_failure(self.path.unlink)
             if not is_linked:
                 self._draft.replace(self.path)
-        elif not self.path.exists():
+        else:
             self._draft.replace(self.path)
             self._on_failure(self.path.unlink)
-        elif _link(self.path, kept := self._scratch()):
-            self._on_failure(lambda: kept.replace(self.path))
-            self._draft.replace(self.path)
-            self._inode = self._inode and kept
-        elif self._inode is None:
-            self._draft.replace(self.path)
 
     def grow(self) -> None:
-        """Extend the old inode with the new content that goes past its current length."""
-        if (inode := self._inode) is not None:
-            self._on_failure(lambda: os.truncate(inode, len(self._old)))
-            with inode.open("r+b") as opened:
-                opened.seek(len(self._old))
-                opened.write(self._new[len(self._old) :])
+        """Append the new content that goes past the old length. `write_text` would empty the file on a full disk."""
+        with self.path.open("r+b") as opened:
+            self._on_failure(lambda: os.truncate(self.path, len(self._old)))
+            opened.seek(len(self._old))
+            opened.write(self._new[len(self._old) :])
 
     def overwrite(self) -> None:
-        """Give the old inode the new content."""
-        if self._inode is not None:
-            self._on_failure(lambda: _overwrite(self._inode or self.path, self._old))
-            _overwrite(self._inode, self._new)
+        """Give the file its new content in place."""
+        self._on_failure(lambda: _overwrite(self.path, self._old))
+        _overwrite(self.path, self._new)
 
-    def restore_inode(self) -> None:
-        """Put the old inode back in its place."""
-        if self._inode is not None and self._inode != self.path:
-            self._inode = self._inode.replace(self.path)
+    def replace(self) -> None:
+        """Move the draft over the old file."""
+        self._draft.replace(self.path)
 
     def _fill(self, opened: BinaryIO) -> None:
         if isinstance(self._content, bytes):
@@ -221,12 +202,6 @@ class _Write:
                 each.mkdir(exist_ok=True)
                 # On failure, remove the folder after its drafts have been removed.
                 self._cleanup.push(_if_failed(each.rmdir))
-
-    def _scratch(self) -> Path:
-        """Return an unused name beside the file, which no pattern such as *.yml matches."""
-        path = self.path.with_name(f".outrider-{os.urandom(8).hex()}.tmp")
-        self._cleanup.callback(_quietly, path.unlink)
-        return path
 
     def _on_failure(self, revert: Callable[[], object]) -> None:
         self._undo.callback(_quietly, revert)
@@ -281,11 +256,12 @@ def _overwrite(path: Path, data: bytes) -> None:
         os.fsync(opened.fileno())
 
 
-def _sync(folder: Path) -> None:
-    """Make the renames in *folder* survive a power loss, where its file system can."""
-    with suppress(OSError), ExitStack() as stack:
-        stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY))
-        os.fsync(descriptor)
+def _sync_folders(writes: Iterable[_Write]) -> None:
+    """Make the renames of *writes* survive a power loss, where the file system can."""
+    for folder in {write.path.parent for write in writes}:
+        with suppress(OSError), ExitStack() as stack:
+            stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY))
+            os.fsync(descriptor)
 
 
 def _quietly(step: Callable[[], object]) -> None:

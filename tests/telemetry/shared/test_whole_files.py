@@ -3,6 +3,7 @@
 import errno
 import itertools
 import os
+import resource
 import signal
 import stat
 import struct
@@ -78,7 +79,7 @@ def test_a_failure_at_any_step_leaves_the_old_set(tmp_path, has_links):
         before, steps = state(folder), itertools.count()
         with pytest.MonkeyPatch.context() as patch:
             if not has_links:
-                patch.setattr(os, "link", refuse(errno.EXDEV))
+                patch.setattr(os, "link", refuse(errno.EPERM))
             before_each_step(patch, lambda: next(steps) == failing and refuse(errno.ENOSPC)())  # noqa: B023
             try:
                 write_files(files)
@@ -93,15 +94,30 @@ def test_a_failure_at_any_step_leaves_the_old_set(tmp_path, has_links):
     assert [] == list(folder.rglob(".*"))
 
 
-def test_each_path_leads_to_a_whole_file_at_every_step(tmp_path, monkeypatch):
-    """So a reader, or a crash, finds the old content or the new."""
+def test_a_replaced_file_is_whole_at_every_step(tmp_path, monkeypatch):
+    """So a reader, or a crash, finds the old state or the new."""
     files = old_set(tmp_path)
     seen = set()
-    before_each_step(monkeypatch, lambda: seen.update((name, (tmp_path / name).read_bytes()) for name in OLD))
+    before_each_step(monkeypatch, lambda: seen.add((tmp_path / "replaced").read_bytes()))
 
     write_files(files)
 
-    assert {(name, each[name]) for name in OLD for each in (OLD, NEW)} == seen
+    assert ({OLD["replaced"]}, NEW["replaced"]) == (seen, (tmp_path / "replaced").read_bytes())
+
+
+def test_a_file_that_cannot_grow_keeps_its_content_and_so_do_the_others(tmp_path):
+    """The limit on the size of files stops a write halfway, as a full disk does."""
+    files = [File(put(tmp_path / "shrinks", b"old and long"), "new"), File(put(tmp_path / "grows"), "new" * 10_000)]
+    before, limits = state(tmp_path), resource.getrlimit(resource.RLIMIT_FSIZE)
+
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1_000, limits[1]))
+    try:
+        with pytest.raises(NotWritten, match="no file was changed; free some space"):
+            write_files(files)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+    assert before == state(tmp_path)
 
 
 def test_a_stop_signal_waits_for_the_whole_set(tmp_path, monkeypatch):
