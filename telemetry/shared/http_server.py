@@ -11,17 +11,16 @@ import ssl
 import sys
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from concurrent.futures import Future
 from contextlib import closing, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 from urllib.parse import parse_qsl
 
-from tornado.http1connection import HTTP1Connection, HTTP1ConnectionParameters
-from tornado.httputil import HTTPHeaders, HTTPMessageDelegate, ResponseStartLine
-from tornado.iostream import IOStream, SSLIOStream, UnsatisfiableReadError
+from tornado import httpserver, web
+from tornado.iostream import IOStream, SSLIOStream
 
 CONNECTIONS_MAX = 400
 """More than all lanes hold, and well below the usual limit of 1,024 open files."""
@@ -91,18 +90,15 @@ class HttpServer(ABC):
         self._lane = Lane(threads, 120)
         self._stop: Future[None] = Future()
         self._serving = threading.Lock()
-        self._connections: set[asyncio.Task[None]] = set()
-        self._slow: dict[asyncio.Task[None], int] = {}
-        """The connections that wait for their client, oldest first, each with the size of its response."""
         logging.getLogger("tornado.general").setLevel(logging.ERROR)  # It logs each bad request with its content.
 
     @abstractmethod
     def respond(self, request: Request) -> Response:
         """Return the response. Several threads call this at once."""
 
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, a released signature
+    def handle_error(self, request: Request, /) -> None:
         """Log the error that `respond` has just raised."""
-        log.error("a request failed path=%.100r", getattr(request, "path", ""), exc_info=sys.exception())
+        log.error("a request failed path=%.100r", request.path, exc_info=sys.exception())
 
     def handle_broken_request(self, _peer: str, /) -> None:  # noqa: B027, optional
         """Note a request that has ended between its headers and the end of its body."""
@@ -123,9 +119,11 @@ class HttpServer(ABC):
         """Answer requests until `shutdown`. *poll_interval* is the pause after a connection could not be accepted."""
 
         async def serve() -> None:
-            accepting = asyncio.create_task(self._accept(poll_interval))
+            port = _Port(self)
+            accepting = asyncio.create_task(port.accept(poll_interval))
             await asyncio.wrap_future(self._stop)
             accepting.cancel()
+            await port.close_all_connections()
 
         with self._serving:
             if not self._stop.done():
@@ -148,76 +146,8 @@ class HttpServer(ABC):
     def __exit__(self, *_: object) -> None:
         self.server_close()
 
-    async def _accept(self, pause_seconds: float) -> None:
-        while True:
-            await _readable(self.socket)
-            try:
-                sock, address = self.socket.accept()
-                self._admit(sock, address[0])
-            except (BlockingIOError, ConnectionAbortedError):
-                continue
-            except OSError as error:
-                log.warning("cannot accept a connection error=%r", error.strerror)
-                await asyncio.sleep(pause_seconds)
-
-    def _admit(self, sock: socket.socket, peer: str) -> None:
-        def ended(task: asyncio.Task[None]) -> None:
-            self._drop(task)
-            sock.close()
-
-        task = asyncio.create_task(self._exchange(sock, peer))
-        task.add_done_callback(ended)
-        self._connections.add(task)
-        self._wait_for_client(task, 0)
-
-    def _wait_for_client(self, task: asyncio.Task[None], unsent: int) -> None:
-        """Note that *task* waits for its client. Beyond a limit, drop the connections that have waited longest."""
-        while unsent and any(self._slow.values()) and unsent + sum(self._slow.values()) > UNSENT_BYTES_MAX:
-            self._drop(next(each for each, size in self._slow.items() if size))
-        self._slow[task] = unsent
-        if len(self._connections) > self.connections_max:
-            self._drop(next(iter(self._slow)))
-
-    def _drop(self, task: asyncio.Task[None]) -> None:
-        self._connections.discard(task)
-        self._slow.pop(task, None)
-        task.cancel()
-
-    async def _exchange(self, sock: socket.socket, peer: str) -> None:
-        task, now = asyncio.current_task(), asyncio.get_running_loop().time
-        assert task is not None
-        with suppress(OSError):  # The client is gone, or too slow.
-            async with asyncio.timeout(self.client_seconds) as limit:
-                with closing(await self._stream(sock)) as stream:
-                    message = _Message(stream, self.body_bytes_max, self.wants_body)
-                    if (request := await message.read()) is None:
-                        if message.has_headers:
-                            self.handle_broken_request(peer)
-                        return
-                    del self._slow[task]
-                    limit.reschedule(None)
-                    response = await self._answer(request)
-                    self._wait_for_client(task, len(response.body))
-                    limit.reschedule(now() + self.client_seconds)
-                    sent = message.write(response, has_body=request.method != "HEAD")
-                    del response  # The traceback of a dropped connection would keep it until the next collection.
-                    await sent
-
-    async def _stream(self, sock: socket.socket) -> IOStream:
-        sock.setblocking(False)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if (context := self.tls_context()) is not None:
-            await _readable(sock)
-            if sock.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
-                sock = context.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
-        kind = SSLIOStream if isinstance(sock, ssl.SSLSocket) else IOStream
-        return kind(sock, max_buffer_size=2 * HEADER_BYTES_MAX + self.body_bytes_max, read_chunk_size=16 * 1_024)
-
-    async def _answer(self, request: Request) -> Response:
-        if request.method == "HEAD":
-            request = replace(request, method="GET")
-        if request.method not in self.methods:
-            return Response(HTTPStatus.NOT_IMPLEMENTED, f"use {' or '.join(self.methods)}\n".encode())
+    async def answer(self, request: Request) -> Response:
+        """Return the response, from a thread of the request's lane."""
         if (lane := self.lane_of(request)) is None:
             return self._response(request)
         if lane.places.locked():
@@ -233,64 +163,173 @@ class HttpServer(ABC):
         try:
             return self.respond(request)
         except Exception:  # noqa: BLE001
-            self.handle_error(request, None)
+            self.handle_error(request)
             return _FAILED
 
 
-class _Message(HTTPMessageDelegate):
-    """One request and its response, on Tornado's connection."""
+class _Wait(NamedTuple):
+    """A connection waits for its client until *timer* drops it. *unsent* is the size of its response."""
 
-    def __init__(self, stream: IOStream, body_bytes_max: int, wants_body: Callable[[Mapping[str, str]], bool]) -> None:
-        limits = HTTP1ConnectionParameters(
-            no_keep_alive=True, max_header_size=HEADER_BYTES_MAX, max_body_size=body_bytes_max
+    timer: asyncio.TimerHandle
+    unsent: int
+
+
+class _Port(httpserver.HTTPServer):
+    """Tornado's server, with the stated limits that it lacks: on connections, on unread responses and on their time.
+
+    Each connection has a task, whose cancellation closes it.
+    """
+
+    def initialize(self, server: HttpServer) -> None:  # type: ignore[override]
+        application = web.Application(
+            default_handler_class=_Handler, default_handler_args={"port": self}, log_function=lambda _handler: None
         )
-        self._stream = stream
-        self._connection = HTTP1Connection(stream, is_client=False, params=limits)
-        self._wants_body = wants_body
-        self.has_headers = False
+        super().initialize(
+            application, no_keep_alive=True, max_header_size=HEADER_BYTES_MAX, max_body_size=server.body_bytes_max
+        )
+        self.server = server
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._task_of: dict[IOStream, asyncio.Task[None]] = {}
+        self._waits: dict[asyncio.Task[None], _Wait] = {}
+        """The connections that wait for their client, oldest first."""
+
+    async def accept(self, pause_seconds: float) -> None:
+        """Accept connections. Tornado's own listener speaks either TLS or plain HTTP, and this port speaks both."""
+        while True:
+            await _readable(self.server.socket)
+            try:
+                self._admit(*self.server.socket.accept())
+            except (BlockingIOError, ConnectionAbortedError):
+                continue
+            except OSError as error:
+                log.warning("cannot accept a connection error=%r", error.strerror)
+                await asyncio.sleep(pause_seconds)
+
+    def note_request(self, stream: IOStream) -> None:
+        """Note that the request is complete. The time for `respond` is not the client's."""
+        if task := self._task_of.get(stream):
+            self._end_wait(task)
+
+    def note_response(self, stream: IOStream, size: int) -> None:
+        """Note that the client has *size* bytes to read. Drop the oldest responses to make room."""
+        if task := self._task_of.get(stream):
+            unread = {other: wait.unsent for other, wait in self._waits.items() if wait.unsent}
+            while unread and size + sum(unread.values()) > UNSENT_BYTES_MAX:
+                oldest = next(iter(unread))
+                del unread[oldest]
+                self._drop(oldest)
+            self._begin_wait(task, size)
+
+    def on_close(self, server_conn: Any) -> None:
+        """End the task of a connection that Tornado has finished with."""
+        super().on_close(server_conn)
+        if task := self._task_of.get(server_conn.stream):
+            self._drop(task)
+
+    def _admit(self, sock: socket.socket, address: tuple[Any, ...]) -> None:
+        task = asyncio.create_task(self._hold(sock, address))
+        task.add_done_callback(self._drop)
+        task.add_done_callback(lambda _task: sock.close())
+        self._tasks.add(task)
+        self._begin_wait(task, 0)
+        if len(self._tasks) > self.server.connections_max:
+            self._drop(next(iter(self._waits)))
+
+    async def _hold(self, sock: socket.socket, address: tuple[Any, ...]) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        with suppress(OSError), closing(await self._stream(sock)) as stream:
+            self._task_of[stream] = task
+            try:
+                self.handle_stream(stream, address)
+                await asyncio.Event().wait()
+            finally:
+                del self._task_of[stream]
+
+    async def _stream(self, sock: socket.socket) -> IOStream:
+        sock.setblocking(False)
+        if (context := self.server.tls_context()) is not None:
+            await _readable(sock)
+            if sock.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
+                sock = context.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+        kind = SSLIOStream if isinstance(sock, ssl.SSLSocket) else IOStream
+        return kind(sock, max_buffer_size=2 * HEADER_BYTES_MAX + self.server.body_bytes_max, read_chunk_size=16 * 1_024)
+
+    def _begin_wait(self, task: asyncio.Task[None], unsent: int) -> None:
+        timer = asyncio.get_running_loop().call_later(self.server.client_seconds, self._drop, task)
+        self._waits[task] = _Wait(timer, unsent)
+
+    def _end_wait(self, task: asyncio.Task[None]) -> None:
+        if wait := self._waits.pop(task, None):
+            wait.timer.cancel()
+
+    def _drop(self, task: asyncio.Task[None]) -> None:
+        self._end_wait(task)
+        self._tasks.discard(task)
+        task.cancel()
+
+
+@web.stream_request_body
+class _Handler(web.RequestHandler):
+    """Passes a request to its `HttpServer`. It streams the body, so that Tornado parses no form on the event loop."""
+
+    def initialize(self, port: _Port) -> None:
+        self.SUPPORTED_METHODS = ("HEAD", *port.server.methods)
+        self._port = port
+        self._stream: IOStream = self.request.connection.stream  # type: ignore[union-attr]
         self._body = bytearray()
-        self._request: Request | None = None
-        self._is_read = asyncio.Event()
+        self._is_complete = False
 
-    async def read(self) -> Request | None:
-        """Return the request, or None if it is invalid or too large."""
+    def set_default_headers(self) -> None:
+        self.clear_header("Server")
+        self.set_header("X-Content-Type-Options", "nosniff")
 
-        async def parse() -> None:
-            with suppress(OSError, UnsatisfiableReadError):
-                await self._connection.read_response(self)
-            self._is_read.set()
+    def compute_etag(self) -> None:
+        """Hash no response: a large one would hold up the event loop."""
 
-        self._parsing = asyncio.create_task(parse())
-        await self._is_read.wait()
-        return self._request
-
-    def write(self, response: Response, *, has_body: bool) -> "asyncio.Future[None]":
-        """Send *response*, and forbid browsers to guess another type."""
-        headers = {"Content-Type": response.content_type, "Content-Length": str(len(response.body))}
-        headers |= {"X-Content-Type-Options": "nosniff", **response.headers}
-        line = ResponseStartLine("HTTP/1.1", response.status.value, response.status.phrase)
-        self._connection.write_headers(line, HTTPHeaders(headers))
-        return self._stream.write(response.body if has_body else b"")
-
-    def headers_received(self, start_line: Any, headers: HTTPHeaders) -> None:
-        self._line, self._headers = start_line, headers
-        self.has_headers = True
-        if len(list(headers.get_all())) > HEADER_FIELDS_MAX:
-            headers.clear()
+    async def prepare(self) -> None:
+        if len(list(self.request.headers.get_all())) > HEADER_FIELDS_MAX:
+            self.request.headers.clear()
             self._stream.close()
-        elif not self._wants_body(headers):
-            self._headers = headers.copy()
-            headers.clear()  # Tornado reads a body only if the headers announce one.
+        elif not self._port.server.wants_body(self.request.headers):
+            await self.get()
 
     def data_received(self, chunk: bytes) -> None:
         self._body += chunk
 
-    def finish(self) -> None:
-        if not self._stream.closed():
-            path, _, query = self._line.path.partition("?")
-            is_tls = isinstance(self._stream, SSLIOStream)
-            self._request = Request(self._line.method, path, query, self._headers, bytes(self._body), is_tls)
-        self._is_read.set()
+    def on_connection_close(self) -> None:
+        super().on_connection_close()
+        if not self._is_complete:
+            self._port.server.handle_broken_request(str(self.request.remote_ip))
+
+    async def get(self) -> None:
+        if self._stream.closed():
+            return
+        self._is_complete = True
+        self._port.note_request(self._stream)
+        with suppress(asyncio.CancelledError):  # The server stops. Tornado would log a traceback.
+            self._send(await self._port.server.answer(self._request()))
+
+    head = post = get
+
+    def _request(self) -> Request:
+        request = self.request
+        return Request(
+            method="POST" if request.method == "POST" else "GET",
+            path=request.path,
+            query_text=request.query,
+            headers=request.headers,
+            body=bytes(self._body),
+            is_tls=request.protocol == "https",
+        )
+
+    def _send(self, response: Response) -> None:
+        self._port.note_response(self._stream, len(response.body))
+        self.set_status(response.status)
+        self.set_header("Content-Type", response.content_type)
+        for name, value in response.headers.items():
+            self.set_header(name, value)
+        self.finish(response.body or None)
 
 
 def _listening(address: tuple[str, int]) -> socket.socket:

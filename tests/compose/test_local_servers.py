@@ -54,7 +54,7 @@ def is_answered(client):
     return rest(client).startswith(b"HTTP/1.1 ")
 
 
-@pytest.mark.parametrize("data", [b"GET / HTTP/1.0\r\nX-Slow: a", b"POST / HTTP/1.0\r\nContent-Length: 8000\r\n\r\na"])
+@pytest.mark.parametrize("data", [b"GET / HTTP/1.0\r\nX-Slow: a", b"GET / HTTP/1.0\r\nContent-Length: 8000\r\n\r\na"])
 def test_a_slow_request_is_dropped_and_delays_no_other(server, data):
     server.client_seconds = 0.5
     is_over = threading.Event()

@@ -239,7 +239,7 @@ def test_a_body_of_the_largest_size_is_taken(url):
 
 def test_a_body_that_breaks_off_is_reported(url, out):
     with socket.create_connection(split_address(url.removeprefix("http://")), 5) as client:
-        client.sendall(b"POST / HTTP/1.1\r\nContent-Length: 100\r\n\r\n{")
+        client.sendall(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\n{")
 
     wait_until(lambda: "refused: connection from 127.0.0.1 broke off" in out.getvalue(), 5, "the line")
 

@@ -34,12 +34,12 @@ from tests.harness.waiting import wait_until
 
 LOGIN = "outrider", "s3cret"
 SIGN_IN = {"cluster": "c", "token": "root"}
-GET = b"GET / HTTP/1.1\r\n"
+GET = b"GET / HTTP/1.1\r\nHost: a\r\n"
 UNFINISHED = {
     "nothing": b"",
     "a handshake": b"\x16\x03",
     "headers": GET + b"Cookie: " + b"a" * 32_000,
-    "a form": b"POST / HTTP/1.1\r\nContent-Length: 8000\r\n\r\nc",
+    "a form": b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 8000\r\n\r\nc",
 }
 TOO_LARGE = {
     "headers": GET + (b"Cookie: " + b"a" * 65_000 + b"\r\n") * 95,
@@ -149,7 +149,7 @@ def test_unread_responses_are_dropped_to_make_room_for_a_new_one():
     server, size = Large(("127.0.0.1", 0)), http_server.UNSENT_BYTES_MAX * 2 // 3
     server.client_seconds = 600.0
     with serving(server) as url:
-        unread = sent(server.server_address, b"GET /?size=%d HTTP/1.1\r\n\r\n" % size)
+        unread = sent(server.server_address, b"GET /?size=%d HTTP/1.1\r\nHost: a\r\n\r\n" % size)
         unread.recv(1)
 
         assert size == len(requests.get(f"{url}/?size={size}").content)

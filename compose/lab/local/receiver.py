@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, TextIO
+from typing import TextIO
 
 import click
 import msgspec
@@ -307,7 +307,7 @@ class ReceiverServer(HttpServer):
         self.receiver = receiver
         super().__init__(address, threads=CONNECTIONS_MAX)
 
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, inherited signature
+    def handle_error(self, _request: Request, /) -> None:
         """Report in one line that a request has failed."""
         self.receiver.refuse(f"the request failed: {sys.exception()}")
 
