@@ -16,10 +16,10 @@ NAME = ["__name__"]
         ([{"source_labels": NAME, "regex": "go_.*|process_.*", "action": "keep"}], ""),
         ([{"source_labels": NAME, "regex": "nomad_(.+)", "target_label": "__name__", "replacement": "n_${1}"}], "n_up"),
         ([{"source_labels": ["job"], "regex": ".*", "action": "drop"}], "nomad_up"),
-        ([{"source_labels": NAME, "regex": r"\pL+_up", "action": "drop"}], "nomad_up"),
+        ([{"source_labels": NAME, "regex": r"\pL+_up", "action": "drop"}], ""),
     ],
     ids=["none", "dropped", "whole names alone", "not kept", "renamed", "by another label", "a pattern of Go's alone"],
 )
 def test_a_name_is_followed_as_far_as_the_name_decides(configs, after):
-    """What looks at other labels, or is not understood here, is taken to change nothing."""
+    """What looks at other labels is taken to change nothing."""
     assert after == name_after("nomad_up", configs)
