@@ -3,12 +3,9 @@
 import subprocess
 import sys
 import tarfile
-from importlib.util import find_spec
 from pathlib import Path
 
 LAST_RELEASE = "67a2f9de"
-CAN_RUN_OLD_AGENTS = sys.version_info < (3, 14) or find_spec("immutables") is not None
-"""Agents up to 0.6.0 import `immutables`. It is locked below Python 3.14, so there its absence is a failure."""
 
 
 def unpack(archive: Path, folder: Path) -> None:
@@ -29,11 +26,3 @@ def check_out(commit: str, folder: Path) -> None:
         sys.exit(f"this clone has no commit {commit}; try `git fetch --unshallow`: {packed.stderr.decode().strip()}")
     folder.mkdir(exist_ok=True)
     subprocess.run(["tar", "x", "-C", str(folder)], input=packed.stdout, check=True)
-
-
-def check_out_agent(commit: str, folder: Path) -> None:
-    """Like `check_out`, to run the agent of *commit*; also exits if the locks lack its libraries for this Python."""
-    check_out(commit, folder)
-    needs_immutables = "from immutables" in (folder / "agent/state/store.py").read_text(encoding="utf-8")
-    if needs_immutables and not CAN_RUN_OLD_AGENTS:
-        sys.exit(f"the agent of {commit} needs `immutables`, which has wheels only up to Python 3.13")

@@ -31,7 +31,7 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the upgrade tests run earlier releases
+          fetch-depth: 0 # the upgrade tests run the last release
           persist-credentials: false
       # `make test` fetches Nomad and Consul with micromamba.
       - uses: mamba-org/setup-micromamba@v3

@@ -239,7 +239,7 @@ def _for(rule: Rule, *methods: m.Method[Any, Any]) -> dict[m.Method[Any, Any], R
 
 _OPEN = Rule(_anyone, ignores_token=True)
 _MANAGEMENT = Rule(lambda who, *_: who.rights.management)
-# A cluster with a server of release 0.1.0 cannot store the secret yet.
+# The secret is missing until the first leader with ACLs has stored it.
 _SERVERS = Rule(lambda who, _, state: who.is_server or state.get(ServerSecret, "") is None)
 
 RULES: dict[m.Method[Any, Any], Rule] = {

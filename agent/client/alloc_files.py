@@ -169,7 +169,7 @@ class TaskOutput:
         """Return the next bytes; nothing if no more has been written."""
         while not (data := self._peek()):
             if self._held is not None and self.number == 0 and self.offset > self._held.size:
-                self._continue_in_copy()
+                self.offset = 0  # An operator has emptied the file.
             elif (newer := self._newer()) is None:
                 return b""
             elif not self._peek():  # the file may have grown before it was rotated
@@ -184,13 +184,6 @@ class TaskOutput:
 
     def _peek(self) -> bytes:
         return b"" if self._held is None else os.pread(self._held.descriptor, PART_BYTES, self.offset)
-
-    def _continue_in_copy(self) -> None:
-        """The file was emptied in place. If `task_logs` did that, the rest of it is in ".1"."""
-        if (copy := self._file(1)) is None:
-            self.offset = 0
-        else:
-            self.number, self._held = 1, copy
 
     def _newer(self) -> tuple[int, HeldFile] | None:
         """Return the file after the held one; the oldest file if the held one was deleted."""

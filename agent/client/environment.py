@@ -49,7 +49,6 @@ def task_env(
     from_templates: Mapping[str, str] | None = None,
     *,
     bridge_address: str = "",
-    fills_meta: bool = True,
 ) -> dict[str, str]:
     """Return the full environment of *task*. Templates override its `env` block, which overrides Nomad's variables."""
     job = alloc.job
@@ -89,7 +88,7 @@ def task_env(
         env |= {f"NOMAD_{name}_{label}": str(value) for label in _names(port.label) for name, value in values.items()}
     optional = job.parameterized_job.meta_optional if job and job.dispatched and job.parameterized_job else None
     meta = dict.fromkeys(optional or (), "") | combined_metadata(job, alloc.task_group, task)
-    env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta) if fills_meta else meta)
+    env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta))
     known = Words({**env, **(from_templates or {})}, node, region)
     return env | {name: known.fill_all(value) for name, value in (task.env or {}).items()} | dict(from_templates or {})
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from agent.client import identity, task_logs
+from agent.client import identity
 from agent.client.alloc_dir import AllocDir
 from agent.client.alloc_files import AllocFiles
 from agent.client.alloc_stats import alloc_stats, host_stats
@@ -143,7 +143,6 @@ class ClientAgent:
         self._background.spawn("client-heartbeat", self._sync.run, restart=True)
         self._background.spawn("client-watch-allocs", self._watch, restart=True)
         self._background.spawn("client-push-allocs", self._push, restart=True)
-        self._background.spawn("client-rotate-logs", self._rotate_logs, restart=True)
 
     async def stop(self, leave: bool) -> None:
         """Stop. Tasks keep running, and the next agent of this data directory finds them.
@@ -320,13 +319,6 @@ class ClientAgent:
     def _know_servers(self, addresses: list[str]) -> None:
         if isinstance(self._caller, ServerPool):
             self._caller.refresh(addresses)
-
-    async def _rotate_logs(self) -> None:
-        assert self._allocs is not None
-        while True:
-            await asyncio.sleep(task_logs.LOOK_SECONDS)
-            logs = [log for runner in self._allocs.runners.values() for log in runner.logs()]
-            await asyncio.to_thread(task_logs.rotate_all, logs)
 
     async def _watch(self) -> None:
         assert self._sync is not None

@@ -22,7 +22,6 @@ from agent.client.task_identities import TaskIdentities
 from agent.client.task_vault import TaskVault, TokenFile
 from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
-from agent.client.template.takeover import Takeover
 from agent.model import blocks
 from agent.model.alloc import Allocation
 from agent.model.groups import identities_of, network_of, ports_seen_by
@@ -128,10 +127,7 @@ class Preparation:
         sources = Sources(
             as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits, vault
         )
-        takeover = Takeover(
-            context.store.rendered_file(alloc.id, task.name), partial(self.words, task, fills_meta=False)
-        )
-        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers, takeover)
+        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return the workload identity manager of *task*."""
@@ -153,7 +149,7 @@ class Preparation:
         asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
         return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
 
-    def words(self, task: Task, more: dict[str, str] | None = None, *, fills_meta: bool = True) -> Words:
+    def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
         """Return the environment of *task*, with the variables *more* from its templates."""
         context, directory, driver = self._context, self.directory, self._context.drivers.get(task.driver)
         paths = TaskPaths("/alloc", "/local", "/secrets")
@@ -173,7 +169,6 @@ class Preparation:
             inherited,
             more,
             bridge_address=self._bridge_address,
-            fills_meta=fills_meta,
         )
         return Words(env, node, region)
 

@@ -17,7 +17,6 @@ from agent.client.drivers.base import OWN_STOP_SIGNAL, Command, DriverError, Tas
 from agent.client.preparation import Preparation
 from agent.client.services import Checks, Offer, offers
 from agent.client.task_identities import TaskIdentities
-from agent.client.task_logs import TaskLog
 from agent.client.task_runner import (
     Aborted,
     AwaitExit,
@@ -49,7 +48,7 @@ from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, D
 from agent.model.blocks import Check, Update
 from agent.model.groups import identities_of
 from agent.model.health import verdict
-from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
+from agent.model.job import SECOND_NS, Task, TaskGroup
 from agent.scheduler.ports import held_by
 from agent.shared.times import unix_nanoseconds
 from telemetry.catalogue import client as catalogue
@@ -165,15 +164,6 @@ class AllocRunner:
     def handles(self) -> dict[str, TaskHandle]:
         """Return the handles of the running tasks, by name."""
         return {name: life.handle for name, life in self._lives.items() if life.handle is not None}
-
-    def logs(self) -> list[TaskLog]:
-        """Return the log files of the running tasks, with the sizes that the job allows."""
-        found = []
-        for name in self.handles():
-            config = self._tasks[name].log_config or LogConfig()
-            size, files = config.max_file_size_mb << 20, config.max_files
-            found += [TaskLog(self._dir.log(name, stream), size, files) for stream in ("stdout", "stderr")]
-        return found
 
     def start(self, after: Sequence["AllocRunner"] = ()) -> None:
         """Start the tasks, once the allocations *after* have ended."""

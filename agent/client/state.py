@@ -81,10 +81,6 @@ class StateStore:
         """Return the file for the Vault token of a task that must not have the token in its own directory."""
         return self._status / f"{alloc_id}.{task}.vault"
 
-    def rendered_file(self, alloc_id: AllocID, task: str) -> Path:
-        """Return the file that records the version of the rendering rules used for *task*."""
-        return self._status / f"{alloc_id}.{task}.rendered"
-
     def forget_run(self, status_file: str) -> None:
         """Remove the file of one run, after its end was recorded."""
         if status_file:

@@ -46,11 +46,6 @@ class TaskFiles:
         finally:
             os.close(descriptor)
 
-    def written_at(self, path: str) -> int:
-        """Return when a file was last written, in Unix nanoseconds."""
-        with self._parent(path, make=False) as (parent, name):
-            return os.stat(name, dir_fd=parent, follow_symlinks=False).st_mtime_ns
-
     def write(
         self, path: str, source: IO[bytes], mode: int = 0o644, owner: tuple[int | None, int | None] = (None, None)
     ) -> None:

@@ -62,8 +62,6 @@ class Context:
     datacenter: str
     config: AgentConfig = field(default_factory=AgentConfig)
     principals: Principals = field(default_factory=Principals)
-    all_store_sources: Callable[[], bool] = lambda: True
-    """Whether every server is new enough to store job files."""
 
     def who(self, request: Request) -> Principal:
         """Return the sender of *request*, with all rights if ACLs are off; raises as `Principals.of`."""

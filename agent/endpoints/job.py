@@ -28,7 +28,6 @@ from agent.model.validation import PRIORITY_MAX, PRIORITY_MIN, refusal, several
 from agent.rpc import methods as m
 from agent.rpc import records as r
 from agent.scheduler.versions import is_constraint
-from agent.state.fsm import NOT_UPGRADED
 from agent.state.jobs import spec_changed
 from agent.state.store import State, Table
 
@@ -109,7 +108,7 @@ class JobEndpoint:
                 eval=evaluation,
                 enforce_index=index is not None,
                 job_modify_index=index or 0,
-                source=request.source if request.source and not not_kept and context.all_store_sources() else None,
+                source=request.source if request.source and not not_kept else None,
             )
         )
         current = context.state.job(job.namespace, job.id)
@@ -328,7 +327,7 @@ def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT, vault: V
         bounds.require_storable(job)
     if problem := bounds.excess(job, count_max, state.nodes):
         raise RequestRefused(several([problem]))
-    if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else _too_new(job)):
+    if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else ""):
         raise RequestRefused(problem)
     for each in block_problems.conditions_of(job):
         if each.operand in {"version", "semver"} and "${" not in each.r_target and not is_constraint(each.r_target):
@@ -350,7 +349,3 @@ def _with_consul(job: Job, state: State) -> Job:
         for group in job.task_groups
     ]
     return msgspec.structs.replace(job, task_groups=groups)
-
-
-def _too_new(job: Job) -> str:
-    return NOT_UPGRADED if job.is_template or any(map(limits.needs_current_agents, job.task_groups)) else ""

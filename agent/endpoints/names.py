@@ -36,8 +36,7 @@ class NamesEndpoint:
 
     async def _list(self, kind: type[Named], request: r.Asked) -> r.Found[Named]:
         def build(state: State) -> r.Found[Named]:
-            found = named(state, kind, request.prefix)
-            return r.Found(records=found, names=[each.name for each in found])
+            return r.Found(records=named(state, kind, request.prefix))
 
         return await self._context.read(request, (Table(kind.table),), build)
 
@@ -58,7 +57,7 @@ class NamesEndpoint:
 
 
 def named(state: State, kind: type[Named], prefix: str) -> list[Named]:
-    """Return the namespaces or node pools that begin with *prefix*; before the upgrade, those that are in use."""
+    """Return the namespaces or node pools that begin with *prefix*; before the first `Upgrade`, those in use."""
     if state.upgraded:
         return state.all(kind, prefix)
     found = [each for each in implied(state) if isinstance(each, kind) and each.name.startswith(prefix)]

@@ -87,7 +87,7 @@ class VolumesEndpoint:
 def _may_have(state: State, node: Node, volume: HostVolume) -> bool:
     names = {*node.host_volumes, *(each.name for each in state.owned(HostVolume, node.id))}
     wanted = all(meets(each, node) for each in read_all(Constraint, volume.constraints))
-    return node.is_current and wanted and volume.name not in names
+    return wanted and volume.name not in names
 
 
 def _users(state: State, volume: HostVolume) -> list[str]:

@@ -64,8 +64,7 @@ class Collector:
             )
         for key in await asyncio.to_thread(old_deployments, around.state(), around.now_ns(), ages):
             await around.propose(DeleteRecord(around.new_id(), around.now_ns(), Deployment.table, key))
-        if around.state().upgraded:
-            await self._collect_nodes_and_tokens(ages)
+        await self._collect_nodes_and_tokens(ages)
         if jobs or evals or allocs:
             around.logger.info(
                 "garbage collected: jobs=%d evaluations=%d allocations=%d", len(jobs), len(evals), len(allocs)

@@ -6,11 +6,8 @@ Source: Nomad, nomad/deploymentwatcher.
 from collections import Counter
 from typing import Any
 
-from agent.model import blocks
-from agent.model.alloc import Allocation
 from agent.model.command import UpdateDeployment
 from agent.model.evaluation import Evaluation, Trigger
-from agent.model.health import verdict
 from agent.model.job import Job
 from agent.model.records import Deployment, DeploymentStatus, GroupDeployment
 from agent.shared.times import unix_nanoseconds
@@ -28,8 +25,6 @@ def change(job: Job, deployment: Deployment, new_id: str, now_ns: int, **what: A
 def next_step(state: State, job: Job, deployment: Deployment, now_ns: int) -> dict[str, Any]:
     """Return the fields of the `UpdateDeployment` that is due; none if nothing is."""
     allocs = [alloc for alloc in state.allocs_by_job(*job.key) if alloc.deployment_id == deployment.id]
-    if health := _unreported_health(state, job, allocs, now_ns):
-        return {"health": health}
     groups = deployment.task_groups
     healthy = Counter(alloc.task_group for alloc in allocs if state.is_healthy(alloc))
     behind = [
@@ -59,17 +54,3 @@ def _failure(groups: list[GroupDeployment], description: str) -> dict[str, Any]:
         "description": description,
         "revert": any(each.auto_revert for each in groups),
     }
-
-
-def _unreported_health(state: State, job: Job, allocs: list[Allocation], now_ns: int) -> dict[str, bool]:
-    """Judge the allocations on clients of release 0.1.0 by their task states."""
-    found: dict[str, bool] = {}
-    groups = {group.name: group for group in job.task_groups}
-    for alloc in allocs:
-        node, group = state.node(alloc.node_id), groups.get(alloc.task_group)
-        if alloc.healthy is None and alloc.task_states and group and node and not node.is_current:
-            update = group.update or blocks.Update()
-            healthy = verdict(group, update, alloc.task_states, max(alloc.create_time, job.submit_time), 0, now_ns)
-            if healthy is not None:
-                found[alloc.id] = healthy
-    return found

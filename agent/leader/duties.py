@@ -5,7 +5,6 @@ them the changes from the log, and carries out what is due.
 """
 
 import asyncio
-import contextlib
 import functools
 from collections.abc import Awaitable, Callable, Iterable
 
@@ -125,7 +124,6 @@ class LeaderDuties:
             ("oversized", self.oversized.run),
             ("periodic", self.launcher.run),
             ("locks", self.locks.run),
-            ("upgrade", self._upgrade_loop),
             ("collector", self.collector.run),
             ("barrier", self._barrier_loop),
             *self.more.items(),
@@ -146,21 +144,13 @@ class LeaderDuties:
         await self._around.propose(command)
 
     async def _upgrade(self) -> None:
-        if not self._around.state().upgraded and self._around.all_current():
-            await self._around.propose(Upgrade(request_id=self._around.new_id(), at=self._around.now_ns()))
-        if self._lacks_secret():
-            secret = pack(ServerSecret(self._around.new_id()))
-            await self._around.propose(PutRecord(self._around.new_id(), self._around.now_ns(), secret))
-
-    def _lacks_secret(self) -> bool:
-        state = self._around.state()
-        return self._around.config.acl.enabled and state.upgraded and state.get(ServerSecret, "") is None
-
-    async def _upgrade_loop(self) -> None:
-        while not self._around.state().upgraded or self._lacks_secret():
-            await asyncio.sleep(IDLE_SECONDS)
-            with contextlib.suppress(OutriderError):
-                await self._upgrade()
+        """Complete a new state, or one from a snapshot of release 0.1.0. Give the servers their secret for ACLs."""
+        around = self._around
+        if not around.state().upgraded:
+            await around.propose(Upgrade(request_id=around.new_id(), at=around.now_ns()))
+        if around.config.acl.enabled and around.state().get(ServerSecret, "") is None:
+            secret = pack(ServerSecret(around.new_id()))
+            await around.propose(PutRecord(around.new_id(), around.now_ns(), secret))
 
     async def revoke(self) -> None:
         """Stop all duties and discard their in-memory state; waiting plans fail with NotLeader."""

@@ -5,10 +5,9 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 
 from agent.leader.eval_broker import DELIVERY_LIMIT
-from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
+from agent.model.alloc import Allocation
 from agent.model.base import EvalID, JobID, JobKey
 from agent.model.evaluation import EvalStatus, Evaluation, Trigger
-from agent.model.job import JobType
 from agent.model.node import Node
 from agent.state.store import State
 
@@ -23,9 +22,7 @@ def evals_for_node(state: State, node: Node, new_id: Callable[[], str], now_ns: 
         job = state.job(alloc.namespace, alloc.job_id) or alloc.job
         if job is None:
             continue
-        # A client of release 0.5.0 or earlier reports its allocations as complete when it leaves.
-        has_left = alloc.client_status == ClientStatus.COMPLETE and alloc.desired_status == DesiredStatus.RUN
-        if not alloc.client_terminal or (has_left and job.type == JobType.SERVICE):
+        if not alloc.client_terminal:
             jobs.setdefault(job.key, (job.type, job.priority))
     for job in state.system_jobs():
         jobs.setdefault(job.key, (job.type, job.priority))

@@ -28,8 +28,6 @@ class Surroundings:
     recorder: Recorder
     logger: logging.Logger
     rng: random.Random
-    all_current: Callable[[], bool] = lambda: False
-    """Whether every server is known to be newer than release 0.1.0."""
     config: AgentConfig = field(default_factory=AgentConfig)
 
     def now_ns(self) -> int:

@@ -198,7 +198,7 @@ class Noop(Command, tag="noop", frozen=True):
 
 
 class Upgrade(Command, tag="upgrade", frozen=True):
-    """No server of release 0.1.0 is left. Such a server would skip `AfterUpgrade`, and its state would differ."""
+    """The first leader writes it. The entries before it replay as in release 0.1.0, which had no `AfterUpgrade`."""
 
     kind: ClassVar[str] = "upgrade"
 

@@ -34,14 +34,6 @@ def refusal(job: Job) -> str:
     return ""
 
 
-def needs_current_agents(group: TaskGroup) -> bool:
-    """Return whether agents of release 0.1.0 would refuse *group*."""
-    return any(
-        task.lifecycle or task.artifacts or task.templates or task.dispatch_payload or task.volume_mounts or task.vault
-        for task in group.tasks
-    )
-
-
 def _lacked_by_group(group: TaskGroup) -> Iterator[str]:
     network = network_of(group)
     if network.mode not in {"", "host"} and not network.is_isolated:

@@ -198,11 +198,6 @@ class Node(Model, frozen=True):
         )
 
     @property
-    def is_current(self) -> bool:
-        """Whether its agent is newer than release 0.1.0, which reports no health and knows no ports."""
-        return "outrider.version" in self.attributes
-
-    @property
     def version(self) -> str:
         """The version of the agent, empty when it did not say."""
         return self.attributes.get("outrider.version") or self.attributes.get("nomad.version", "")

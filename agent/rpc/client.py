@@ -46,8 +46,6 @@ EXPLAIN_SECONDS = 10.0
 LOOKUP_RETRY_SECONDS = 1.0
 """After a failed connection to a host name, calls fail at once for this long. Then the name is looked up again."""
 
-TRUNK_RETRY_SECONDS = 60.0
-"""How long a server that refused a trunk gets single calls. It may have been upgraded by then."""
 
 WAIT_JITTER = 1 / 16
 """The share of a blocking query's wait that a server may add. Source: Nomad, nomad/rpc.go, JitterFraction."""
@@ -99,7 +97,6 @@ class RpcClient:
         """
         self._uses_trunks = trunks
         self._trunks: dict[grpc.aio.Channel, trunk.Trunk] = {}
-        self._no_trunk_until: dict[grpc.aio.Channel, float] = {}
         self._recorder = recorder
         self._logger = logger
         self._tls = tls
@@ -154,20 +151,15 @@ class RpcClient:
     async def _exchange(
         self, channel: "grpc.aio.Channel", address: str, method: Method[Q, R], data: bytes, seconds: float
     ) -> bytes:
-        now = asyncio.get_running_loop().time()
-        if self._uses_trunks and len(data) < trunk.BATCH_BYTES and now >= self._no_trunk_until.get(channel, 0.0):
+        if self._uses_trunks and len(data) < trunk.BATCH_BYTES:
             if channel not in self._trunks or self._trunks[channel].ended:
                 self._trunks[channel] = trunk.Trunk(channel)
-            try:
-                async with asyncio.timeout(seconds):
-                    return _body_of(await self._trunks[channel].call(method.name, data), address, method)
-            except trunk.UnsupportedError:
-                self._no_trunk_until[channel] = now + TRUNK_RETRY_SECONDS
+            async with asyncio.timeout(seconds):
+                return _body_of(await self._trunks[channel].call(method.name, data), address, method)
         answer: bytes = await channel.unary_unary(wire.path_of(method.name))(data, timeout=seconds)
         return answer
 
     async def _close(self, channel: "grpc.aio.Channel", grace_seconds: float) -> None:
-        self._no_trunk_until.pop(channel, None)
         if (stream := self._trunks.pop(channel, None)) is not None:
             await stream.close(grace_seconds)
         await channel.close(grace=grace_seconds or None)

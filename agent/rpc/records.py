@@ -27,10 +27,9 @@ class Asked(Request, frozen=True, kw_only=True):
 
 
 class Found(Response, Generic[R], frozen=True, kw_only=True):
-    """Records. Agents of release 0.1.0 read the `names` of namespaces and node pools."""
+    """Records."""
 
     records: list[R] = []
-    names: list[str] = []
     conflict: bool = False
     """A conditional write did nothing; `records` has the current value."""
 

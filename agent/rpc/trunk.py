@@ -38,10 +38,6 @@ class BrokenError(Exception):
     """The stream ended before the answer came."""
 
 
-class UnsupportedError(Exception):
-    """The server runs release 0.1.0, which has no trunk stream. The call had no effect."""
-
-
 _ENCODER = msgspec.msgpack.Encoder()
 _DECODER = msgspec.msgpack.Decoder(list[Frame])
 
@@ -84,7 +80,7 @@ class Trunk:
         self._task = asyncio.create_task(self._run(), name="rpc-trunk")
 
     async def call(self, method: str, body: bytes) -> Frame:
-        """Return the answer; raises BrokenError or UnsupportedError. Cancelling it cancels the server's work."""
+        """Return the answer; raises BrokenError. Cancelling it cancels the server's work."""
         number = next(self._numbers)
         answer: asyncio.Future[Frame] = asyncio.get_running_loop().create_future()
         self._waiting[number] = answer
@@ -108,7 +104,6 @@ class Trunk:
 
     async def _run(self) -> None:
         sending: asyncio.Task[None] | None = None
-        failure: type[Exception] = BrokenError
         reason = "the connection was closed"
         try:
             while (data := await self._stream.read()) is not grpc.aio.EOF:
@@ -119,7 +114,6 @@ class Trunk:
                     if answer is not None and not answer.done():
                         answer.set_result(frame)
         except grpc.aio.AioRpcError as error:
-            failure = UnsupportedError if error.code() is grpc.StatusCode.UNIMPLEMENTED else BrokenError
             reason = error.details() or reason
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
             reason = f"damaged answer: {error}"
@@ -130,7 +124,7 @@ class Trunk:
                 sending.cancel()
             for answer in self._waiting.values():
                 if not answer.done():
-                    answer.set_exception(failure(reason))
+                    answer.set_exception(BrokenError(reason))
 
 
 async def serve(stream: Any, answer: Callable[[Frame], Awaitable[Frame]], unread_max: int) -> None:

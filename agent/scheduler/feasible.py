@@ -6,7 +6,7 @@ Source: Nomad, scheduler/feasible.go, and job specification, constraint.
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from agent.model import block_problems, blocks, limits
+from agent.model import block_problems, blocks
 from agent.model.base import JobKey
 from agent.model.groups import network_of
 from agent.model.job import Constraint, Job, TaskGroup
@@ -53,8 +53,6 @@ class GroupNeeds:
         network = network_of(group)
         if network.is_isolated:
             plain.append(Constraint("${attr.network.bridge}", "true"))
-        if limits.needs_current_agents(group):
-            plain.append(Constraint("${attr.outrider.version}", operand="is_set"))
         scoped = [*(("", item) for item in of_job), *((group.name, item) for item in (*of_group, *of_tasks))]
         return cls(
             job_key=job.key,

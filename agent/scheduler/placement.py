@@ -188,7 +188,7 @@ class Placer:
         """Count an allocation that the plan places on a node that was found, and return its ports."""
         self._usage[node.id] = self._used(node.id).plus(ask.usage)
         self._count(node.id, ask.group.name, 1)
-        if not ask.needs.ports or not self._state.upgraded:
+        if not ask.needs.ports:
             return ()
         given = ports.assign(node, ask.needs.ports, self._taken(node.id), self._rng)
         assert not isinstance(given, str), given

@@ -246,7 +246,7 @@ class _Scheduling:
         evicted: list[Allocation] = []
         if place.node is not None:
             found = self._placer.find_on(place.node, ask)
-            preempts = self._state.upgraded and self._state.scheduler_config.preempts(self._evaluation.type)
+            preempts = self._state.scheduler_config.preempts(self._evaluation.type)
             if found.metric.nodes_exhausted and preempts:
                 evicted = self._placer.evict_for(place.node, ask)
                 found = self._placer.find_on(place.node, ask)

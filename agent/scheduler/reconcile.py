@@ -377,7 +377,7 @@ class _Group:
             self._changes.destructive.append(Place(self._group, alloc.name, previous=alloc, stop=Stop(alloc, UPDATING)))
         self._changes.ignore += len(stale) - len(chosen)
         if update is not None and self._deployment is None and len(chosen) < len(stale):
-            # While servers are being upgraded there is no deployment whose progress would bring the next evaluation.
+            # A rollout from release 0.1.0 has no deployment whose progress would bring the next evaluation.
             self._changes.next_update_at = self._now_ns + max(update.min_healthy_time, SECOND_NS)
 
 

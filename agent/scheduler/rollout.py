@@ -18,7 +18,7 @@ def begun(state: State, job: Job, new_id: Callable[[], str]) -> Deployment | Non
         return None
     allocs = state.allocs_by_job(*job.key)
     if any(updates.is_current(alloc, job) for alloc in allocs):
-        return None  # Its rollout began before the servers were upgraded.
+        return None  # Its rollout began in release 0.1.0, which stored no deployments.
     live: dict[str, list[Allocation]] = {}
     for alloc in allocs:
         if not alloc.terminal and not alloc.canary:

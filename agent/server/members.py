@@ -13,7 +13,7 @@ from agent.gossip.bootstrap import RAFT_TAG
 from agent.gossip.members import MemberView, Status
 
 STATE_TAG = "state_vsn"
-"""Servers of release 0.1.0 lack this tag. "3" also reads compressed commands, and "4" also stores job files."""
+"""A leader of release 0.7.0 accepts large jobs and stores job files only while every server has this tag with "4"."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,7 +58,7 @@ from agent.rpc.caller import Dispatcher, Remote, WithToken
 from agent.rpc.client import RpcClient
 from agent.rpc.service import RpcServer
 from agent.server.leadership import Leadership, Phase
-from agent.server.members import STATE_TAG, Member, gossip_body, member_body, regions_of
+from agent.server.members import Member, gossip_body, member_body, regions_of
 from agent.server.membership import Membership
 from agent.server.worker import Worker, WorkerSurroundings
 from agent.shared.tasks import Tasks
@@ -326,9 +326,6 @@ class ServerAgent:
         """Replicate *command*; raises RequestRefused if the state machine refuses it, or as the replicator."""
         data = encode(command)
         if len(data) > COMMAND_BYTES_MAX:
-            if not self._all_have(lambda version: version not in {None, "2"}):
-                problem = f"a write of {len(data)} bytes is above {COMMAND_BYTES_MAX}, the limit of older servers"
-                raise RequestRefused(f"{problem}; upgrade all servers, and let gossip reach them", 413)
             data = compressed(data)
         result = decode_result(await self.replicator.propose(data, timeout_seconds))
         if result.error:
@@ -348,23 +345,14 @@ class ServerAgent:
             recorder=self._recorder,
             logger=self._logger,
             rng=self._rng,
-            all_current=lambda: self._all_have(bool),
             config=self._config,
         )
-
-    def _all_have(self, accepts: Callable[[str | None], bool]) -> bool:
-        """Return whether gossip shows every other server with a `STATE_TAG` that satisfies *accepts*."""
-        if self.gossip is None:
-            return True
-        current = {view.tags.get("id") for view in self.gossip.members() if accepts(view.tags.get(STATE_TAG))}
-        return all(entry.peer.server_id in current for entry in others(self.status(), self.peer))
 
     def _context(self) -> Context:
         return Context(
             replicated=self.replicated,
             duties=self.duties,
             propose=self.propose,
-            all_store_sources=lambda: self._all_have(lambda version: version not in {None, "2", "3"}),
             status=self.replicator.status,
             server_addresses=self.servers,
             leads=self._surely_leads,

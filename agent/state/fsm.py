@@ -50,7 +50,7 @@ __all__ = ["Applied", "apply", "apply_bytes", "dump", "load"]
 REFUSED_STATUS = 500
 """The HTTP status of a refusal for which Nomad has no other."""
 
-NOT_UPGRADED = "a server still runs release 0.1.0, or gossip does not reach it; upgrade or remove that server first"
+NOT_UPGRADED = "the leader has not prepared the state yet; try again"
 
 CHANGED_STATUS = 412
 """The status of a conditional change whose index is out of date."""

@@ -5,7 +5,7 @@ bytes. Indexes and counters are rebuilt. A job that many allocations share is wr
 loading: for a batch of a thousand, their jobs would be nine tenths of the file.
 
 Version 2 divides the objects into compressed chunks by when they were created. Most chunks do not change between two
-snapshots, and are not encoded again. Version 1 has no chunks; it is written while servers of release 0.1.0 may read it.
+snapshots, and are not encoded again. Version 1 has no chunks; it is the form of a state before its `Upgrade`.
 """
 
 import struct

@@ -186,11 +186,8 @@ class State(msgspec.Struct, frozen=True, gc=False):
         return next((each for each in self.deployments_of(job) if each.job_version == job.version), None)
 
     def is_healthy(self, alloc: Allocation) -> bool:
-        """Return whether *alloc* runs and became healthy. Where its client reports no health, running is enough."""
-        if not alloc.serves or alloc.healthy is not None:
-            return alloc.serves and bool(alloc.healthy)
-        node = self.node(alloc.node_id)
-        return not alloc.deployment_id and node is not None and not node.is_current
+        """Return whether *alloc* runs and became healthy."""
+        return alloc.serves and bool(alloc.healthy)
 
     def table_index(self, *tables: Table) -> int:
         """Return the index of the last change of any of *tables*, 0 when there was none."""

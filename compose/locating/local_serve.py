@@ -127,7 +127,7 @@ def _reachable_host(digits: str) -> str:
 
 
 def _introduction(socket: ListeningSocket, query: dict[str, str]) -> Introduction | None:
-    """Return None if another program or an older release answers."""
+    """Return None if another program answers."""
     settings = ApiSettings(address=socket.url, timeout_seconds=TIMEOUT_SECONDS)
     with suppress(ApiFailure, msgspec.ValidationError), NomadApi(settings) as api:
         return msgspec.convert(api.get("/history", query | {SOCKET_PARAMETER: socket.inode}).value, Introduction)

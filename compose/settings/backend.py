@@ -6,7 +6,6 @@ backend: {kind: mimir, tenant: team-a, username: "123456", password_file: /etc/o
 
 import base64
 import re
-from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -24,7 +23,6 @@ from alert_rules.choices.settings import Times
 from compose.settings.yaml_reader import Section, SettingsError
 from telemetry.apis.prometheus_api import Credentials, PrometheusUnreachable
 from telemetry.apis.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path
-from telemetry.scrape.description import Region
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.saved_text import NoText, read_saved
@@ -129,19 +127,6 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     login = replace(read_login(section, "backend"), ruler=_ruler(section))
     section.finish()
     return backend, times, login
-
-
-def with_form(backend: Backend, times: Times, regions: Iterable[Region]) -> Backend:
-    """Return *backend*, falling back to the standard form if verdicts from `serve` cannot work.
-
-    The fallback applies only if slow evaluations are the sole reason to use verdicts. Such settings are valid in
-    release 0.1.0, so they are accepted. `form_warnings` describes the drawbacks.
-    """
-    evaluation = times.evaluation_interval_seconds
-    is_open = backend.form is None and backend.is_plain_prometheus
-    is_slow = times.scrape_interval_seconds <= FAST_SECONDS < evaluation
-    has_verdicts = evaluation <= SLOWEST_SECONDS and all(region.has_exporter for region in regions)
-    return replace(backend, form=Form.STANDARD) if is_open and is_slow and not has_verdicts else backend
 
 
 def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:

@@ -12,7 +12,7 @@ from alert_rules.model.rule_types import RuleError
 from alert_rules.output.kubernetes import Manifest
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import rule_set
-from compose.settings.backend import Login, read_backend, with_form
+from compose.settings.backend import Login, read_backend
 from compose.settings.delivery import obstacle_in, read_alertmanager_login, read_delivery
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
@@ -168,7 +168,7 @@ def settings_of(top: Section, text: str) -> Settings:
         prometheus_servers=1 + len(description.other_prometheus),
         alertmanagers=len(description.alertmanagers),
         has_serve=all(region.has_exporter for region in regions),
-        backend=with_form(backend, times, regions),
+        backend=backend,
         delivery=read_delivery(top),
     )
     if rules.is_direct and (obstacle := obstacle_in(rules, description, serve)):

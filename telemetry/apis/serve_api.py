@@ -5,7 +5,7 @@ from dataclasses import replace
 from telemetry.apis.nomad_api import ApiError, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi
 
 IDENTITY_PATH = "/outrider"
-"""Needs no login. Releases up to 0.5.0 answer it with the same text as later ones, but with the status 404."""
+"""Needs no login."""
 IDENTITY_PARAMETER = "identify"
 """Makes any other path answer like `IDENTITY_PATH`, for a proxy that passes only some paths."""
 _GREETINGS = ("Outrider: see /", "see /metrics\n")

@@ -44,7 +44,7 @@ CREATE TABLE IF NOT EXISTS last_write (id INTEGER PRIMARY KEY CHECK (id = 1), ma
 """
 """`last_seen` and `stop` are infinite while the job exists and while the interval lasts.
 
-`planned` has the names of its jobs: release 0.6.0 does not prune it, and can give a job's ID to another one.
+`planned` has the names of its jobs: in a file of release 0.6.0, a job's ID can have passed to another job.
 """
 IS_FAILURE = f"result IN {tuple(each.value for each in FAILURES)}"
 _ID = "(SELECT id FROM jobs WHERE namespace = ? AND job = ?)"

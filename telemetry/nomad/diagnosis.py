@@ -26,7 +26,7 @@ _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _SHUTTING_DOWN = frozenset({"Killing", "Waiting for shutdown delay"})
 """These events can come between the request for a restart and the task's exit."""
 _REQUESTED = frozenset({None, "", "User requested task to restart"})
-"""The `RestartReason` of a requested restart. Nomad gives none; the text is from clients of Outrider 0.2.0."""
+"""The `RestartReason` of a requested restart. Nomad gives none; the text is in events that clients of Outrider 0.2.0 have stored."""
 _PULL = re.compile(
     r"(?<![\w/\"-])pull|failed to create image|find docker auth|manifest (for .* )?(unknown|not found)", re.IGNORECASE
 )

@@ -1,6 +1,6 @@
 """One batch job of 500 allocations on two clients: until all are placed, and until all have finished.
 
-The baselines run in turns with it: the release 6adc53b, which has no process for logs, and a real Nomad if there is one.
+The baselines run in turns with it: the last release, and a real Nomad if there is one.
 Nomad needs root.
 """
 
@@ -19,6 +19,7 @@ from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
 from tests.tools import newest_nomad
+from tests.unpacking import LAST_RELEASE
 
 COUNT, CLIENTS, ROUNDS = sized(500, 2), sized(2, 1), sized(3, 1)
 TASKS = sized({"silent": "/bin/true"}, {}) | {"with_output": "/bin/echo"}
@@ -80,11 +81,11 @@ def measure(nomad=None, command=None, task="/bin/true"):
 def main():
     """Print the figures."""
     with tempfile.TemporaryDirectory() as folder:
-        released = code_of("6adc53b", Path(folder))
+        released = code_of(LAST_RELEASE, Path(folder))
         for name, task in TASKS.items():
             rounds = [[measure(command=each, task=task)[1] for each in (None, released)] for _ in range(ROUNDS)]
             ours, theirs = map(statistics.median, zip(*rounds, strict=True))
-            print(figure(f"batch.{name}.against_6adc53b", ours, "s", theirs), flush=True)
+            print(figure(f"batch.{name}.against_release", ours, "s", theirs), flush=True)
     can_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
     ours, theirs = measure(), measure(newest_nomad()) if newest_nomad() and can_mount else (None, None)
     for name, seconds, baseline in zip(("placed", "finished"), ours, theirs, strict=True):

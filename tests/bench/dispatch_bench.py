@@ -1,6 +1,6 @@
 """How much a client's memory grows for each dispatched allocation that the servers have collected.
 
-The baseline is the release df76fb2c in the same run.
+The baseline is the last release in the same run.
 """
 
 import contextlib
@@ -15,6 +15,7 @@ from tests.harness.agents import batch_job, client_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
+from tests.unpacking import LAST_RELEASE
 
 ROUNDS, WARM_ROUNDS, DISPATCHES = sized((70, 40, 100), (2, 1, 2))
 """The first rounds take over two minutes, because the client keeps the series of an ended allocation for one."""
@@ -62,6 +63,6 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder:
         print(
             figure(
-                "dispatch.client_growth", growth(measure()), "kB", growth(measure(code_of("df76fb2c", Path(folder))))
+                "dispatch.client_growth", growth(measure()), "kB", growth(measure(code_of(LAST_RELEASE, Path(folder))))
             )
         )

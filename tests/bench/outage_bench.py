@@ -25,6 +25,7 @@ from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
+from tests.unpacking import LAST_RELEASE
 
 JOBS, DOWN_JOBS, SECONDS = sized(20_000, 8), sized(2_500, 3), sized(600.0, 1.0)
 """The time includes a read of all lists, which is when `serve` needs the most memory."""
@@ -118,7 +119,7 @@ def main():
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("way", nargs="*")
-    parser.add_argument("--against", metavar="COMMIT", default=sized("90deab4c", ""))
+    parser.add_argument("--against", metavar="COMMIT", default=sized(LAST_RELEASE, ""))
     given = parser.parse_args()
     has_alertmanager = bool(find_or_explain("alertmanager")[0])
     for way in given.way or ["notify", *["alertmanager"] * has_alertmanager]:

@@ -9,11 +9,9 @@ import pytest
 from tests.bench.figures import TINY_VARIABLE
 from tests.bench.run import run
 from tests.tools import newest_nomad
-from tests.unpacking import CAN_RUN_OLD_AGENTS
 
 FILES = {path.stem.removesuffix("_bench").replace("_", "-"): path for path in Path(__file__).parent.glob("*_bench.py")}
 NEED_ROOT = {"why"}
-NEED_OLD_AGENT = {"batch", "dispatch"}
 TIMEOUT_SECONDS = 300
 
 
@@ -26,8 +24,6 @@ def test_a_benchmark_prints_its_progress_and_sensible_figures(name, monkeypatch,
         pytest.skip("needs a real Nomad: `make nomad` fetches it")
     if name in NEED_ROOT and os.geteuid():
         pytest.skip("needs root for Nomad's clients")
-    if name in NEED_OLD_AGENT and not CAN_RUN_OLD_AGENTS:
-        pytest.skip("its baseline needs `immutables`, which has wheels only up to Python 3.13")
     monkeypatch.setenv(TINY_VARIABLE, "1")
 
     succeeded, figures = run(name, TIMEOUT_SECONDS)

@@ -36,6 +36,7 @@ scrape_configs:
         ),
         ("scrape_interval: 30s", "`scrape_interval` is 30s"),
         ("scrape_interval: 30s\nevaluation_interval: 1m", "`scrape_interval` is 30s"),
+        ("evaluation_interval: 16s", "`evaluation_interval` is 16s"),
     ],
 )
 def test_rules_that_need_verdicts_are_refused_without_serve(tmp_path, text, reason):

@@ -17,8 +17,8 @@ import psutil
 from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
+from tests.unpacking import LAST_RELEASE
 
-RELEASED = "6adc53b"
 MB = 1 << 20
 BURST_LINES = 1_500_000
 STEADY_LINES = 300_000
@@ -154,7 +154,7 @@ def upgraded(agent):
     output = subprocess.check_output(task.command())
     task.look()
     last = max(before, int(output.split()[-1]))
-    yield judge(f"task of {RELEASED}, {restarts} restarts", task, output, last, 1) and not restarts
+    yield judge(f"task of {LAST_RELEASE}, {restarts} restarts", task, output, last, 1) and not restarts
 
 
 def print_cost(agent):
@@ -181,7 +181,7 @@ def main():
             'client { enabled = true cpu_total_compute = 100000 options { "driver.denylist" = "docker" } }\n'
             'plugin "raw_exec" { config { enabled = true } }\n'
         )
-        agent, released = Agent(folder, "both", config, ports), code_of(RELEASED, folder / "released")
+        agent, released = Agent(folder, "both", config, ports), code_of(LAST_RELEASE, folder / "released")
         agent.command = lambda: released
         try:
             agent.start().ready(60).leads()

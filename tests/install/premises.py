@@ -29,8 +29,8 @@ from tests.drill.jobs import anywhere
 from tests.harness.slow_receiver import slow_receiver
 from tests.harness.waiting import wait_until
 from tests.install.engine import start_engine
+from tests.unpacking import LAST_RELEASE
 
-RELEASE = "df76fb2c"
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
 HOSTS = {
     name: f"127.0.0.{number}" for number, name in enumerate(("s1", "s2", "s3", "s4", "c1", "c2", "w1", "w2", "c3"), 11)
@@ -67,15 +67,14 @@ client {{
 
 
 class Premises:
-    """The processes in *folder*. *operator* has the NOMAD_* variables. *old* is the commit of the old release."""
+    """The processes in *folder*. *operator* has the NOMAD_* variables."""
 
-    def __init__(self, folder, nomad, driver="exec", old=RELEASE):
-        self._old = old
+    def __init__(self, folder, nomad, driver="exec"):
         self.driver, self.interrupted = driver, []
         self.folder, self.table = folder, ProcessTable(folder, SystemClock(), time.sleep)
         self.authority, self.release, self._nomad = Authority(folder / "tls"), "old", nomad
         self.record, self.file = folder / "record", folder / "outrider.yaml"
-        self._chroot, files = installed(folder / "opt", old), self.renew("cli", "cli")
+        self._chroot, files = installed(folder / "opt"), self.renew("cli", "cli")
         self.operator = {
             "NOMAD_ADDR": f"https://{HOSTS['s3']}:4646",
             "NOMAD_TOKEN": str(uuid.uuid4()),
@@ -87,7 +86,7 @@ class Premises:
     def open(self, *clients):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         if self.driver == "docker":
-            start_engine(self.table, self.folder, self._old)
+            start_engine(self.table, self.folder, LAST_RELEASE)
         receiver = ExitStack()
         atexit.register(receiver.close)  # Later, its thread is gone, and closing would wait for ever.
         receiver.enter_context(slow_receiver(self.record, HOOK_SECONDS, 9095, self.interrupted.append))
@@ -160,15 +159,14 @@ class Premises:
         return wait_until(look, seconds, what)[1]
 
 
-def installed(opt, old):
+def installed(opt):
     """Install both releases and the programs in *opt*, and return the smallest `chroot_env` that runs them."""
     (opt / "old").mkdir(parents=True)
-    archive = subprocess.check_output(["git", "archive", old, *PACKAGES], cwd=tools.ROOT)
+    archive = subprocess.check_output(["git", "archive", LAST_RELEASE, *PACKAGES], cwd=tools.ROOT)
     subprocess.run(["tar", "-x", "-C", opt / "old"], input=archive, check=True)
     for name in PACKAGES:
         shutil.copytree(tools.ROOT / name, opt / "new" / name)
     copy_distribution("outrider", opt / "lib")
-    copy_distribution("httptools", opt / "lib")  # for release 0.4.0
     python = Path(sys.executable).resolve()
     for release in ("old", "new"):
         paths = [str(opt / release), str(opt / "lib")]

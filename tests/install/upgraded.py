@@ -20,7 +20,6 @@ from tests.drill import jobs
 from tests.harness.versions import versions_line
 from tests.install.premises import HOOK_SECONDS, Premises
 from tests.install.year import Existing
-from tests.unpacking import LAST_RELEASE
 
 PAGE = "NomadJobDown"
 WARNING = "NomadFileDescriptorsLow"
@@ -108,7 +107,7 @@ def main(nomad):
     folder = Path(tempfile.mkdtemp(prefix="u", dir="/tmp"))
     folder.chmod(0o755)
     print(f"the logs stay in {folder}", flush=True)
-    prove(Installation(Premises(folder, nomad, old=LAST_RELEASE)))
+    prove(Installation(Premises(folder, nomad)))
 
 
 if __name__ == "__main__":

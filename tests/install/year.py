@@ -195,7 +195,7 @@ class Deployed(Year):
             name: {"image": image} if self.site.driver == "docker" else {"program": f"/opt/{name}/bin/{name}"}
             for name, image in IMAGES.items()
         }
-        self.edit("deploy", value=programs)
+        self.edit("deploy", value=programs | {"copies": 1, "login": False})
         self.site.run(f"deploy -y --no-grafana {self.site.release_option} --webhook {HOOK}")
 
     def configure(self):

@@ -1,4 +1,4 @@
-"""Two `serve` processes of release 0.6.0 are upgraded one at a time, during a page, with a real Alertmanager."""
+"""Two `serve` processes of the last release are upgraded one at a time, during a page, with a real Alertmanager."""
 
 import subprocess
 import time
@@ -18,6 +18,7 @@ from tests.harness.waiting import wait_until
 from tests.integration.notification_fakes import fakes
 from tests.integration.upgrade import code_of
 from tests.tools import find_or_explain
+from tests.unpacking import LAST_RELEASE
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400), pytest.mark.skipif(not ALERTMANAGERS, reason=ABSENT)]
@@ -82,11 +83,11 @@ class Pair:
 
 
 def test_an_open_page_is_neither_resolved_nor_repeated_and_the_next_one_arrives_once(tmp_path):
-    former = code_of("90deab4c", tmp_path / "code")
+    released = code_of(LAST_RELEASE, tmp_path / "code")
     with ExitStack() as stack:
         pair = Pair(stack, tmp_path)
         for port in pair.ports:
-            pair.start(port, former)
+            pair.start(port, released)
         pair.nomad.crash(3)
         wait_until(pair.messages, 90, "the jobs page")
         time.sleep(QUIET_SECONDS)

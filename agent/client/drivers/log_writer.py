@@ -1,18 +1,15 @@
-"""Copies a task's output from pipes to rotated files: `python -IS log_writer.py BYTES FILES [DESCRIPTOR PATH]...`.
+"""Copies a task's output from pipes to rotated files.
 
 `<task>.stdout.0` is the current file and `.1` the newest older one. The writer ends when the pipes are closed, or when
-its standard input becomes readable. `log_starter` forks one for each task, so it imports few modules. The wrapper shell
-of a task that an earlier release started runs this file as a program.
+its standard input becomes readable. `log_starter` forks one for each task, so it imports few modules.
 """
 
 # pathlib and contextlib would make each fork slower.
-# ruff: noqa: PTH104, PTH108, PTH208, SIM105
+# ruff: noqa: PTH104, PTH108, PTH208
 
-import fcntl
 import os
 import select
 import stat
-import sys
 
 LOG_MODE = 0o644
 """A sidecar that ships logs may run as another user."""
@@ -75,16 +72,12 @@ class RotatedLog:
 
 
 def open_log(path: str) -> int:
-    """Open a log for appending, with the lock that shows that it has a writer; raises OSError."""
+    """Open a log for appending; raises OSError."""
     file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK, LOG_MODE)
     status = os.fstat(file)
     if not stat.S_ISREG(status.st_mode) or status.st_nlink > 1:
         os.close(file)
         raise OSError(f"{path} is not a plain file")
-    try:
-        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError:
-        pass  # a reader's lock must not stop the log
     return file
 
 
@@ -113,7 +106,7 @@ def move_up(path: str, first: int, files_max: int, bytes_max: int) -> None:
 
 
 def main(file_bytes_max: str, files_max: str, *streams: str) -> None:
-    """Copy each pipe to its log."""
+    """Copy each pipe to its log. *streams* are pairs of a descriptor and a path."""
     logs = {
         int(pipe): RotatedLog(path, int(file_bytes_max), int(files_max))
         for pipe, path in zip(streams[::2], streams[1::2], strict=True)
@@ -131,7 +124,3 @@ def main(file_bytes_max: str, files_max: str, *streams: str) -> None:
     # A process that left the task's session may write for ever, so read only once more.
     for pipe in logs.keys() & dict(waiting.poll(0)):
         logs[pipe].write(os.read(pipe, _LAST_READ_BYTES))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

@@ -74,16 +74,6 @@ class Answers:
             "nomadServices": self._services,
         }
 
-    def are_older_than(self, moment_ns: int) -> bool:
-        """Return whether all data used is known to be older. Only variables have a modification time."""
-        return all(
-            isinstance(question, Query)
-            and question.method == r.VARIABLE_READ.name
-            and found
-            and found[0].modify_time < moment_ns
-            for question, found in self._decoded.items()
-        )
-
     def _answer(self, question: Question) -> Any:
         if question not in self._decoded:
             self._admit(question)

@@ -13,7 +13,6 @@ from agent.client.template.orders import Order, Place, Result
 from agent.client.template.parser import TemplateError
 from agent.client.template.renderers import Renderers
 from agent.client.template.sources import Sources
-from agent.client.template.takeover import Takeover
 from agent.client.template.values import SIZE_MAX
 from agent.model.blocks import Template
 
@@ -30,9 +29,7 @@ class TemplateFiles:
         words: Words,
         sources: Sources,
         renderers: Renderers | None = None,
-        takeover: Takeover | None = None,
     ) -> None:
-        self._takeover = takeover
         self._templates = templates
         self._files = files
         self._place = Place.of(files, words)
@@ -44,19 +41,14 @@ class TemplateFiles:
         """Wait until every template has its data, and write them; return those whose `change_mode` applies."""
         last_missing = ""
         due = await asyncio.to_thread(self._due)
-        takeover = self._takeover if self._takeover and not self._digests and self._takeover.is_due() else None
-        former = Place.of(self._files, takeover.former_words()) if takeover else None
         while True:
             self._sources.changed.clear()
-            result = await self._run([self._templates[number] for number in due], self._sources.known(), former)
+            result = await self._run([self._templates[number] for number in due], self._sources.known())
             self._sources.follow(result.used)
             if result.error:
                 raise TemplateError(result.error)
             if result.missing is None:
-                changed = await asyncio.to_thread(self._store, dict(zip(due, result.texts, strict=True)))
-                if takeover:
-                    takeover.finish()
-                return [each for each in changed if each.dest_path not in result.same_data]
+                return await asyncio.to_thread(self._store, dict(zip(due, result.texts, strict=True)))
             if result.missing not in {"", last_missing}:
                 on_missing(last_missing := result.missing)
             await self._sources.changed.wait()
@@ -76,8 +68,8 @@ class TemplateFiles:
         """Stop watching."""
         self._sources.close()
 
-    async def _run(self, templates: list[Template], known: Known | None, former: Place | None = None) -> Result:
-        order = Order(self._sources.limits, self._place, templates, known, former)
+    async def _run(self, templates: list[Template], known: Known | None) -> Result:
+        order = Order(self._sources.limits, self._place, templates, known)
         return await self._renderers.run(self._sources.job, order) if templates else Result()
 
     def _due(self) -> list[int]:

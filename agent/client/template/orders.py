@@ -55,8 +55,6 @@ class Order(msgspec.Struct, frozen=True):
     place: Place
     templates: list[Template]
     known: Known | None = None
-    former: Place | None = None
-    """In a takeover: the environment that the earlier release had."""
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -67,8 +65,6 @@ class Result(msgspec.Struct, frozen=True):
     used: list[Question] = []
     missing: str | None = None
     error: str = ""
-    same_data: list[str] = []
-    """In a takeover: the destinations whose files were written from the present data."""
 
 
 def carry_out(order: Order, on_begin: Callable[[int], None]) -> Result:
@@ -111,26 +107,12 @@ def _text(template: Template, files: TaskFiles, words: Words, answers: Answers) 
     return _encoded(render(parsed, functions, strict=template.err_missing_key))
 
 
-def _has_same_data(template: Template, text: bytes, files: TaskFiles, former: Place, known: Known) -> bool:
-    """Return whether the file of *template* differs from *text* only because another release wrote it."""
-    try:
-        if (written := files.read(template.dest_path, SIZE_MAX)) == text:
-            return True
-        answers = Answers(known)
-        is_reproduced = written == _text(template, files, former.words(), answers)
-        return is_reproduced or answers.are_older_than(files.written_at(template.dest_path))
-    except (OSError, ValueError, MissingError):
-        return False
-
-
 def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_begin: Callable[[int], None]) -> Result:
-    texts, same_data, size, missing = [], [], 0, None
+    texts, size, missing = [], 0, None
     for number, each in enumerate(order.templates):
         on_begin(number)
         try:
             texts.append(_text(each, files, words, answers))
-            if order.former and order.known and _has_same_data(each, texts[-1], files, order.former, order.known):
-                same_data.append(each.dest_path)
             size += len(texts[-1])
         except MissingError as error:
             missing = missing or message(error)
@@ -141,7 +123,7 @@ def _texts(order: Order, files: TaskFiles, words: Words, answers: Answers, on_be
                 f"{each.dest_path}: the templates write more than {order.limits.data_bytes_max >> 20} MiB together; "
                 "write less, or raise client.template.max_render_memory"
             )
-    return Result(texts if missing is None else [], used=answers.used, missing=missing, same_data=same_data)
+    return Result(texts if missing is None else [], used=answers.used, missing=missing)
 
 
 def _environment(order: Order, files: TaskFiles, on_begin: Callable[[int], None]) -> Result:

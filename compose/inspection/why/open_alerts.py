@@ -36,7 +36,7 @@ class OpenAlerts(msgspec.Struct, frozen=True, kw_only=True):
     leader_changes: tuple[LeaderChange, ...] = ()
     """The recent ones, the newest first."""
     region: str = ""
-    """The region's name for commands. Empty if `serve` does not know it, and in the answers of release 0.6.0."""
+    """The region's name for commands. Empty if `serve` does not know it."""
 
 
 def unread(*notes: str) -> OpenAlerts:

@@ -81,7 +81,7 @@ def _interval(rules: RuleSettings) -> str:
 
 
 def _slow_evaluations(rules: RuleSettings) -> str:
-    """Describe the effect of slow evaluations without `serve`, and both remedies."""
+    """Describe the effect of slow evaluations with `backend.form: standard`, and both remedies."""
     is_expired = rules.times.evaluation_interval_seconds > SLOWEST_SECONDS
     expired = " Series can expire between two evaluations, so some alerts may never fire." if is_expired else ""
     return (
@@ -100,4 +100,6 @@ def _reason(rules: RuleSettings) -> tuple[str, str]:
     if not backend.is_plain_prometheus:
         return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
     faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
+    if rules.times.scrape_interval_seconds <= FAST_SECONDS:
+        return _interval(rules), faster
     return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster

@@ -44,13 +44,13 @@ from compose.alertmanager.team_routes import team_routes
 from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.fingerprint import fingerprint, marked
-from compose.install.builder.former_names import FormerName, OpenAlerts, former_names, with_former_names
 from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
 from compose.install.builder.nomad_templates import nomad_templates
 from compose.install.builder.own_checks import faults_in
 from compose.install.builder.provisioning import provisioning_files
 from compose.install.builder.records import former_prefixes, records_of, records_of_same_servers
+from compose.install.builder.renames import FormerName, OpenAlerts, former_names, with_former_names
 from compose.install.builder.scrape_labels import relabelled, renamed, unmet
 from compose.install.builder.serve_files import serve_files
 from compose.install.builder.their_texts import GENERATED, merged_templates, own_templates, unread_templates

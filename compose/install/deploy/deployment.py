@@ -21,7 +21,7 @@ from compose.install.deploy.errors import DeployError
 from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
 from compose.install.deploy.risks import losses, risks
 from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, misfit, task_of, uploads
-from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SERVE, SMALL, SMALL_SERIES, Driver
+from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node
 from telemetry.scrape.description import DiscoveryMode
@@ -31,7 +31,6 @@ _TRIALS_MAX = 10
 """Clients that are tried before the operator is asked to name one."""
 _SAMPLE = "cluster: sample\nservers: [{name: s, address: 's:1'}]\nserve: {}\n"
 """Sample settings. The files generated from them show whether the generator changed without a new version number."""
-_FORMER_IMAGE = "outrider:local"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,9 +163,6 @@ def _completed(settings: Settings, file: str, cluster: Cluster, deployed: Deploy
     may_be_small = memory < deploy.helper_mb if memory else not has_data
     if size > deploy.size or (not size and may_be_small and not document.has("deploy", "size")):
         document.put("deploy", "size", value=size or SMALL)
-    image = task_of(deployed.job, SERVE.name).get("Config", {}).get("image")
-    if image == _FORMER_IMAGE and not document.has("deploy", "serve", "image"):
-        document.put("deploy", "serve", "image", value=image)
     if task_of(deployed.job, GRAFANA.name) and not deploy.has_grafana:
         carried.unlink_grafana(document)
     has_login = re.search(r"(?ms)^deploy:\W+password_file:", running)

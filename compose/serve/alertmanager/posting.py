@@ -33,16 +33,11 @@ from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Fingerprint, Incident, Member, MemberId, Post, fingerprint_of, member_id
 from compose.serve.incidents.news import News
 from telemetry.alerting.alerts import RETENTION_SECONDS
-from telemetry.alerting.health import BAD
 from telemetry.alerting.records import Ending
 from telemetry.watching.present import Present, abilities_of
 
 log = logging.getLogger("outrider.serve")
 
-UNSENT_SECONDS = 10.0
-"""A peer of release 0.6.0 does not say whether it reaches Alertmanager. It gets this long to post a new incident."""
-UNRENEWED_SECONDS = 130.0
-"""It has missed two renewals of an alert by then."""
 _OWNER = ("severity", TEAM)
 HANDOVER_SECONDS = 30.0
 """A process that has started, or has stopped deciding, offers its incidents for this long."""
@@ -169,10 +164,7 @@ class Posting:
         """Take over the alerts that no incident has, and note which members Alertmanager mutes."""
         now = self.feed.clock.wall()
         stamped = self.others.read(listed, self.instance)
-        follows_former_release = any(view.standing is None for view in self._peers.answering(now))
-        if follows_former_release and not self._peers.decides:
-            self._replace([])  # Such a peer offers no incidents, so its alerts are the only copy.
-        may_adopt = follows_former_release or self._peers.is_deciding(now)
+        may_adopt = self._peers.is_deciding(now)
         self._table.index()
         has_adopted = False
         for alert, each in stamped:
@@ -182,8 +174,6 @@ class Posting:
                 has_adopted = True
         if has_adopted:
             self._index()
-        if follows_former_release and not self._peers.decides and self._is_former_peer_cut_off(now):
-            self._peers.decides = True
         self.links.learn(listed, self.posts)
         muted = {fingerprint_of(alert.labels): alert.is_muted for alert in listed}
         for incident in self._decided():
@@ -244,21 +234,6 @@ class Posting:
         """Return whether any alert about the same subject fires."""
         subject = self.others.subject_of(labels)
         return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
-
-    def _is_former_peer_cut_off(self, now: float) -> bool:
-        signatures = self.others.signatures.values()
-        return any(now - each.at > UNRENEWED_SECONDS for each in signatures) or self._lacks_an_incident()
-
-    def _lacks_an_incident(self) -> bool:
-        table, present = self._table, self.present()
-        posted = {incident.group for incident in table.incidents.values()}
-        return table.messages.settings.is_direct and any(
-            record.alert in table.messages.rules
-            and present.now - record.opened_at >= UNSENT_SECONDS
-            and not (table.incident_of(record) or (record.together and record.incident in posted))
-            and present.health(record) is BAD
-            for record in present.open_records
-        )
 
     def _decided(self) -> list[Incident]:
         return [incident for incident in self._table.incidents.values() if self.decides(incident)]

@@ -7,8 +7,8 @@ import msgspec
 
 from compose.serve.alertmanager.audience import AUDIENCE_ID, own_group
 from compose.serve.alertmanager.links import IncidentLinks
-from compose.serve.incidents.former import FormerEntry, incidents_of
 from compose.serve.incidents.incident import Incident
+from compose.serve.incidents.migration import FormerEntry, incidents_of
 from compose.serve.incidents.stored import packed, unpacked
 
 

@@ -4,8 +4,8 @@ import msgspec
 from msgspec.structs import replace
 
 from compose.serve.answering.silences import LocalSilence
-from compose.serve.incidents.former import FormerEntry, incidents_of
 from compose.serve.incidents.incident import Acknowledgement, Incident, Told, Unconfirmed, member_id
+from compose.serve.incidents.migration import FormerEntry, incidents_of
 from compose.serve.incidents.notifications import Notification, NotificationState, NotifiedIncident
 from compose.serve.incidents.stored import packed, unpacked
 from compose.serve.notify.audience import own_group

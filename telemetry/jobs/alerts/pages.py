@@ -191,7 +191,7 @@ def _evidence(services: set[str]) -> AlertEvidence:
 def page_samples(
     jobs: Mapping[JobKey, JobState], namespaces: Iterable[str], alert_store: AlertStore, now: float
 ) -> Iterator[Sampled]:
-    """Yield the series that dashboards and the rules of release 0.2 read. *namespaces* are those with a complete view."""
+    """Yield the series that dashboards read. *namespaces* are those with a complete view."""
     pages = alert_store.open(JOB_DOWN)
     yield from (Sampled(series.NAMESPACE_SEEN, now, (namespace,)) for namespace in namespaces)
     yield from (Sampled(series.OUTAGE_SEEN, now, (*subject, *each.owner)) for subject, each in pages.items())

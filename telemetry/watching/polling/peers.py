@@ -73,6 +73,8 @@ class PeerReader:
         """Read the peer's records once."""
         try:
             theirs = _read(self._url, self._password_file, only="records")
+            if theirs.standing is None:
+                raise ValueError("it does not say who decides; upgrade it")  # noqa: TRY301 - a failed read like any other
         except ValueError as error:
             if not self._failures:
                 log.warning(

@@ -42,17 +42,17 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PeerView(NamedTuple):
-    """The last answer of a peer. Releases up to 0.6.0 have no *standing*, and always decide."""
+    """The last answer of a peer."""
 
     at: float
     started_at: float
     confirmed: frozenset[RecordKey]
-    standing: Standing | None
+    standing: Standing
 
     @property
     def decides(self) -> bool:
         """Whether it decides."""
-        return self.standing is None or self.standing.decides
+        return self.standing.decides
 
 
 class PeerViews:
@@ -82,10 +82,10 @@ class PeerViews:
         )
 
     def note(
-        self, address: str, records: Iterable[AlertRecord], now: float, started_at: float, standing: Standing | None
+        self, address: str, records: Iterable[AlertRecord], now: float, started_at: float, standing: Standing
     ) -> None:
         """Store the answer of the peer at *address*, and choose who decides."""
-        sees_jobs = standing is None or standing.abilities.sees_jobs
+        sees_jobs = standing.abilities.sees_jobs
         confirmed = frozenset(record.key for record in records if _is_confirmed(record, sees_jobs=sees_jobs))
         before = self._views.get(address)
         view = PeerView(now, started_at, confirmed, standing)
@@ -94,7 +94,7 @@ class PeerViews:
             self._hands_over = self._must_stop(view, now)
             self.decides = not self._hands_over
         self._hands_over &= not view.decides
-        if standing is not None and not self.decides:
+        if not self.decides:
             self.copy(bytes(standing.incidents), view.decides or has_just_stopped)
         self._views[address] = view
         self._begin_if_free(now)
@@ -120,8 +120,6 @@ class PeerViews:
         return [view for view in list(self._views.values()) if abs(now - view.at) <= KEPT_SECONDS]
 
     def _must_stop(self, other: PeerView, now: float) -> bool:
-        if other.standing is None:
-            return False
         if other.decides:
             return self._rank() < _rank(other)
         is_outseen = any(_rank(view)[0] > self.own_abilities() for view in (other, *self.answering(now)))
@@ -138,7 +136,7 @@ class PeerViews:
             return
         # Abilities change from one read to the next, so both processes could think that they see more.
         own = self._hands_over, self._started_at
-        self.decides = all(own < (bool(view.standing and view.standing.hands_over), view.started_at) for view in others)
+        self.decides = all(own < (view.standing.hands_over, view.started_at) for view in others)
         self._hands_over &= not self.decides
         self._outseen_at = math.inf
 
@@ -147,7 +145,7 @@ class PeerViews:
 
 
 def _rank(view: PeerView) -> tuple[Abilities, float]:
-    return view.standing.abilities if view.standing else Abilities(), -view.started_at
+    return view.standing.abilities, -view.started_at
 
 
 def _is_confirmed(record: AlertRecord, *, sees_jobs: bool) -> bool:

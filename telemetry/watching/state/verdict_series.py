@@ -1,7 +1,4 @@
-"""The `outrider_verdict_*` series, which export the state of each server alert as 1 or 0.
-
-The rules of release 0.2 page on these series.
-"""
+"""The `outrider_verdict_*` series, which export the state of each server alert as 1 or 0."""
 
 import math
 from collections.abc import Iterator

@@ -8,7 +8,6 @@ import pytest
 from agent.client.alloc_dir import AllocDir
 from agent.client.alloc_files import AllocFiles
 from agent.client.drivers.log_writer import RotatedLog
-from agent.client.task_logs import TaskLog, rotate
 from agent.errors import RequestRefused
 from telemetry.metrics.recorder import NullRecorder
 from telemetry.metrics.registry import Registry
@@ -102,21 +101,28 @@ def test_what_is_no_file_of_the_task_is_refused(directory):
 
 def test_logs_go_on_over_rotated_files(directory):
     """The output is read from the oldest file that is kept to the newest, and through a rotation, without a loss."""
-    log = TaskLog(directory.log("web", "stdout"), file_bytes_max=1, files_max=3)
+    log = RotatedLog(str(directory.log("web", "stdout")), 9, 3)
     output = files_of(directory).logs("web", "stdout")
-    log.path.write_bytes(b"one ")
-    rotate(log)
-    log.path.write_bytes(b"two ")
+    log.write(b"the first" + b"two ")
     output.begin(0, from_end=False)
     seen = [output.read(), output.read(), output.read()]
 
-    with log.path.open("ab") as file:
-        file.write(b"more ")
-    rotate(log)
-    log.path.write_bytes(b"3")
+    log.write(b"more " + b"3")
 
-    assert [b"one ", b"two ", b""] == seen
+    assert [b"the first", b"two ", b""] == seen
     assert [b"more ", b"3", b""] == [output.read(), output.read(), output.read()]
+
+
+def test_a_log_that_was_emptied_is_read_from_its_beginning(directory):
+    path = directory.log("web", "stdout")
+    path.with_suffix(".1").write_bytes(b"older")
+    path.write_bytes(b"current")
+    output = files_of(directory).logs("web", "stdout")
+    output.begin(0, from_end=True)
+
+    path.write_bytes(b"new")
+
+    assert b"new" == output.read()
 
 
 @pytest.mark.parametrize(
@@ -132,10 +138,7 @@ def test_logs_go_on_over_rotated_files(directory):
 )
 def test_offsets_count_over_all_files(directory, offset, from_end, wanted):
     """An offset counts from the beginning of what is kept, or from its end."""
-    log = TaskLog(directory.log("web", "stderr"), file_bytes_max=1, files_max=3)
-    log.path.write_bytes(b"one")
-    rotate(log)
-    log.path.write_bytes(b"two")
+    RotatedLog(str(directory.log("web", "stderr")), 3, 3).write(b"onetwo")
     output = files_of(directory).logs("web", "stderr")
 
     output.begin(offset, from_end=from_end)

@@ -7,6 +7,7 @@ import pytest
 
 from agent.leader.drain import MIGRATIONS_AT_ONCE, DrainStep, draining_nodes, next_step
 from agent.leader.node_evals import evals_for_migration
+from agent.model.alloc import AllocDeploymentStatus
 from agent.model.command import (
     CompleteNodeDrains,
     DeregisterJob,
@@ -21,6 +22,7 @@ from agent.model.node import DrainSpec, NodeStatus
 from tests.agent.scheduler.test_process import SECOND, World, job, recorded_node
 
 MIGRATE = {"MaxParallel": 2}
+HEALTHY = AllocDeploymentStatus(healthy=True)
 
 
 class Draining(World):
@@ -36,7 +38,7 @@ class Draining(World):
         """Let the clients do what is wanted of them."""
         for alloc in self.state.allocs():
             if alloc.desired_status == "run" and alloc.client_status == "pending":
-                self.report(alloc.id, "running")
+                self.report(alloc.id, "running", deployment_status=HEALTHY)
             elif alloc.desired_status == "stop" and not alloc.client_terminal:
                 self.report(alloc.id, "complete")
 
@@ -292,7 +294,7 @@ def test_any_drain_that_can_end_does(seed):
         for alloc in made.state.allocs():
             if rng.random() < 0.7:
                 if alloc.desired_status == "run" and alloc.client_status == "pending":
-                    made.report(alloc.id, "running")
+                    made.report(alloc.id, "running", deployment_status=HEALTHY)
                 elif alloc.desired_status == "stop" and not alloc.client_terminal:
                     made.report(alloc.id, "complete")
         if not draining_nodes(made.state):

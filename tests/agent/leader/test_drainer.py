@@ -4,7 +4,7 @@ import pytest
 
 from agent.errors import UnknownOutcome
 from agent.leader import drainer as module
-from agent.model.alloc import Allocation
+from agent.model.alloc import Allocation, AllocDeploymentStatus
 from agent.model.base import AllocID, EvalID, JobID, NodeID
 from agent.model.command import (
     ApplyPlanResults,
@@ -41,7 +41,8 @@ def work(server, kind="service"):
 def report(server, status):
     alloc = server.state.alloc("a")
     told = Allocation(**{name: getattr(alloc, name) for name in ("id", "name", "eval_id", "node_id", "node_name")},
-                      job_id=alloc.job_id, task_group=alloc.task_group, client_status=status)  # fmt: skip
+                      job_id=alloc.job_id, task_group=alloc.task_group, client_status=status,
+                      deployment_status=AllocDeploymentStatus(healthy=True))  # fmt: skip
     server.write(UpdateAllocsFromClient(request_id=f"report-{status}", at=0, allocs=[told]))
 
 

@@ -136,7 +136,7 @@ async def test_a_new_cluster_gets_the_settings_of_autopilot_from_its_first_leade
             server.write(UpdateAutopilot(request_id="r", at=0, config=there))
 
     async with leading(before) as server:
-        settings, written = server.state.autopilot, len(server.proposed)
+        settings, written = server.state.autopilot, sum(isinstance(each, UpdateAutopilot) for each in server.proposed)
 
     assert msgspec.structs.replace(there or AUTOPILOT, create_index=1, modify_index=1) == settings
     assert (0 if there else 1) == written
@@ -226,9 +226,9 @@ async def test_a_plan_of_a_newer_state_waits_for_it():
         with pytest.raises(Overloaded, match="index 7 was not applied within 5 s"):
             await asyncio.wait_for(server.duties.submit_plan(plan(index=7)), 2)
         server.catches_up = True
-        await asyncio.wait_for(server.duties.submit_plan(plan(index=3)), 2)
+        await asyncio.wait_for(server.duties.submit_plan(plan(index=4)), 2)
 
-        assert 3 == server.state.index  # the first entry is autopilot's
+        assert 4 == server.state.index  # the first two entries are the new leader's
         assert b"nomad_nomad_plan_wait_for_index_sum 2000\n" in server.registry.exposition()
 
 

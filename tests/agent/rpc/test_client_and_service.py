@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from agent import errors
-from agent.rpc import service, trunk
+from agent.rpc import trunk
 from agent.rpc.client import RpcClient, waiting_seconds
 from agent.rpc.methods import (
     EVAL_DEQUEUE,
@@ -256,17 +256,6 @@ async def test_calls_on_a_trunk_do_not_wait_for_each_other():
         assert not given_up.is_set()
         blocked.cancel()
         await asyncio.wait_for(given_up.wait(), 5)
-
-
-async def test_a_server_without_trunks_gets_each_write_once(monkeypatch):
-    """Release 0.1.0 knows only single calls."""
-    known = service._Methods.service
-    monkeypatch.setattr(
-        service._Methods, "service", lambda self, call: None if call.method == trunk.PATH else known(self, call)
-    )
-    async with wired(lambda method, request: sample(method.response), trunks=True) as (client, address, dispatcher):
-        await asyncio.gather(*(client.call(address, NODE_UPDATE_STATUS, HEARTBEAT, 5) for _ in range(3)))
-    assert 3 == len(dispatcher.seen)
 
 
 @pytest.mark.parametrize(

@@ -341,7 +341,11 @@ def test_a_new_command_replaces_one_after_the_other():
     world.now = rolling.wait_until
     stalled = world.run(rolling)
     versions.append(sorted(alloc.job.version for alloc in world.live()))
-    world.report(next(alloc.id for alloc in world.live() if alloc.job.version == 1), "running")
+    world.report(
+        next(alloc.id for alloc in world.live() if alloc.job.version == 1),
+        "running",
+        deployment_status=AllocDeploymentStatus(healthy=True),
+    )
     world.run(stalled.evals[0])
     versions.append(sorted(alloc.job.version for alloc in world.live()))
 

@@ -1,4 +1,4 @@
-"""The state before and after the last server of release 0.1.0 is gone."""
+"""The state before and after the command `Upgrade`."""
 
 import msgspec
 
@@ -10,7 +10,7 @@ from tests.agent.scheduler.test_process import World, job
 
 
 def test_the_upgrade_creates_what_is_in_use():
-    """Before it, records are refused and snapshots have the version that old servers read."""
+    """Before it, records are refused and snapshots have version 1."""
     world = World(node_pool="gpu")
     world.commit(RegisterJob, job=msgspec.structs.replace(job(), namespace="team"))
     world.commit(PutRecord, record=pack(Namespace(name="early")))

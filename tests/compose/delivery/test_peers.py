@@ -139,25 +139,12 @@ def test_one_process_stops_deciding_when_a_partition_heals():
     assert ["/a", "/b"] == sorted(world.up("a", "b").wait(100).got()[2:])
 
 
-def test_a_former_release_that_reaches_no_alertmanager_holds_back_no_page():
+def test_a_peer_that_does_not_say_who_decides_holds_back_no_page():
     world = World(serves=2)
-    former = world.serve
-    former.senders = []
-    former.region_state.peers.standing = lambda: None
+    world.serve.senders = []
+    world.serve.region_state.peers.standing = lambda: None
 
     assert ["a/"] == world.wait(30).down("a").wait(30).got() == world.wait(100).got()
-
-
-def test_a_former_release_that_loses_alertmanager_after_its_page_holds_back_no_end():
-    world = World(serves=2)
-    former = world.serve
-    former.region_state.peers.standing = lambda: None
-    world.wait(30).down("a").wait(60)
-
-    former.senders = []
-
-    assert ["a/", "/a"] == world.up("a").wait(200).got()
-    assert ["a/", "/a", "a/"] == world.down("a").wait(30).got()
 
 
 def test_an_end_reaches_an_alertmanager_that_only_the_other_process_reaches():

@@ -253,10 +253,10 @@ def test_a_new_job_has_two_copies_and_a_login_even_after_the_files_are_lost():
     assert (deploy, password) == (applied(nomad).deploy, Path(deploy.password_file).read_text())
 
 
-def test_a_job_that_exists_keeps_its_copy_its_image_and_its_open_ports():
+def test_a_job_that_exists_keeps_its_copy_and_its_open_ports():
     """The plan names the one step for each."""
     nomad = three_clients()
-    applied(nomad, PLAIN + "deploy: {copies: 1, login: false, serve: {image: 'outrider:local'}}")
+    applied(nomad, PLAIN + "deploy: {copies: 1, login: false}")
 
     plan = planned(nomad)
 
