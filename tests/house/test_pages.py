@@ -9,6 +9,7 @@ import pytest
 from alert_rules.alerts import BY_NAME
 from alert_rules.queries.dialect import INHIBITOR
 from compose.cli import outrider
+from tests.releases.breaks import BREAKS
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
@@ -54,7 +55,8 @@ def unknown_targets(text, _page):
     return [name for name in re.findall(r"\bmake ([a-z-]+)", "\n".join(code_of(text))) if name not in known]
 
 
-def unknown_commands(text, _page):
+def unknown_commands(text, page):
+    """The changelog also names the commands that are removed."""
     context = click.Context(outrider)
 
     def flags_of(command):
@@ -70,7 +72,8 @@ def unknown_commands(text, _page):
         return flags_of(command) >= set(re.findall(r" --?([a-z][\w-]*)", " " + " ".join(words)))
 
     lines = (re.match(r"(?:\S*bin/)?outrider ([a-z].*)", each) for each in code_of(text))
-    return [line[0] for line in lines if line and not is_known(line[1].split())]
+    removed = tuple(BREAKS) if page == "CHANGELOG.md" else ()
+    return [line[0] for line in lines if line and not line[0].startswith(removed) and not is_known(line[1].split())]
 
 
 def unknown_alerts(text, _page):
