@@ -59,7 +59,13 @@ nav:
       - Metrics: reference/metrics.md
       - Checks: reference/checks.md
       - serve: reference/serve.md
-      - Special cases: reference/special-cases.md
+      - Messages: reference/messages.md
+      - why, report and ok-to-stop: reference/inspection.md
+      - build: reference/build.md
+      - deploy: reference/deploy.md
+      - Clusters: reference/clusters.md
+      - Dashboards: reference/dashboards.md
+      - The demo: reference/demo.md
       - Measurements: reference/measurements.md
       - Scoreboard: reference/scoreboard.md
   - The agent:
@@ -76,7 +82,8 @@ nav:
       - Telemetry: agent/telemetry.md
       - A production cluster: agent/production.md
   - Contributor:
-      - Architecture: contributing/architecture.md
+      - Architecture of the suite: contributing/architecture.md
+      - Architecture of the agent: contributing/agent-architecture.md
       - How to add things: contributing/adding.md
       - Glossary: contributing/glossary.md
       - Tests: contributing/tests.md

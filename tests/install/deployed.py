@@ -215,7 +215,7 @@ def prove_outage(cluster, operator):
     cluster.restart(CLIENT)
     outage.hold_for(30, "no server ran and the client had restarted")
     if cluster.settings.nomad:
-        # Our agent does not remember its dynamic volumes across a restart; see docs/reference/special-cases.md.
+        # Our agent does not remember its dynamic volumes across a restart; see docs/reference/deploy.md.
         outage.crash("serve")
         outage.hold_for(5, "serve had restarted under the new client")
     for name in ("server-1", "server-2", "server-3"):
