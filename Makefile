@@ -75,7 +75,6 @@ rule-check: $(TESTS) tools ## Test one alert or recording rule, and say what it 
 
 generated: $(RUNS) build ## Write every generated file.
 	@$(BIN)/python -W ignore::RuntimeWarning -c 'import runpy, sys; [runpy.run_module(page, run_name="__main__") for page in sys.argv[1:]]' $(PAGES)
-	@cp compose/generated/policy.hcl compose/exporter/
 
 docs: $(TESTS) ## Build the manual as a site with search, in .outrider/site.
 	@$(BIN)/mkdocs build --strict -f compose/mkdocs.yml

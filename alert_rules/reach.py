@@ -14,7 +14,7 @@ from functools import reduce
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.queries.dialect import ROLE
 from alert_rules.queries.parsing import parse
-from alert_rules.queries.series import OPEN
+from alert_rules.queries.series import firing_query
 from alert_rules.queries.tree import (
     Aggregation,
     Binary,
@@ -39,7 +39,6 @@ _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
 }
 _SAME_NUMBER = {"max", "min", "avg", "max_over_time", "min_over_time", "avg_over_time", "last_over_time", "vector"}
 """Functions and aggregations that leave a constant unchanged."""
-_OPEN = frozenset(each.name for each in OPEN.values())
 _OF_NOTHING = {"absent", "absent_over_time"}
 
 Lacks = Callable[[str, str], str]
@@ -73,7 +72,9 @@ class Reach:
         """
         if alert.is_judged and self._expected() < alerts.BY_NAME[alert.alert].fewest_servers:
             return False, ()
-        value = self._value(parse(alert.condition or alert.expr))
+        value = self._value(parse(alert.expr))
+        if alert.is_judged:
+            value = _either(self._value(parse(firing_query(alert.alert))), value)
         return value.exists, () if value.exists else value.reasons
 
     def _expected(self) -> float:
@@ -102,14 +103,14 @@ class Reach:
                 return _Value()
 
     def _selected(self, selector: Selector) -> _Value:
-        name = verdicts.ALERT.name if selector.name in _OPEN else selector.name
+        name = selector.name
         if name in self._recorded:
             return self._recorded[name]
         written = [rule.expr for rule in self.rules.recording if rule.record.name == name]
         if not written:
             roles = [matcher.value for matcher in selector.matchers if matcher.label == ROLE]
             reason = self.lacks(name, next(iter(roles), ""))
-            if name == verdicts.ALERT.name and not reason:
+            if name == verdicts.ALERT_FIRING.name and not reason:
                 named = {matcher.value for matcher in selector.matchers}
                 reason = "".join(
                     self.lacks(each.series.name, "")
@@ -117,8 +118,6 @@ class Reach:
                     if each.series and each.name in named
                 )
             return _Value(exists=not reason, reasons=(reason,) if reason else ())
-        # A rule's reference to its previous value cannot create a series, so treat it as empty.
-        self._recorded[name] = _Value(exists=False)
         self._recorded[name] = reduce(_either, (self._value(parse(expr)) for expr in written))
         return self._recorded[name]
 

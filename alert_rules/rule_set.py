@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
-from alert_rules import direct
+from alert_rules import fallbacks
 from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
 from alert_rules.choices.backend import Kind
@@ -22,7 +22,6 @@ from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import has_range_below, widened
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.slow import SLOW_SECONDS
-from alert_rules.relay import rules as relay
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"
@@ -79,23 +78,17 @@ def _interval_seconds(group: Group, settings: RuleSettings) -> float:
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules for *settings*. Raises RuleError if a configured number or `for` is invalid."""
     recording = _widened(recording_rules(settings), budget.range_seconds(settings.times), settings)
-    if not settings.is_direct:
-        recording = relay.with_steps(recording, settings)
-        recording += relay.open_steps([spec for spec in SPECS if not spec.special.needs_direct], settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
     for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
         hold = _hold_seconds(spec, alerts, on_time, settings)
-        steps, rule = rules_of(spec, settings, hold)
-        recording += steps
+        rule = rule_of(spec, settings, hold)
         rule = on_time[spec.alert] = _kept(rule, _keep_firing_seconds(spec, settings.times))
         if settings.needs_verdicts:
             alerts[spec.alert] = _slowed(spec, rule, recording, settings)
         else:
             late = _crossings(rule, recording) if spec.special.waits_for_other_groups else 0
             alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=late))
-    if not settings.is_direct:
-        recording = _widened(recording, budget.window_seconds(settings.times), settings)
     promised = (_as_served(rule, alerts, settings) for rule in alerts.values())
     return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.plain_rule(settings, 0.0)))
 
@@ -106,13 +99,11 @@ def _widened(rules: list[RecordingRule], seconds: float, settings: RuleSettings)
     return [replace(each, expr=widened(each.expr, seconds)) for each in rules]
 
 
-def rules_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> tuple[list[RecordingRule], AlertRule]:
-    """Return the recording rules that only *spec* needs, and its alert."""
-    if spec.judged is None:
-        return [], spec.plain_rule(settings, hold_seconds)
-    if settings.is_direct or spec.special.needs_direct:
-        return [], direct.rule_of(spec, settings, hold_seconds)
-    return relay.rules_of(spec, settings, hold_seconds)
+def rule_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> AlertRule:
+    """Return the alert of *spec*, whether `serve` or a rule decides it."""
+    if spec.judged:
+        return fallbacks.rule_of(spec, settings, hold_seconds)
+    return spec.plain_rule(settings, hold_seconds)
 
 
 def computed_seconds(rule: AlertRule, times: Times) -> float:
@@ -123,12 +114,10 @@ def computed_seconds(rule: AlertRule, times: Times) -> float:
 def deadline_seconds(rule: AlertRule, settings: RuleSettings, promise: Promise) -> float:
     """Return the time of *promise* for *rule*, plus the time that *settings* add to the defaults."""
     has_serve = _has_serve(settings)
-    defaults = RuleSettings(
-        cluster=settings.cluster, regions=settings.regions, has_serve=has_serve, delivery=settings.delivery
-    )
+    defaults = RuleSettings(cluster=settings.cluster, regions=settings.regions, has_serve=has_serve)
     by_default = computed_seconds(rule_set(defaults).alert(rule.alert), defaults.times)
     servers = max(region.expected_servers for region in settings.regions)
-    promised = promise.of(servers=servers, has_serve=has_serve, is_direct=settings.is_direct)
+    promised = promise.of(servers=servers, has_serve=has_serve)
     return promised + computed_seconds(rule, settings.times) - by_default
 
 
@@ -138,31 +127,29 @@ def reliable_seconds(rule: AlertRule, settings: RuleSettings) -> float:
 
 
 def _has_serve(settings: RuleSettings) -> bool:
-    return settings.has_serve or settings.needs_verdicts or settings.is_direct
+    return settings.has_serve or settings.needs_verdicts
 
 
 def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
-    if spec.special.needs_direct and not settings.is_direct:
-        return False
     has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
     return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
 
 
 def _as_served(rule: AlertRule, alerts: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:
     """If `outrider serve` decides *rule*, replace the fall-back's onset and `for` with those of `serve`."""
-    if not (rule.is_judged and _has_serve(settings)):
+    if not rule.is_judged or (rule.has_rule and not _has_serve(settings)):
         return rule
     spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
     hold = spec.hold_seconds if chosen is None else chosen
-    if settings.is_direct and chosen is None:
-        hold = max(hold, _least_direct_hold(spec, alerts, settings))
+    if chosen is None:
+        hold = max(hold, _least_hold_of_serve(spec, alerts, settings))
     skips = spec.judged is not None and spec.judged.skips_group_wait
     # Other rulers may show a recorded series only to the next evaluation.
     onset = spec.onset_in(settings).plus(evaluations=settings.backend.kind is not Kind.PROMETHEUS)
-    return replace(rule, onset=onset, hold_seconds=hold, skips_group_wait=skips)
+    return replace(rule, onset=onset, hold_seconds=hold, skips_group_wait=skips, is_timed_by_serve=True)
 
 
-def _least_direct_hold(spec: AlertSpec, alerts: dict[str, AlertRule], settings: RuleSettings) -> float:
+def _least_hold_of_serve(spec: AlertSpec, alerts: dict[str, AlertRule], settings: RuleSettings) -> float:
     """Return the `for` that `serve` needs, so that an inhibiting alert from Prometheus reaches Alertmanager in time."""
     of_prometheus = {name: rule for name, rule in alerts.items() if not rule.is_judged}
     least, cause = _least_hold(spec, of_prometheus, settings)
@@ -193,16 +180,12 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
     """Return *rule* with ranges and waits that allow for slow scrapes, a gap in remote write, and rules in any order."""
     times = settings.times
     interval = times.evaluation_interval_seconds
-    window = budget.window_seconds(times) if spec.judged and not settings.is_direct else budget.range_seconds(times)
-    parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
-    if not rule.is_direct:
-        rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
+    window = budget.range_seconds(times)
     rule = _kept(rule, _outlasting_seconds(spec) / KEPT_SECONDS * interval)
-    if spec.judged and (settings.is_direct or settings.backend.kind is Kind.PROMETHEUS):
-        return rule
     if spec.judged:
-        # The alert may see a new record only after its fall-back has stopped.
-        return _kept(rule, 2 * interval if spec.fallback else 0.0)
+        return rule
+    parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
+    rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
     if has_range_below(rule.expr, window):
         rule = _kept(rule, times.gap_seconds)
     hold = spec.hold_seconds

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from compose.alertmanager.addresses import alertmanager_urls
 from compose.alertmanager.api import Alertmanagers
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -78,18 +79,15 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
 
 def alertmanager_credentials(url: str | None, settings: Settings | None) -> Credentials | None:
     """Return the login of *settings* for their own Alertmanagers. Another *url* does not get it."""
-    if settings is None or (url and url.rstrip("/") not in _alertmanager_urls(settings)):
+    if settings is None or (url and url.rstrip("/") not in alertmanager_urls(settings)):
         return None
     return settings.alertmanager_login.credentials()
 
 
 def alertmanagers_for(url: str | None, settings: Settings | None) -> Alertmanagers:
     """Return the Alertmanager at *url*, or else those in *settings*."""
-    return Alertmanagers([url] if url else _alertmanager_urls(settings), alertmanager_credentials(url, settings))
-
-
-def _alertmanager_urls(settings: Settings | None) -> list[str]:
-    return [watcher(address).url for address in settings.description.alertmanagers] if settings else []
+    urls = [url] if url else alertmanager_urls(settings) if settings else []
+    return Alertmanagers(urls, alertmanager_credentials(url, settings))
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

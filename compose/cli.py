@@ -26,7 +26,6 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     ),
     "deploy": ("compose.commands.deploy:deploy_group", "Run the whole monitoring as one job on the cluster."),
     "discovery": ("compose.commands.discovery:discovery_group", "List the agents of running clusters for Prometheus."),
-    "exporter": ("compose.commands.exporter:exporter_command", "Export what Nomad's own metrics lack."),
     "metrics": ("telemetry.cli.metrics_command:metrics", "Look up what a metric means."),
     "ok-to-stop": ("compose.commands.servers:ok_to_stop_command", "Say whether servers or clients may be stopped."),
     "recovery-plan": ("compose.commands.servers:recovery_plan_command", "Print the steps that recover a lost quorum."),

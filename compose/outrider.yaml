@@ -11,7 +11,6 @@ clients:
   - {name: client-1, address: "client-1:4646"}
   - {name: client-2, address: "client-2:4646"}
 serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4650", signed_links: true}
-delivery: direct
 drop_unused_metrics: true
 prometheus: "prometheus:9090"
 alertmanager: "alertmanager:9093"

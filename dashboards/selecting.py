@@ -9,7 +9,6 @@ from dataclasses import replace
 
 from alert_rules.alerts import SPECS
 from alert_rules.model.spec import OUTAGE
-from alert_rules.recording.phrases import events
 from alert_rules.texts import views
 from dashboards.panel import Choice, Color, Lead, Note, Row, Series
 from telemetry.catalogue.verdicts import SUBJECTS
@@ -299,6 +298,11 @@ def deployment(of: str) -> str:
 
 
 def restarts(of: str, by: str) -> str:
-    """Return PromQL for how often tasks were restarted within the last hour."""
-    counts = events(f"nomad_client_allocs_restart{{{of}}}", "1h", by, step="30s", bridge="45s")
-    return " ".join(counts.split())
+    """Return PromQL for how often tasks were restarted within the last hour.
+
+    The counter exists only for a minute after a restart. Each step looks back one step, so that each appearance and each
+    increase counts once. The 45 s span a failed scrape, after which the series must not count as new.
+    """
+    last = f"last_over_time(nomad_client_allocs_restart{{{of}}}[45s]"
+    growth = f"{last}) - ({last} offset 30s) or 0 * {last}))"
+    return f"sum by ({by}) ( sum_over_time( clamp_min( {growth}, 0 )[1h:30s] ) )"

@@ -48,11 +48,9 @@ def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[
     rules = [
         {"source_matchers": [*source, *marks], "target_matchers": [one_of("alertname", silenced)], "equal": region}
         for cause, silenced in inhibitions().items()
-        for source in _sources(settings, cause)
+        for source in _sources(cause)
     ]
-    if settings.is_direct:
-        rules += _fallback_inhibitions(settings, marks)
-    return rules
+    return [*rules, *_fallback_inhibitions(settings, marks)]
 
 
 def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
@@ -60,9 +58,9 @@ def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, A
     return [_time_interval(mute, prefix) for mute in settings.mute_times]
 
 
-def _sources(settings: RuleSettings, alert: str) -> list[list[str]]:
+def _sources(alert: str) -> list[list[str]]:
     """Return the matchers of each form in which *alert* inhibits. An alert that `serve` sends outlives it, and does not."""
-    if settings.is_direct and alert in INHIBITING:
+    if alert in INHIBITING:
         return [_of_running_serve(alert), _of_fallback(alert)]
     return [[equal("alertname", alert)]]
 

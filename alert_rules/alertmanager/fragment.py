@@ -82,9 +82,7 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
 
 
 def inhibitor_routes(settings: RuleSettings) -> list[dict[str, Any]]:
-    """Return the route that drops the inhibitors of `serve`. The relay has it too, because they outlast a switch."""
-    if not (settings.is_direct or settings.has_serve):
-        return []
+    """Return the route that drops the inhibitors of `serve`."""
     return [{"receiver": prefix_of(settings) + NOBODY, "matchers": [equal("alertname", INHIBITOR)]}]
 
 

@@ -21,8 +21,6 @@ TEAM = "team"
 """The label that routes an alert to a team's receivers."""
 JOB_LABELS = ("namespace", "exported_job")
 """The labels that identify a job within its region."""
-START_DELAY = "--dispatch.start-delay=70s"
-"""Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
 PEER_WAIT_SECONDS = 4.0
 """How long the deployed job's second Alertmanager waits for the first to notify: 3 s for the receiver, 1 s for gossip.
 
@@ -30,8 +28,6 @@ The second also waits if the first has just died, and NomadQuorumLost has no mor
 repeats more pages that have just ended, because the second sends the alerts as they were before the wait.
 """
 
-# With the relay, an incident sends at most one update in five minutes, or sooner with a shorter group_interval in the settings.
-_UPDATE_SECONDS, _UPDATE_INTERVALS = 300.0, 5
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0
 
@@ -50,16 +46,18 @@ _HEARTBEAT_INTERVAL_SECONDS = 60.0
 _HEARTBEAT_REPEAT_SECONDS = 50.0
 
 
-def start_delay(*, is_direct: bool) -> str:
-    """Return the flag that lets a restarted Alertmanager wait for the open pages. `serve` repeats them within seconds."""
-    return "--dispatch.start-delay=5s" if is_direct else START_DELAY
+def start_delay(*, has_serve: bool) -> str:
+    """Return the flag that lets a restarted Alertmanager wait for the open pages.
+
+    `serve` repeats them within seconds. Prometheus takes a minute and an evaluation.
+    """
+    return f"--dispatch.start-delay={5 if has_serve else 70}s"
 
 
 def other_audience(prefix: str, *, is_team: bool) -> dict[str, Any]:
     """Return the child route that drops the other copy of a team's page.
 
-    A matcher on the parent would change the key of every group, by which a pager knows its open incidents. The relay
-    has this route too, because `serve` and Alertmanager do not switch at the same moment.
+    A matcher on the parent would change the key of every group, by which a pager knows its open incidents.
     """
     return {"receiver": prefix + NOBODY, "matchers": [equal(AUDIENCE, FOR_OPERATORS if is_team else FOR_TEAM)]}
 
@@ -173,7 +171,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
         "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
         "group_by": [ABOUT, *equal_labels(settings), INCIDENT, AFTER_LATE],
         "group_wait": format_duration(incident_wait_seconds(settings)),
-        "group_interval": _incident_interval(settings),
+        "group_interval": _interval(settings),
     }
     if not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
@@ -200,13 +198,6 @@ def _interval(settings: RuleSettings) -> str:
     """Return the group_interval of a route for pages or for alerts about jobs."""
     longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else _JOB_INTERVAL_SECONDS
     return format_duration(min(longest, settings.times.group_interval_seconds))
-
-
-def _incident_interval(settings: RuleSettings) -> str:
-    """With direct delivery, `serve` paces the updates. Otherwise Alertmanager must, which also delays retries and ends."""
-    if settings.is_direct:
-        return _interval(settings)
-    return format_duration(min(_UPDATE_SECONDS, _UPDATE_INTERVALS * settings.times.group_interval_seconds))
 
 
 def _target(receiver: Receiver, prefix: str) -> str:

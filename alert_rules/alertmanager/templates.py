@@ -3,7 +3,7 @@
 A Go template takes one argument and returns no value, so templates cannot share variables or escape each other's
 output. This module therefore expands upper-case placeholders. `_VARIABLES` apply everywhere. FORMAT, ROOM, FIFTH and
 LIMIT apply in the files that are emitted once per format: layout.tmpl, message.tmpl for the typed messages of
-`serve`, and jobs.tmpl and incidents.tmpl for alerts that have only a summary and a description.
+`serve`, and jobs.tmpl for alerts that have only a summary and a description.
 """
 
 import re
@@ -12,7 +12,7 @@ from importlib.resources import files
 from alert_rules.alertmanager.layout import in_markup
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model import worse
-from telemetry.alerting.records import CAUSE_MARK, EXPIRED, FLAPPING, Ending
+from telemetry.alerting.records import EXPIRED, Ending
 
 INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
 HAS_EXPIRED = Ending.EXPIRED.explanation
@@ -87,9 +87,6 @@ _VARIABLES = {
     # The worse fault that also ends an alert on metrics, or "".
     "WORSE": f"(index .Alerts 0).Annotations.{worse.ANNOTATION}",
     "HAS_EXPIRED": f'"{HAS_EXPIRED}"',
-    "IS_FLAPPING": f'(match "{FLAPPING[:-1]}[.]" (index (or .Alerts.Firing .Alerts) 0).Annotations.description)',
-    # The sentence that names what broke the job, or "".
-    "CULPRIT": f'(reReplaceAll "(?s)^.*?{CAUSE_MARK}(.{{1,300}}?)[.]( .*)?$|^.*$" "$1" (index .Alerts.Firing 0).Annotations.description)',
     # $began, and for alerts that have ended also $ended and $duration.
     "DURATION": """$began := (index .Alerts 0).StartsAt }}{{ $ended := (index .Alerts 0).EndsAt }}
 {{- range .Alerts }}{{ if .StartsAt.Before $began }}{{ $began = .StartsAt }}{{ end }}{{ if .EndsAt.After $ended }}{{ $ended = .EndsAt }}{{ end }}{{ end }}
@@ -148,7 +145,7 @@ def message_templates(settings: RuleSettings, callers: str | None = None) -> str
 
 def _in_format(name: str, limit: int) -> str:
     body = in_markup(_read("layout.tmpl"), name)
-    text = f"{_read('jobs.tmpl')}\n{body}\n{_read('incidents.tmpl')}{_read('message.tmpl')}"
+    text = f"{_read('jobs.tmpl')}\n{body}\n{_read('message.tmpl')}"
     text = text.replace("FORMAT", name).replace("FIFTH", str(limit // 5))
     return text.replace("ROOM", str(limit - _RESERVED)).replace("LIMIT", str(limit))
 

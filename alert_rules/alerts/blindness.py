@@ -59,7 +59,7 @@ EXPORTER_DOWN = AlertSpec(
     or (
       0 * present_over_time(up{role="exporter"}[$memory])
       unless on (cluster, region) (up{role="exporter"} and present_over_time(up{role="exporter"}[$range]))
-      $and_stores
+      and on (cluster, region) present_over_time(outrider:servers_expected[$stored])
     )
     """,
     onset=lambda context: budget.RANGE if context.times.gap_seconds else budget.GONE,
@@ -81,10 +81,6 @@ EXPORTER_DOWN = AlertSpec(
     fault="exporter-dead",
 )
 
-_WITHOUT_RECORD = (
-    "Upgrade and restart `outrider serve` if it is older than the rules. Otherwise read its log, because it keeps"
-    " restarting."
-)
 _UNDELIVERED = (
     "Read the log of `outrider serve`. If it cannot reach Alertmanager, check the network between them and"
     " `alertmanager_login`. Otherwise it keeps restarting, or needs a restart with the current release and outrider.yaml."
@@ -116,8 +112,7 @@ JOBS_UNWATCHED = decided(
         ),
     ),
     summary=f"{_SERVE} cannot monitor the jobs of region $region.",
-    description=f"{cause_or(_WITHOUT_RECORD)} {_UNPAGED}",
-    special=Special(direct_description=f"{cause_or(_UNDELIVERED)} {_UNPAGED}"),
+    description=f"{cause_or(_UNDELIVERED)} {_UNPAGED}",
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by serve"),
     fault="exporter-misdirected",
@@ -132,7 +127,7 @@ BLIND = AlertSpec(
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
     unless on (cluster, region) (
       outrider_jobs_left_out
-      and on ({_EXPORTER}) {_JUDGES_JOBS} $and_sends
+      and on ({_EXPORTER}) {_JUDGES_JOBS} and on ({_EXPORTER}) outrider_delivery_failing_seconds
       unless on ({_EXPORTER}) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}
     )
     unless on (cluster, region) (
@@ -142,23 +137,15 @@ BLIND = AlertSpec(
     onset=_NOTICED,
     promise=Promise(925),
     hold_seconds=900.0,
-    special=Special(
-        hold_is_stated=True,
-        is_about_serve=True,
-        direct_description=f"""
-        Run `outrider check`. The serve process is down, cannot read Nomad, cannot reach Alertmanager, or is older than
-        the rules. No serve process has been able to report on the jobs for $hold. {_UNPAGED}
-        """,
-    ),
+    special=Special(hold_is_stated=True, is_about_serve=True),
     hold_why="A warning fired long before, and the problem is still there.",
     unit=Unit.BOOLEAN,
     numbers=(_MEMORY,),
     severity=Severity.CRITICAL,
     summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.",
-    description="""
-    Run `outrider check`. The serve process is down, cannot read Nomad, or is older than the rules.
-    No serve process has been able to read the jobs for $hold. If a job goes down, you may not be paged.
-    Job alerts that are already firing do not resolve.
+    description=f"""
+    Run `outrider check`. The serve process is down, cannot read Nomad, cannot reach Alertmanager, or is older than
+    the rules. No serve process has been able to report on the jobs for $hold. {_UNPAGED}
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),

@@ -105,7 +105,7 @@ CLIENT_DOWN = decided(
         scrapes=3.0,
     ),
     onset=_LISTED.plus(seconds=15.0),
-    promise=Promise(67, without_serve=45),
+    promise=Promise(67, without_serve=55),
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
     summary="Nomad client $instance of cluster $cluster is down.",

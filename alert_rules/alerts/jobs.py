@@ -60,7 +60,7 @@ DOWN = decided(
     alerts.JOB_DOWN,
     group=Group.JOB_HEALTH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
-    promise=Promise(60, direct=50),
+    promise=Promise(50),
     hold_why="`serve` already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
     numbers=(
         Number(

@@ -261,7 +261,7 @@ def _noticed_by_serve(context: Context) -> budget.Onset:
 
 PROMETHEUS_UNAVAILABLE = decided(
     alerts.PROMETHEUS_UNAVAILABLE,
-    special=Special(needs_direct=True, suggests_why=False),
+    special=Special(suggests_why=False),
     onset=_noticed_by_serve,
     promise=Promise(190),
     hold_why="Longer than a restart, in which Prometheus replays its write-ahead log.",
@@ -273,7 +273,6 @@ PROMETHEUS_UNAVAILABLE = decided(
     dashboard=TELEMETRY,
     panels=("Prometheus series",),
     no_fault="Only the random drill stops Prometheus.",
-    # It keeps its own route, because a change of `delivery` adds or removes the alert.
 )
 
 DEAD_MANS_SWITCH = AlertSpec(

@@ -77,7 +77,7 @@ QUORUM_LOST = decided(
         same_outage_as=alerts.NO_LEADER,
     ),
     onset=_verdict_on_leader,
-    promise=Promise(27, direct=20, direct_from_servers=3),
+    promise=Promise(20, without_serve=27, in_small_region=27),
     hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
     title="Quorum lost",
     summary="Nomad cluster $cluster has lost its quorum in region $region.",
@@ -110,7 +110,7 @@ NO_LEADER = decided(
         inhibited_by=(alerts.QUORUM_LOST,),
     ),
     onset=_verdict_on_leader,
-    promise=Promise(38),
+    promise=Promise(38, without_serve=41),
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
     numbers=(
         Number(
@@ -173,7 +173,7 @@ TWO_LEADERS = decided(
         keep_seconds=30.0,
     ),
     onset=budget.SCRAPE,
-    promise=Promise(35),
+    promise=Promise(35, without_serve=56),
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     title="Two leaders",
     summary="Nomad cluster $cluster has two leaders in region $region.",
@@ -206,7 +206,7 @@ AT_RISK = decided(
         keep_seconds=5.0,
     ),
     onset=probed(),
-    promise=Promise(66, large_without_serve=141),
+    promise=Promise(66),
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s. With more than three"
     " voters, `serve` waits 10 s less, so that the alert fires before autopilot removes the dead servers.",
     keep_firing_seconds=KEPT_SECONDS,

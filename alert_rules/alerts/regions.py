@@ -34,7 +34,7 @@ ZONE_DOWN = decided(
         same_outage_as=alerts.MANY_CLIENTS_DOWN,
     ),
     onset=probed(),
-    promise=Promise(35),
+    promise=Promise(35, without_serve=40),
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     # A returning server has no vote for up to 33 s. NomadQuorumAtRisk must resolve first.
     keep_firing_seconds=60.0,

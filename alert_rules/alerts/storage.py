@@ -1,4 +1,4 @@
-"""Alerts about CSI plugins and volumes. They use `outrider exporter`, because Nomad has no metrics for them."""
+"""Alerts about CSI plugins and volumes. They use `outrider serve`, because Nomad has no metrics for them."""
 
 from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group

@@ -1,7 +1,7 @@
 """What an operator may choose about rules and notifications; everything else is fixed by the rules themselves."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import Enum
 
 from alert_rules.choices.backend import FAST_SECONDS, Backend, Form
@@ -29,15 +29,6 @@ class Severity(Enum):
     """Never notifies."""
     NONE = "none"
     """The dead-man's switch, which says all is well by firing."""
-
-
-class Delivery(Enum):
-    """How the alerts of `outrider serve` reach Alertmanager; the value is the word in outrider.yaml."""
-
-    DIRECT = "direct"
-    """`serve` posts them."""
-    RELAY = "relay"
-    """Prometheus scrapes them, and fires a rule for each."""
 
 
 NOTIFYING = (Severity.CRITICAL, Severity.WARNING)
@@ -206,18 +197,12 @@ class RuleSettings:
     mute_times: tuple[MuteTime, ...] = ()
     alertmanager_version: AlertmanagerVersion = OLDEST
     has_serve: bool = False
-    """Whether every region has `outrider serve`. This changes the promised detection times, but not the rules."""
+    """Whether every region has `outrider serve`. This changes the promised detection times."""
     backend: Backend = field(default_factory=Backend)
-    delivery: Delivery = Delivery.RELAY
-
-    @property
-    def is_direct(self) -> bool:
-        """Whether `outrider serve` sends its alerts to Alertmanager itself."""
-        return self.delivery is Delivery.DIRECT
 
     @property
     def needs_verdicts(self) -> bool:
-        """Whether the rules are right only with `outrider serve` or `outrider exporter`."""
+        """Whether the rules are right only with `outrider serve`."""
         slowest = max(self.times.scrape_interval_seconds, self.times.evaluation_interval_seconds)
         is_slow = slowest > FAST_SECONDS and self.backend.form is not Form.STANDARD
         return is_slow or not self.backend.is_plain_prometheus
@@ -255,7 +240,5 @@ class RuleSettings:
         )
 
 
-SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
-"""The defaults, for one region of three servers."""
-SHIPPED_DIRECT = replace(SHIPPED, delivery=Delivery.DIRECT)
-"""The same for a new installation, which has every alert."""
+SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),), has_serve=True)
+"""The defaults, for one region of three servers with `outrider serve`."""

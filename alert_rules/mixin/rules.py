@@ -11,8 +11,8 @@ from typing import Any
 from alert_rules.alerts import clients, quorum, raft, scheduler, starting
 from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
-from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Times
-from alert_rules.direct import WHY_OVERRULED
+from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Times
+from alert_rules.fallbacks import WHY_OVERRULED
 from alert_rules.mixin.targets import EXPECTED_SERVERS, role_rules, with_recorded_roles
 from alert_rules.mixin.texts import with_optional_places, with_own_texts
 from alert_rules.model import budget
@@ -78,7 +78,7 @@ def mixin_settings(chosen: RuleSettings) -> RuleSettings:
         alert_labels=chosen.alert_labels,
         label_names=chosen.label_names,
         selectors=chosen.mixin_selectors or chosen.selectors,
-        delivery=Delivery.DIRECT,
+        has_serve=True,
     )
 
 
@@ -115,13 +115,13 @@ def inhibit_rules(chosen: RuleSettings) -> list[dict[str, Any]]:
 
 
 def _groups(settings: RuleSettings) -> list[RuleGroup]:
-    direct = rule_set(settings)
+    full = rule_set(settings)
     recording = filled(role_rules(settings.dialect), settings)
-    for rule in _with_expected_servers(direct.recording, settings):
+    for rule in _with_expected_servers(full.recording, settings):
         if expr := _on_nomad(rule.expr, recording):
             recording.append(replace(rule, expr=expr))
     memory = windows(settings)["servers"]
-    alerts = [_alone(with_own_texts(rule, memory), recording) for rule in direct.alerts if rule.alert in ALERTS]
+    alerts = [_alone(with_own_texts(rule, memory), recording) for rule in full.alerts if rule.alert in ALERTS]
     return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
 
 
@@ -163,14 +163,13 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
     rule = replace(
         rule,
         expr=expr,
-        condition="",
         parts=tuple(part for part in parts if part.expr),
         why=rule.why.removesuffix(WHY_OVERRULED).strip(),
         hold_seconds=budget.rounded(rule.fallback_hold_seconds if rule.is_judged else rule.hold_seconds),
         keep_firing_seconds=budget.rounded(rule.fallback_keep_seconds if rule.is_judged else rule.keep_firing_seconds),
         unit=resolve(expr).shape.unit or rule.unit,
         is_judged=False,
-        is_direct=False,
+        is_timed_by_serve=False,
     )
     if rule.alert != MISSING.alert:
         return rule

@@ -16,11 +16,6 @@ WINDOW_SCRAPES = 4.4
 Prometheus 2 includes a sample on the boundary, and Prometheus 3 excludes it.
 """
 
-BRIDGE_SCRAPES = 2.4
-"""Look-back, in scrape intervals, that bridges one failed scrape of a counter with no sample on the boundary.
-
-A longer look-back would miss the election of a leader that restarts and wins again.
-"""
 
 SCRAPE_TIMEOUT_SECONDS_MAX = 10.0
 """Prometheus' own default; the timeout is the scrape interval when that is shorter."""
@@ -40,8 +35,6 @@ MARKED_SECONDS = 30.0
 RESTART_SECONDS = 15.0
 """A server or client that returns within this time raises no alert, even if it was the leader."""
 
-FORMING_SECONDS = 120.0
-"""How long a new region may take to elect its first leader. Its servers boot, download and start one by one."""
 
 LINGER_SECONDS = 60.0
 """How long a real Nomad goes on exporting a series that is no longer updated."""
@@ -108,8 +101,6 @@ JUDGED = FROZEN
 In the worst case there is a new leader, and the old leader is partitioned but still scraped. The old leader counts as
 live until two scrapes return the same value. Autopilot's health check interval is shorter than that.
 """
-OUTAGE = Onset(scrapes=max(GONE.scrapes + GONE.timeouts, FROZEN.scrapes), seconds=max(LEASE_SECONDS, EXPORTER_SECONDS))
-"""Scrapes of the lost servers fail, the other servers' counters freeze, and the exporter's requests time out."""
 EVENT = Onset(scrapes=2)
 """A scrape returns an event, and the next step of the subquery counts it."""
 WINDOW = Onset(scrapes=1 + WINDOW_SCRAPES, gaps=1)
@@ -174,7 +165,7 @@ def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
     )
 
 
-def direct_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
+def served_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
     """Return the same for an alert that `outrider serve` sends. It waits for no scrape, evaluation or back end."""
     return onset.seconds + onset.rare_seconds + hold_seconds + times.group_wait_seconds
 
@@ -187,34 +178,3 @@ def stored_seconds(times: Times) -> float:
 def visible_seconds(times: Times) -> float:
     """Return the same age for a query from outside. The ruler and the query API may each look into the past."""
     return stored_seconds(times) + 2 * times.delay_seconds
-
-
-def bridge_seconds(times: Times) -> float:
-    """Return the look-back needed to bridge one failed scrape."""
-    return BRIDGE_SCRAPES * times.scrape_interval_seconds
-
-
-def overlap_seconds(times: Times) -> float:
-    """Return how old a result from `serve` must be before it can resolve an alert.
-
-    The delay lets Prometheus scrape every `serve` process, and evaluate the rules once on `outrider_alert`.
-    """
-    return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds
-
-
-def turn_seconds(times: Times) -> float:
-    """Return the look-back needed to see changes on two servers together, when one is scraped later."""
-    return 1.5 * times.scrape_interval_seconds + times.evaluation_interval_seconds
-
-
-def restart_seconds(times: Times) -> float:
-    """Return the look-back that covers a restart, plus the scrape and evaluation that show its end.
-
-    It allows for a hung last scrape. An extra half interval keeps samples off the window's boundary.
-    """
-    return (
-        RESTART_SECONDS
-        + 2 * times.scrape_interval_seconds
-        + scrape_timeout_seconds(times)
-        + 1.5 * times.evaluation_interval_seconds
-    )

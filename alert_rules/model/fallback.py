@@ -12,7 +12,7 @@ _USUAL_SCRAPE_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fallback:
-    """One condition with `for`. Direct delivery adds one `unless` for `serve`, and the mixin has the rule as it is."""
+    """One condition with `for`. The full installation adds one `unless` for `serve`, and the mixin has the rule as it is."""
 
     expr: str
     why: str

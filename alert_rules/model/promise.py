@@ -5,7 +5,7 @@ The manual prints these times. They are constants, so that a slower rule fails a
 
 from dataclasses import dataclass
 
-_SMALL_REGION = 3
+_SMALL_REGION = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,20 +14,17 @@ class Promise:
 
     seconds: float
     without_serve: float | None = None
-    large_without_serve: float | None = None
-    """The time without `serve` in a region of more than three servers."""
-    direct: float | None = None
-    """The time with direct delivery, on every back end."""
-    direct_from_servers: int = 1
-    """The fewest servers for which *direct* holds."""
+    """The time of the fall-back in an installation without `serve`."""
+    in_small_region: float | None = None
+    """The time with `serve` in a region of one or two servers."""
 
-    def of(self, *, servers: int, has_serve: bool, is_direct: bool = False) -> float:
+    def of(self, *, servers: int, has_serve: bool) -> float:
         """Return the time for a region of *servers*."""
-        if has_serve and is_direct and self.direct is not None and servers >= self.direct_from_servers:
-            return self.direct
-        if has_serve:
-            return self.seconds
-        return (self.large_without_serve if servers > _SMALL_REGION else None) or self.without_serve or self.seconds
+        if not has_serve:
+            return self.without_serve or self.seconds
+        if servers <= _SMALL_REGION:
+            return self.in_small_region or self.seconds
+        return self.seconds
 
 
 NO_PROMISE = Promise(0)

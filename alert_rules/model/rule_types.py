@@ -20,7 +20,6 @@ from alert_rules.queries.tree import (
     transformed,
     walk,
 )
-from alert_rules.texts.owners import chosen_labels, chosen_runbook
 from alert_rules.texts.places import with_places
 from alert_rules.texts.quoting import with_quoted_values
 from alert_rules.texts.views import CLUSTER, View, dashboard_link, in_query, panel_annotations
@@ -68,8 +67,7 @@ class AlertRule:
 
     *unit* is the unit of the value in the description. *hold_seconds* becomes `for`, and *keep_firing_seconds* becomes
     `keep_firing_for`. *onset* is the delay until the expression is true. *stated_seconds* is the duration that the
-    summary states. *condition*, if given, covers every way to raise the alert, and determines its labels. Notifications link
-    to *panel* on *dashboard*.
+    summary states. Notifications link to *panel* on *dashboard*.
 
     Raises RuleError if the expression does not resolve, has another unit, or is missing a label that a text uses.
     """
@@ -87,30 +85,27 @@ class AlertRule:
     keep_firing_seconds: float = 0.0
     stated_seconds: float = 0.0
     unit: Unit = Unit.COUNT
-    condition: str = ""
+    record_labels: frozenset[str] = frozenset()
+    """The labels that `outrider serve` gives to the alert, if it decides it."""
     parts: tuple[Part, ...] = ()
     """The named parts of *expr*. A part may contain earlier parts."""
     labels: Mapping[str, str] = field(default_factory=dict)
     dashboard: View = CLUSTER
     panel: str = ""
-    is_owned: bool = False
-    """Whether the owner of a job may choose severity, team and runbook."""
     is_about_serve: bool = False
     """Whether the alert fires while `outrider serve` is down. If so, it must not link to pages that `serve` hosts."""
     is_judged: bool = False
-    """Whether `outrider serve` decides the alert. *hold_seconds* is then not the `for` of the rule."""
-    is_direct: bool = False
-    """Whether `outrider serve` also sends the alert. *expr* and the texts are then those of the fall-back."""
+    """Whether `outrider serve` decides the alert. *expr* and the texts are then those of the fall-back."""
+    is_timed_by_serve: bool = False
+    """Whether *onset* and *hold_seconds* are those of a running `serve`. Without one, the fall-back sets the time."""
     has_rule: bool = True
-    """False if only `outrider serve` raises the alert, so that it is not in the rule file."""
+    """False if only `outrider serve` raises the alert. It is not in the rule file, and *expr* only looks it up."""
     fallback_hold_seconds: float = 0.0
     """The `for` of the rule if `outrider serve` decides the alert."""
     fallback_keep_seconds: float = 0.0
-    """The `keep_firing_for` of the rule with direct delivery. *keep_firing_seconds* is then that of `serve`."""
+    """The `keep_firing_for` of that rule. *keep_firing_seconds* is then that of `serve`."""
     title: str = ""
     """The template of the annotation `title`."""
-    affected: str = ""
-    """The template of the annotation `affected_jobs`."""
     skips_group_wait: bool = False
     is_hold_in_expr: bool = False
     """Whether *expr* itself waits for *hold_seconds*."""
@@ -118,15 +113,13 @@ class AlertRule:
     """The worse fault that ends the alert without a recovery."""
 
     def __post_init__(self) -> None:
-        query = _resolved(self.alert, self.condition or self.expr)
-        if self.condition:
-            _resolved(self.alert, self.expr)
-        if query.shape.unit is not None and query.shape.unit is not self.unit:
+        query = _resolved(self.alert, self.expr)
+        if not self.is_judged and query.shape.unit is not None and query.shape.unit is not self.unit:
             raise RuleError(
                 f"{self.alert}: its value is in {query.shape.unit.value!r}, and the rule says {self.unit.value!r}"
             )
         # The rule's `labels` are not available when Prometheus expands the annotations.
-        labels = query.shape.labels
+        labels = self._own_labels
         for text in (self.summary, self.description):
             for label in _LABEL_IN_TEMPLATE.findall(text):
                 if label not in labels:
@@ -142,7 +135,14 @@ class AlertRule:
     @property
     def surely_labelled(self) -> frozenset[str]:
         """Labels that every notification of this alert has."""
-        return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
+        return self._own_labels | {"alertname", "severity"} | set(self.labels)
+
+    @property
+    def _own_labels(self) -> frozenset[str]:
+        """The labels that its subject gives it, whether `serve` or the rule raises it."""
+        if not self.has_rule:
+            return self.record_labels
+        return self.query.shape.labels & self.record_labels if self.is_judged else self.query.shape.labels
 
     @property
     def for_seconds(self) -> float:
@@ -166,8 +166,12 @@ class AlertRule:
 
     def promised_seconds(self, times: Times) -> float:
         """Return the maximum time from the fault to the notification, excluding the duration that the summary states."""
-        longest = budget.direct_seconds if self.is_direct else budget.promised_seconds
-        seconds = longest(self.onset, self.hold_seconds, times) - self.stated_seconds
+        if self.is_timed_by_serve:
+            seconds = budget.served_seconds(self.onset, self.hold_seconds, times)
+        else:
+            hold_seconds = self.fallback_hold_seconds if self.is_judged else self.hold_seconds
+            seconds = budget.promised_seconds(self.onset, hold_seconds, times)
+        seconds -= self.stated_seconds
         if self.skips_group_wait:
             seconds -= times.group_wait_seconds
         return seconds
@@ -177,24 +181,20 @@ class AlertRule:
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.translated(parse(self.expr)))}
         if self.for_seconds:
             document["for"] = format_duration(self.for_seconds)
-        if kept := self.fallback_keep_seconds if self.is_direct else self.keep_firing_seconds:
+        if kept := self.fallback_keep_seconds if self.is_judged else self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(kept)
         document["labels"] = {"severity": self.severity.value}
         document["labels"] |= self.labels
         # The rule's own `labels` are not available when Prometheus expands a template.
-        addresses = self.link_annotations(links, dialect, resolve(self.condition or self.expr).shape.labels)
-        if self.is_direct:
+        addresses = self.link_annotations(links, dialect, self._own_labels)
+        if self.is_judged:
             document["labels"][DECIDED_BY] = BY_PROMETHEUS
-        elif self.is_owned:
-            document["labels"] = chosen_labels(document["labels"])
-            addresses["runbook_url"] = chosen_runbook(addresses["runbook_url"])
         description = " ".join(dialect.text(self.description).split())
         description = with_quoted_values(description, trusted=dialect.grouping(("cluster", "region")))
         document["annotations"] = {
             **({"title": dialect.text(self.title)} if self.title else {}),
             "summary": dialect.text(self.summary),
             "description": with_places(description, links.places, dialect, self.surely_labelled),
-            **({"affected_jobs": self.affected} if self.affected else {}),
             **({worse.ANNOTATION: self.ends_also_if} if self.ends_also_if else {}),
             **addresses,
         }

@@ -20,7 +20,7 @@ from alert_rules.model.promise import NO_PROMISE, Promise
 from alert_rules.model.rule_types import AlertRule, Part, Recorded, RecordingRule, RuleError
 from alert_rules.model.worse import WorseFault
 from alert_rules.queries.parsing import parse
-from alert_rules.queries.series import record_labels, subject_of
+from alert_rules.queries.series import firing_query, record_labels, subject_of
 from alert_rules.texts.views import CLUSTER, JOB, Also, On, View
 from telemetry.alerting import alerts as definitions
 from telemetry.alerting.definition import AlertDefinition
@@ -110,18 +110,12 @@ class Special:
     """
     waits_for_inhibitors: bool = True
     """False if its `for` is already chosen to let them fire first, and any shorter one stays a valid setting."""
-    is_owned: bool = False
-    """Whether the owner of a job may choose its severity, team and runbook."""
     is_about_serve: bool = False
     """Whether it fires while `serve` is down, so that it must not link to `serve`."""
     suggests_why: bool = True
     """False if the description has a better command than `outrider why`."""
     expr_with_both: str = ""
     """Replaces the expression where agents are both server and client."""
-    needs_direct: bool = False
-    """Whether the alert exists only with direct delivery."""
-    direct_description: str = ""
-    """Replaces the description with direct delivery."""
     standalone: Wording | None = None
     """The texts of `serve --notify`, which decides this alert in place of its rule."""
     summary_of_rule: str = ""
@@ -267,10 +261,7 @@ class AlertSpec:
         """Return the texts that fit the installation."""
         if self.special.with_one_server and all(region.expected_servers == 1 for region in settings.regions):
             return self.special.with_one_server
-        description = self.description
-        if settings.is_direct and self.special.direct_description:
-            description = self.special.direct_description
-        return Wording(title=self.title, summary=self.summary, description=description)
+        return Wording(title=self.title, summary=self.summary, description=self.description)
 
     @property
     def closing(self) -> str:
@@ -307,7 +298,7 @@ class AlertSpec:
     def plain_rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
         """Return the alert's rule for *settings*, with *hold_seconds* as its `for`.
 
-        If `serve` decides the alert, the expression only names its labels, and the way of delivery completes the rule.
+        If `serve` decides the alert, it has no rule yet. `fallbacks.rule_of` adds one.
         """
         choice = settings.choices.get(self.alert, Choice())
         # PromQL has no empty range.
@@ -326,12 +317,14 @@ class AlertSpec:
         severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
         if self.judged:
             labels = {"role": self.judged.role, **labels} if self.judged.role else labels
-            expr = f'max by ({", ".join(record_labels(self.judged))}) (outrider_alert{{alert="{self.alert}"}})'
+            expr = firing_query(self.alert)
         return AlertRule(
             alert=self.alert,
             group=self.group,
             why=self.why,
             is_judged=self.judged is not None,
+            has_rule=self.judged is None,
+            record_labels=frozenset(record_labels(self.judged) if self.judged else ()),
             expr=substitute(expr, words, self.alert),
             parts=tuple(parts),
             severity=severity,
@@ -342,11 +335,10 @@ class AlertSpec:
             is_hold_in_expr="$hold_seconds" in expr,
             keep_firing_seconds=self.keep_firing_seconds,
             stated_seconds=hold_seconds if self.special.hold_is_stated else 0.0,
-            unit=Unit.UNIX_SECONDS if self.judged else self.unit,
+            unit=self.unit,
             labels=labels,
             dashboard=self.dashboard,
             panel=self.own_panels[0].title if self.panels else "",
-            is_owned=self.special.is_owned,
             is_about_serve=self.special.is_about_serve,
             title=self.title_template(settings),
             ends_also_if=self.hidden_by.words if self.hidden_by else "",
@@ -357,7 +349,7 @@ def decided(alert: AlertDefinition, **fields: Any) -> AlertSpec:
     """Return the spec of an alert that `outrider serve` decides, with the fields that follow from *alert*."""
     implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
     if "job" in alert.subject:
-        implied |= {"dashboard": JOB, "special": replace(fields.pop("special", Special()), is_owned=True)}
+        implied["dashboard"] = JOB
     if any(figure.alert is alert for figure in FIGURES):
         implied["onset"] = Onset(scrapes=1, seconds=ROUND_SECONDS)
     if "steady" in alert.numbers:
@@ -378,28 +370,15 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     """Return the standard placeholders of expressions, with their values for *settings*.
 
     - `$range` is a round range of at least three scrapes, and `$scrape` is the scrape interval.
+    - `$window` covers at least four scrapes.
     - `$index_age` is the maximum age of a Raft index gauge.
     - `$mean`, `$recent`, `$events` and `$servers` are the configured windows.
-    - `$scrape_seconds`, `$evaluation_seconds`, `$window_seconds`, `$gap_seconds` and `$alertmanagers` are plain numbers.
+    - `$scrape_seconds` and `$alertmanagers` are plain numbers.
     - `$clusters` is a vector with the value 1 for each cluster.
     - `$stored` is the greatest age of the newest recorded sample in a working back end.
-    - `$and_stores` is a clause that drops everything while Prometheus stores nothing, if `serve` can report that.
-    - `$and_sends` is a clause that drops a `serve` which has not loaded `delivery: direct` yet.
-
-    Only the relay's rules use the others:
-
-    - `$window` covers at least four scrapes, `$bridge` spans one failed scrape, and `$fine` is a fifth of a scrape.
-    - `$restart` is longer than a restart appears in the metrics.
-    - `$forming` is the time that a new region has to elect a leader.
-    - `$turn` is the time until simultaneous changes on two servers are both visible.
-    - `$overlap` is how old a judgement must be to end a record.
-    - `$memory` is how long a record outlives `serve`.
-    - `$drains` is how long a drain excuses the loss of its client.
     """
     times = settings.times
     stored = format_duration(budget.stored_seconds(times))
-    and_stores = f"and on (cluster, region) present_over_time(outrider:servers_expected[{stored}])"
-    and_sends = "and on (cluster, region, instance) outrider_delivery_failing_seconds"
     return {
         **windows(settings),
         "alertmanagers": str(settings.alertmanagers),
@@ -408,24 +387,11 @@ def standard(settings: RuleSettings) -> dict[str, str]:
             f'label_replace(vector(1), "cluster", "{cluster}", "", "")' for cluster in settings.clusters
         ),
         "scrape_seconds": f"{times.scrape_interval_seconds:.15g}",
-        "evaluation_seconds": f"{times.evaluation_interval_seconds:.15g}",
         "range": format_duration(budget.range_seconds(times)),
         "window": format_duration(budget.window_seconds(times)),
-        "window_seconds": f"{budget.window_seconds(times):.15g}",
-        "bridge": format_duration(budget.bridge_seconds(times)),
         "scrape": format_duration(times.scrape_interval_seconds),
-        "fine": format_duration(times.scrape_interval_seconds / 5),
         "index_age": format_duration(budget.rounded(_INDEX_SECONDS + 2 * times.scrape_interval_seconds)),
-        "restart": format_duration(budget.restart_seconds(times)),
-        "forming": format_duration(budget.FORMING_SECONDS),
-        "overlap": format_duration(budget.overlap_seconds(times)),
-        "memory": format_duration(definitions.RETENTION_SECONDS),
-        "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
-        "gap_seconds": f"{times.gap_seconds:.15g}",
         "stored": stored,
-        "and_stores": and_stores if settings.is_direct else "",
-        "and_sends": and_sends if settings.is_direct else "",
-        "turn": format_duration(budget.turn_seconds(times)),
     }
 
 

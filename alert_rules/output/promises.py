@@ -8,12 +8,12 @@ AFTER_MARKED_SECONDS = 20.0
 _TEXT = f"""\
 ## Promises
 
-These times hold with `outrider serve`, direct delivery, three or more servers and the default settings.
+These times hold with `outrider serve`, three or more servers and the default settings.
 [Other set-ups](#other-set-ups) are slower.
 
 | page | you are paged when | within | it ends when |
 |---|---|---|---|
-| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or no Nomad agent answers. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {BY_NAME["NomadQuorumLost"].promise.seconds:g} s. | There is a leader. |
+| NomadQuorumLost | Most servers are dead or hang, and there is no leader. Or no Nomad agent answers. | {{NomadQuorumLost:g}} s. If nothing answers, Prometheus pages within {BY_NAME["NomadQuorumLost"].promise.without_serve:g} s. | There is a leader. |
 | NomadNoLeader | Most servers answer, but elect no leader. | {{NomadNoLeader:g}} s | There is a leader. |
 | NomadTwoLeaders | Two servers lead at once. | {{NomadTwoLeaders:g}} s | Only one leads. |
 | NomadConnectionsBlocked | Servers answer on open connections, but none accepts a new one. | {{NomadConnectionsBlocked:g}} s | One server has accepted six consecutive connections. |
@@ -37,18 +37,17 @@ take five minutes.
 
 `outrider alert list` prints the times for your settings. With the default settings, in seconds:
 
-| servers | `delivery` | NomadQuorumLost | NomadNoLeader | NomadJobDown |
+| servers | `serve` | NomadQuorumLost | NomadNoLeader | NomadJobDown |
 |---|---|---|---|---|
-| 3 or more | `direct` | 20 | 38 | 50 |
-| 3 or more | `relay` | 27 | 38 | 60 |
-| 1 or 2 | `direct` | 29 | 39 | 50 |
-| 1 or 2 | `relay` | 39 | 49 | 60 |
+| 3 or more | yes | 20 | 38 | 50 |
+| 1 or 2 | yes | 29 | 39 | 50 |
+| 3 or more | no | 27 | 41 | never |
+| 1 or 2 | no | 46 | 61 | never |
 
 - One or two servers lose their quorum at every restart, so `serve` waits 25 s for a leader. If nothing answers in such a region, as
   when its only machine is switched off, Prometheus pages within 50 s.
 - A `serve` that has seen no leader since its start waits two minutes, because the servers may be booting. Prometheus can page sooner.
 - With [`serve --notify`](../start/standalone.md), a region in which nothing answers pages after about 30 s.
-- [The relay](../operate/relay.md#limits) also has more limits.
 
 ### Limits
 
@@ -97,4 +96,4 @@ take five minutes.
 
 def promises() -> str:
     """Return the section of the page, in Markdown."""
-    return _TEXT.format_map({alert: spec.promise.direct or spec.promise.seconds for alert, spec in BY_NAME.items()})
+    return _TEXT.format_map({alert: spec.promise.seconds for alert, spec in BY_NAME.items()})

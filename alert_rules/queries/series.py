@@ -4,14 +4,11 @@ By default, a series has only the labels `cluster` and `region`. It exists for e
 is scraped. It is a step of a rule, unless `is_step=False` promises users that its name and meaning stay.
 """
 
-import re
-from dataclasses import replace
 from functools import partial
 
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
-from telemetry.alerting import alerts
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.catalogue import CATALOGUE, TARGET_LABELS
+from telemetry.catalogue import CATALOGUE, TARGET_LABELS, verdicts
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
 from telemetry.catalogue.workload import OWNER
 
@@ -439,48 +436,6 @@ REGION_CUT_OFF = _sometimes(
     "outrider:region_cut_off", "Live gossip members of each region that has lost contact with all other regions."
 )
 
-# The steps of the relay's fall-backs.
-
-_flag = partial(_sometimes, unit=Unit.BOOLEAN)
-SERVERS_AND_EXPORTER_GONE = _flag(
-    "outrider:servers_and_exporter_gone",
-    "1 while remote write delivers no samples from a majority of the servers, and no verdict from `serve`;"
-    " otherwise 0.",
-)
-SERVERS_IN_OUTAGE = _flag(
-    "outrider:servers_in_outage", "1 while most servers are gone, and `serve` does not find them alive; otherwise 0."
-)
-DENIED_SOURCES = _sometimes(
-    "outrider:denied_sources",
-    "Sources in Nomad's API that the token of `serve` cannot read.",
-    labels=(*_REGION, "instance"),
-)
-NO_FAILURE_TOLERATED = _flag(
-    "outrider:no_failure_tolerated", "1 while one more failed server would cost the quorum; otherwise 0."
-)
-ROLLING_RESTART = _flag(
-    "outrider:rolling_restart", "1 when a server has just stopped and another server has just restarted; otherwise 0."
-)
-SERVERS_ANSWERING = _recorded("outrider:servers_answering", "Servers whose last scrape succeeded.")
-CLIENTS_BEFORE = _recorded(
-    "outrider:clients_before", "Peak number of clients with a heartbeat, before the current loss of clients began."
-)
-CLIENTS_EXCUSED = _recorded(
-    "outrider:clients_excused",
-    "Stopped clients that do not count as lost, because they were recently drained or replaced, or are also servers.",
-)
-CLIENTS_LOST = _recorded(
-    "outrider:clients_lost",
-    "Clients whose scrapes or heartbeats stopped within `windows.recent`, minus `outrider:clients_excused`.",
-)
-CLIENTS_MANY = _recorded("outrider:clients_many", "The number of lost clients at which NomadManyClientsDown fires.")
-LOSS_CONFIRMED = _flag(
-    "outrider:client_loss_confirmed",
-    "1 if the leader has missed the heartbeats of many clients; otherwise 0. If the leader is new or its metrics are"
-    " missing, failed scrapes count instead.",
-)
-LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
-
 
 def judges_of(alert: AlertDefinition) -> tuple[str, ...]:
     """Return the labels that the processes which judge one record of *alert* have in common."""
@@ -505,71 +460,15 @@ def record_labels(alert: AlertDefinition) -> tuple[str, ...]:
     return (*labels_of(alert), INCIDENT, *shared, *owned)
 
 
-def _for_each(
-    suffix: str, meaning: str, *given: AlertDefinition, unit: Unit = Unit.BOOLEAN
-) -> dict[AlertDefinition, Metric]:
-    """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
-    names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
-    return {
-        alert: _sometimes(f"outrider:{name}_{suffix}", meaning.format(alert.name), unit=unit, labels=labels_of(alert))
-        for alert, name in names.items()
-    }
+def firing_query(alert: str) -> str:
+    """Return PromQL for the open records of an alert that `serve` decides."""
+    return f'{verdicts.ALERT_FIRING.name}{{alertname="{alert}"}}'
 
 
-_LEADERLESS = (alerts.QUORUM_LOST, alerts.NO_LEADER)
-BY_METRICS = _for_each(
-    "by_metrics",
-    "1 while Nomad's own metrics meet the condition of {}; 0 afterwards.",
-    *(alert for alert in alerts.BY_NAME.values() if alert.has_fallback),
-)
-FALLBACK = _for_each(
-    "fallback",
-    "1 while the fall-back of {} is firing; 0 afterwards.",
-    *(*_LEADERLESS, alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN),
-)
+RELAY_STEP = "outrider:open_"
+"""Begins the names of series that only the rules for `delivery: relay` record. An upgrade has to replace these rules."""
 
-# The records of `serve` in the relay.
-
-DISPROVED = _for_each(
-    "disproved_seconds",
-    "The last time at which Nomad's metrics showed a leader, minus the query window. Recorded only while no `outrider"
-    " serve` evaluates {}. An alert that was last confirmed before this time resolves.",
-    *_LEADERLESS,
-    unit=Unit.UNIX_SECONDS,
-)
-DISPROVED = {alert: replace(each, labels=(*each.labels, "alert")) for alert, each in DISPROVED.items()}
-
-
-def _open(name: str, *given: AlertDefinition) -> Metric:
-    labels = (*dict.fromkeys(label for alert in given for label in record_labels(alert)), "alertname", "text")
-    meaning = "When `outrider serve` last confirmed each open alert of this group; 0 at its end."
-    return _sometimes(f"outrider:open_{name}", meaning, unit=Unit.UNIX_SECONDS, labels=labels)
-
-
-OPEN = {
-    "QUORUM": _open("quorum", alerts.QUORUM_LOST),
-    "CLIENTS": _open("clients", alerts.ZONE_DOWN),
-    "NODES": _open("nodes", alerts.CLIENT_DOWN, alerts.DRAIN_STUCK),
-    "VOTERS": _open("voters", alerts.AT_RISK),
-    "SERVERS": _open("servers", alerts.SERVER_DOWN),
-    "STARTING": _open("starting", alerts.KEYRING_BROKEN, alerts.DRIVER_UNHEALTHY),
-    "SCHEDULER": _open("broker", alerts.BROKER_PAUSED),
-    "REGIONS": _open("catalog", alerts.STALE_INSTANCE),
-    "EXPORTER": _open("serve", alerts.JOBS_UNWATCHED, alerts.JOBS_SKIPPED),
-    "JOB_WARNINGS": _open("warn", alerts.CRASH_LOOPING),
-    "JOB_HEALTH": _open("jobs", alerts.JOB_DOWN),
-    "BATCH": _open("runs", alerts.RUN_FAILED),
-    "CAPACITY": _open("capacity", alerts.AT_MAXIMUM, alerts.CSI_UNHEALTHY),
-}
-"""The open records of each rule group. Together, the listed alerts have every label of the group's alerts of `serve`.
-
-Open pages are stored in these series, so their names must not depend on the settings.
-"""
-
-RECORDED = (
-    *(value for value in list(globals().values()) if isinstance(value, Metric)),
-    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED, OPEN) for metric in table.values()),
-)
+RECORDED = tuple(value for value in list(globals().values()) if isinstance(value, Metric))
 """All recorded series, in definition order."""
 
 

@@ -29,44 +29,6 @@ def counted(counter: str, over: str, *, as_moments: bool = False) -> str:
     return f"sum_over_time({clamped}[{over}:$scrape])"
 
 
-def events(
-    series: str,
-    over: str,
-    labels: str = "cluster, region",
-    aggregate: str = "sum",
-    step: str = "$scrape",
-    bridge: str = "$bridge",
-    *,
-    as_moments: bool = False,
-) -> str:
-    """Return PromQL that counts, by *labels*, the events of a short-lived counter within the range *over*.
-
-    Unlike `counted`, it takes a step that is finer or coarser than a scrape. Each subquery step looks back exactly one *step*, so each
-    appearance and each increase counts once. The newest step is up to *step* old.
-
-    *bridge* spans one failed scrape, so a series that returns after it is not counted again. After a longer absence it
-    counts as new, because a restarted server may soon be elected again. A sample older than *bridge* is not recounted
-    at each step of a gap.
-
-    *aggregate* combines the servers' counts. *as_moments* counts the steps with any event, so simultaneous events count
-    once.
-    """
-    bounds, clamp = ("0, 1", "clamp") if as_moments else ("0", "clamp_min")
-    # With a step longer than a scrape, a series can begin and end between two steps.
-    new = series if step in {"$scrape", "$fine"} else f"last_over_time({series}[{bridge}])"
-    return f"""
-    {aggregate} by ({labels}) (
-      sum_over_time(
-        {clamp}(
-          last_over_time({series}[{bridge}])
-          - (last_over_time({series}[{bridge}] offset {step}) or 0 * {new}),
-          {bounds}
-        )[{over}:{step}]
-      )
-    )
-    """
-
-
 def own(series: str) -> str:
     """Return PromQL that merges *series* from our agent and our exporter into one series per server.
 

@@ -178,7 +178,7 @@ _VOTERS = [
           or (
             outrider:servers_expected
             and on (cluster, region) (
-              outrider_client_servers_connected > 0 or outrider_alert_judged_seconds{{alert="NomadQuorumLost"}}
+              outrider_client_servers_connected > 0 or outrider_verdict_quorum_lost
             )
             unless on (cluster, region) up{{role="server"}} == 1
           )

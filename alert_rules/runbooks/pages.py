@@ -27,7 +27,7 @@ from alert_rules.queries.tree import (
     selectors,
     transformed,
 )
-from alert_rules.rule_set import rule_set, rules_of
+from alert_rules.rule_set import rule_of, rule_set
 from alert_rules.runbooks.older_commands import with_older_ways
 from alert_rules.runbooks.standalone import for_standalone
 from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
@@ -161,7 +161,7 @@ def own_labels(alert: str) -> frozenset[str]:
 def _labels() -> dict[str, frozenset[str]]:
     labels = {}
     for alert, spec in BY_NAME.items():
-        _, rule = rules_of(spec, SHIPPED, spec.hold_seconds)
+        rule = rule_of(spec, SHIPPED, spec.hold_seconds)
         is_about_watchers = any(map(is_of_watchers, selectors(parse(rule.expr))))
         labels[alert] = rule.surely_labelled - {CLUSTER, REGION} if is_about_watchers else rule.surely_labelled
     return labels

@@ -56,10 +56,10 @@ REWORDED: Mapping[str, str] = {
     "remove the client from `outrider.yaml` and restart `serve`. To end the alert, run": "end the alert with",
     "Remove the server from `outrider.yaml`.": "If `outrider.yaml` lists the server, remove it there.",
     "The `serve` process `$INSTANCE` is running.": "`serve` is running.",
-    "With `delivery: direct`, it may instead be unable to reach Alertmanager.": "",
+    "It may instead be unable to reach Alertmanager.": "",
     "If the log shows failed requests to Alertmanager, check the network from `serve` to Alertmanager. Also check"
-    " `alertmanager` and `alertmanager_login` in `outrider.yaml`. 9. Otherwise restart `outrider serve` with the release"
-    " and the `outrider.yaml` from which you built the rules.": "Otherwise restart `outrider serve`.",
+    " `alertmanager` and `alertmanager_login` in `outrider.yaml`. 9. Otherwise `serve` and the rules are of different"
+    " releases. Run `outrider check`. After an upgrade, run your `outrider build --apply` command.": "Otherwise restart `outrider serve`.",
     "the matching totals are missing from the dashboards.": "the matching totals are missing from `/metrics`.",
     "read the label `reason`. That label says": "read the `Cause` line. It says",
     "read the label `reason`.": "read the reason.",

@@ -112,11 +112,10 @@ class AlertSources:
 
     def _alerts_in(self, prometheus: Prometheus, now: float, note: Callable[[str], object]) -> list[Any]:
         alerts = list(_alerts_of(prometheus, now))
-        if self.rules is None or self.rules.is_direct:
-            try:
-                alerts += ({"labels": labels} for labels in sent_by_serve(prometheus, self.dialect, now))
-            except PrometheusFailure as error:
-                note(f"The alerts that `outrider serve` sends were not read: {error}")
+        try:
+            alerts += ({"labels": labels} for labels in sent_by_serve(prometheus, self.dialect, now))
+        except PrometheusFailure as error:
+            note(f"The alerts that `outrider serve` sends were not read: {error}")
         return alerts
 
 

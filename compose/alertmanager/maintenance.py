@@ -12,13 +12,12 @@ from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.spec import OUTAGE
-from alert_rules.queries.dialect import ABOUT, CAUSED_BY
+from alert_rules.queries.dialect import CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.alertmanager.job_patterns import is_pattern, job_regex
 from compose.settings.file import Settings
-from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean
 
@@ -29,8 +28,6 @@ STRANDED = (
     "A job that has no other client to run on still pages with NomadJobDown. `outrider ok-to-stop` names such jobs, and"
     " `outrider silence --job` silences them."
 )
-_ANY_JOB = "\0"
-"""Stands for a pattern in a title. No name in Nomad has a null character."""
 _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
 """Alerts about the monitoring. Maintenance of a region must not hide a failing Prometheus or Alertmanager."""
 
@@ -88,21 +85,16 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     risk = risk_of(found, name, with_risk=with_risk)
     stranded = STRANDED if any(each.address == target.address for each in found.clients) else ""
     if with_risk:
-        # The empty value matches the alerts without the label: those of the fall-back, the relay and release 0.6.0.
+        # The empty value matches the alerts without the label: those of the fall-back.
         caused = Matcher(CAUSED_BY, f"{alternatives([name])}|", is_regex=True)
         matchers = (Matcher("alertname", AT_RISK), caused, *_of_region(settings, found))
         silences.append((f"the risk to the quorum of {found.name}", matchers))
-        risk = _silenced_risk(settings.rules, found, name)
+        risk = _silenced_risk(found, name)
     return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(NEVER_SILENCED)))))
 
 
-def _silenced_risk(rules: RuleSettings, region: Region, name: str) -> str:
+def _silenced_risk(region: Region, name: str) -> str:
     """Return what `--with-risk` covers. Only a warning that `serve` posts says which server is to blame."""
-    if not rules.is_direct:
-        return (
-            f"{AT_RISK} of region {region.name} is silenced too, whichever server is down, because Prometheus does not"
-            f" label it with the server. Run `outrider ok-to-stop` before you stop {name}. A lost quorum still pages."
-        )
     return (
         f"{AT_RISK} of region {region.name} is silenced too, unless it names another server than {name}. While `serve`"
         " is down, Prometheus sends this warning, and it is silenced for every server. A lost quorum still pages."
@@ -144,12 +136,6 @@ def plan_job(settings: Settings, namespace: str, job: str, where: Where) -> Plan
         own = Matcher("exported_job", regex, is_regex=True)
         caused = Matcher(CAUSED_BY, f"{alternatives([namespace])}/{regex}", is_regex=True)
     notes = ["The jobs that depend on it still page if its client is lost or drained."]
-    if not settings.rules.is_direct:
-        named = _ANY_JOB if is_pattern(job) else job
-        titles = (Cause(kind, named, namespace=namespace).text for kind in (CauseKind.JOB, CauseKind.STOPPED))
-        about = "|".join(alternatives([f"{title}, and "]) + ".*" for title in titles)
-        caused = Matcher(ABOUT, about.replace(_ANY_JOB, regex), is_regex=True)
-        notes.append("With `delivery: relay`, a dependent job also pages if it is not part of a shared incident.")
     silences = (
         (
             _in_cluster(f"{'jobs' if is_pattern(job) else 'job'} {name}", settings, region),

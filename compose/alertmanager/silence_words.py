@@ -41,7 +41,6 @@ _ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
 _SHARE_OF_ALERTS = 0.75
 """A planned silence lists at least this share of today's alerts. Releases and settings add and remove a few."""
 _ALTERNATIVE = re.compile(r"(?:\\.|[^\\|])+", re.DOTALL)
-_CAUSING_JOB = re.compile(r"Job (.+) is down, and \.\*\|Job \1 was stopped, and \.\*", re.DOTALL)
 _EVERY_REGION = " in every region"
 _ALTERNATIVES_SHOWN = 3
 _VALUE_LETTERS_MAX = 80
@@ -175,11 +174,7 @@ def _job(matchers: _ByLabel) -> _Reading | None:
 
 
 def _caused(matchers: _ByLabel) -> _Reading | None:
-    """With the relay, no label names the causing job, so the silence matches the incident's title."""
-    in_title = _CAUSING_JOB.fullmatch(_regex_of(matchers, ABOUT))
-    regex = in_title[1] if in_title else _regex_of(matchers, CAUSED_BY)
-    if not regex:
-        regex = alternatives([_value_of(matchers, CAUSED_BY)])
+    regex = _regex_of(matchers, CAUSED_BY) or alternatives([_value_of(matchers, CAUSED_BY)])
     namespace_regex, _, job_regex = regex.partition("/")
     namespace = _literal_in(namespace_regex)
     job = _literal_in(job_regex)
@@ -192,7 +187,7 @@ def _caused(matchers: _ByLabel) -> _Reading | None:
         is_pattern=bool(pattern),
         words=f"the outages that {namespace}/{job or pattern} causes",
     )
-    return _Reading(coverage, (_ALERTNAME, ABOUT if in_title else CAUSED_BY))
+    return _Reading(coverage, (_ALERTNAME, CAUSED_BY))
 
 
 def _agent(matchers: _ByLabel, settings: Settings) -> _Reading | None:

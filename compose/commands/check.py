@@ -13,6 +13,7 @@ from click.core import ParameterSource
 
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Severity
+from compose.alertmanager.addresses import alertmanager_urls
 from compose.api_access import (
     client_name,
     credentials_for,
@@ -26,7 +27,6 @@ from compose.inspection.check.alerts import verdicts
 from compose.inspection.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.checks import CHECKS
-from compose.inspection.check.delivery import step_to_direct
 from compose.inspection.check.expected_agents import agents_of, expected_of, regions_with_exporter
 from compose.inspection.check.facts import (
     AgentFacts,
@@ -189,7 +189,6 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path, settings: Setting
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
     yield from open_serve(facts)
-    yield from step_to_direct(facts, settings)
     yield from unused_metrics(facts, settings)
     if facts.backend.kind is Kind.GRAFANA:
         yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
@@ -242,7 +241,7 @@ def gathered(
     wanted = _wanted(settings, file, api, addresses, prometheus_facts)
     agents = ask_each(wanted)
     rules = settings.rules if settings is not None else _shipped(agents)
-    sending = prometheus_facts[0].sending if prometheus_facts else None
+    sending = prometheus_facts[0].sending if prometheus_facts and rules.has_serve else None
     return Facts(
         agents=agents,
         regions=_regions(agents, wanted),
@@ -260,7 +259,9 @@ def gathered(
         alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
-        delivery_steps=tuple(sending.differences(settings)) if sending and settings else (),
+        delivery_steps=tuple(sending.steps(settings)) if sending and settings else (),
+        relabelled_differences=tuple(sending.relabelled_differences(settings)) if sending and settings else (),
+        discovers_alertmanagers=settings is not None and bool(settings.alertmanager_discovery),
         has_outrider_texts=settings is not None and settings.outrider_texts,
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
@@ -290,12 +291,10 @@ def _job(
 
 def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, ...]:
     """Ask the Alertmanagers in *settings*. The default address is not asked, because another program may use it."""
-    if settings is None or "alertmanager" not in settings.named_watchers:
+    if settings is None or not settings.names_alertmanagers:
         return ()
-    return tuple(
-        ask_alertmanager(watcher(address).url, settings.alertmanager_login.credentials())
-        for address in settings.description.alertmanagers
-    )
+    login = settings.alertmanager_login.credentials()
+    return tuple(ask_alertmanager(url, login) for url in alertmanager_urls(settings))
 
 
 def _leaves_pages(settings: Settings, file: Path) -> bool:

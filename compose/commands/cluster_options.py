@@ -2,7 +2,7 @@
 
 import functools
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -33,9 +33,19 @@ _OF_LOGIN = {
     "username": "The user for basic authentication.",
     "password_file": "The file with the password for basic authentication.",
     "token_file": "The file with a bearer token.",
-    "ca_file": "The CA certificate file for verifying your Prometheus server.",
+    "ca_file": "The CA certificate file for verifying that server.",
+    "cert_file": "The file with a client certificate.",
+    "key_file": "The file with the key of that certificate.",
 }
-"""Fields of `Login`. Each has an option that begins with `--prometheus-`."""
+"""Fields of `Login`. Each has an option for Prometheus, and one for Alertmanager."""
+_NO_LABELS = "none"
+
+
+def _login_options(program: str) -> Iterator[Callable[..., Any]]:
+    for name, text in _OF_LOGIN.items():
+        flag = f"--{program}-{name.replace('_', '-')}"
+        yield click.option(flag, metavar=name.rpartition("_")[2].upper(), help=text)
+
 
 _OPTIONS = (
     click.option(
@@ -55,15 +65,18 @@ _OPTIONS = (
         metavar="URL",
         help="URL of your Prometheus, VictoriaMetrics or Mimir. It does not have to scrape Nomad yet.",
     ),
-    *(
-        click.option(f"--prometheus-{name.replace('_', '-')}", metavar=name.rpartition("_")[2].upper(), help=text)
-        for name, text in _OF_LOGIN.items()
+    *_login_options("prometheus"),
+    click.option(
+        "--external-labels",
+        metavar="NAME=VALUE,...",
+        help=f"The labels that your back end adds to its alerts, or `{_NO_LABELS}`. [default: those that Prometheus shows]",
     ),
     click.option(
         "--alertmanager",
         metavar="URL",
         help="URL of your Alertmanager. Outrider uses your Alertmanager's existing receivers.",
     ),
+    *_login_options("alertmanager"),
     click.option(
         "--receiver",
         metavar="NAME",
@@ -91,6 +104,8 @@ class Asked:
     receiver: str = ""
     create_token: str = ""
     login: Login = field(default_factory=Login)
+    alertmanager_login: Login = field(default_factory=Login)
+    external_labels: Mapping[str, str] | None = None
     cluster: str = ""
     replaces: bool = False
 
@@ -102,6 +117,9 @@ class Asked:
         options |= {name: _public(getattr(self, name)) for name in _WATCHERS}
         options |= {name: getattr(self, name) for name in _CHOICES}
         options |= {f"prometheus_{name}": getattr(self.login, name) for name in _OF_LOGIN}
+        options |= {f"alertmanager_{name}": getattr(self.alertmanager_login, name) for name in _OF_LOGIN}
+        if self.external_labels is not None:
+            options["external_labels"] = ",".join(map("=".join, self.external_labels.items())) or _NO_LABELS
         return command_with(options)
 
 
@@ -113,9 +131,10 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
         if cluster is not None and not _is_name(cluster):
             raise click.UsageError(f"--cluster is {cluster!r}; write a name such as production, without a slash")
         known = _remembered(file, cluster or "")
-        if options["prometheus"] and _public(options["prometheus"]) != known.get("prometheus"):
-            # Do not send the previous address's login to a new address.
-            known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
+        for program in ("prometheus", "alertmanager"):
+            if options[program] and _public(options[program]) != known.get(program):
+                # Do not send the previous address's login to a new address.
+                known = {name: text for name, text in known.items() if not name.startswith(f"{program}_")}
         given = {name: text or known.get(name) for name, text in options.items()}
         if file.exists() and not (cluster or given["nomad"] or os.environ.get("NOMAD_ADDR")):
             raise click.UsageError(f"name a cluster of {file} with --cluster NAME, or give an agent with --nomad URL")
@@ -125,8 +144,19 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
             raise click.UsageError("--receiver needs the address of your Alertmanager; add --alertmanager URL")
         if watchers["create_token"]:
             watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
-        login = _login({name: given.pop(f"prometheus_{name}") or "" for name in _OF_LOGIN}, watchers["prometheus"])
-        command(Asked(api=api, login=login, cluster=cluster or "", replaces=replaces, **watchers), file)
+        asked = Asked(
+            api=api,
+            login=_login("prometheus", given, has_address=bool(watchers["prometheus"])),
+            # Prometheus names its Alertmanagers.
+            alertmanager_login=_login(
+                "alertmanager", given, has_address=bool(watchers["alertmanager"] or watchers["prometheus"])
+            ),
+            external_labels=_labels(given["external_labels"]),
+            cluster=cluster or "",
+            replaces=replaces,
+            **watchers,
+        )
+        command(asked, file)
 
     return with_credentials(wrapped, *_OPTIONS)
 
@@ -144,25 +174,39 @@ def chosen_api(options: dict[str, Any], *, needs_address: bool) -> ApiSettings:
     return with_overrides(api, {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))})
 
 
-def _login(given: Mapping[str, str], prometheus: str) -> Login:
-    """Return the login in the options, with absolute paths. Raises UsageError."""
-    login = Login(
-        **{
-            name: str(Path(text).absolute()) if text and name.endswith("_file") else text
-            for name, text in given.items()
-        }
-    )
-    if login != Login() and not prometheus:
-        raise click.UsageError("the --prometheus-* options work only together with --prometheus URL")
+def _login(program: str, options: Mapping[str, str | None], *, has_address: bool) -> Login:
+    """Return the login for *program* in the *options*, with absolute paths. Raises UsageError."""
+    given = {name: text for name in _OF_LOGIN if (text := options[f"{program}_{name}"])}
+    paths = {name: str(Path(text).absolute()) for name, text in given.items() if name.endswith("_file")}
+    login = Login(**(given | paths))
+    if given and not has_address:
+        raise click.UsageError(f"the --{program}-* options work only together with --{program} URL")
     if bool(login.username) != bool(login.password_file):
-        raise click.UsageError("give both --prometheus-username and --prometheus-password-file, or neither")
+        raise click.UsageError(f"give both --{program}-username and --{program}-password-file, or neither")
+    if bool(login.cert_file) != bool(login.key_file):
+        raise click.UsageError(f"give both --{program}-cert-file and --{program}-key-file, or neither")
     if login.username and login.token_file:
         raise click.UsageError(
-            "--prometheus-username and --prometheus-token-file cannot be combined; give only one of them"
+            f"--{program}-username and --{program}-token-file cannot be combined; give only one of them"
         )
     if not can_be_sent(login.tenant):
-        raise click.UsageError(f"--prometheus-tenant is {login.tenant!r}; write it in ASCII, without spaces")
+        raise click.UsageError(f"--{program}-tenant is {login.tenant!r}; write it in ASCII, without spaces")
     return login
+
+
+def _labels(text: str | None) -> dict[str, str] | None:
+    """Return the labels of --external-labels; None without that option. Raises UsageError."""
+    if not text:
+        return None
+    labels = {}
+    for pair in () if text.lower() == _NO_LABELS else text.split(","):
+        name, _, value = (part.strip() for part in pair.partition("="))
+        if not (name and value):
+            raise click.UsageError(
+                f"--external-labels has {pair!r}; write NAME=VALUE, such as env=prod, or {_NO_LABELS}"
+            )
+        labels[name] = value
+    return labels
 
 
 def _is_name(text: str) -> bool:

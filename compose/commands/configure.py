@@ -12,7 +12,7 @@ from compose.api_access import alertmanager_credentials, is_named, named, promet
 from compose.commands.cluster_options import Asked, asks_around
 from compose.install.configure.ask_nomad import ask_nomad, with_aliases
 from compose.install.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
-from compose.install.configure.delivery import choose_delivery
+from compose.install.configure.delivery import find_delivery
 from compose.install.configure.found import ConfigureError, Found, FoundPrometheus
 from compose.install.configure.identity import name_in_file, regions_by_cluster, shares_server
 from compose.install.configure.remembered import remembered
@@ -167,15 +167,17 @@ def _with_watchers(asked: Asked, found: Found, old: Settings | None) -> Found:
         found = replace(found, prometheus=_prometheus(asked, found, old))
     if asked.alertmanager:
         login = alertmanager_credentials(asked.alertmanager, old)
+        if asked.alertmanager_login != Login():
+            login = asked.alertmanager_login.credentials()
         alertmanager = ask_alertmanager(
-            asked.alertmanager, found.name, (), asked.receiver, _alert_labels(found, old), login
+            asked.alertmanager, found.name, (), asked.receiver, _alert_labels(asked, found, old), login
         )
         found = replace(found, alertmanager=alertmanager)
-    found = replace(found, delivery=choose_delivery(found, old))
+    found = replace(found, delivery=find_delivery(found, old, asked.alertmanager_login, asked.external_labels))
     return replace(found, grafana=ask_grafana(asked.grafana) if asked.grafana else "")
 
 
-def _alert_labels(found: Found, old: Settings | None) -> list[dict[str, str]]:
+def _alert_labels(asked: Asked, found: Found, old: Settings | None) -> list[dict[str, str]]:
     """Return the labels that the alerts of each region of the new file will have."""
     shared = {OWN_LABEL: OWN_VALUE}
     names: dict[str, str] = {}
@@ -183,7 +185,8 @@ def _alert_labels(found: Found, old: Settings | None) -> list[dict[str, str]]:
         shared = {**old.description.external_labels, **old.rules.alert_labels}
         names = dict(old.rules.label_names)
     elif found.prometheus and found.prometheus.sending:
-        shared = {**found.prometheus.sending.external_labels, **shared}
+        shared = {**found.prometheus.sending.added_labels, **shared}
+    shared = {**(asked.external_labels or {}), **shared}
     if found.prometheus and found.prometheus.scraping:
         names = dict(found.prometheus.scraping.labels)
     places = [(cluster_name(found), region.name) for region in found.cluster.regions]

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
-from alert_rules.choices.settings import SHIPPED_DIRECT, RuleSettings
+from alert_rules.choices.settings import SHIPPED, RuleSettings
 from compose.commands.default_rules import rules_or_defaults
 from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
@@ -185,7 +185,7 @@ def _named_source(grafana: Grafana, name: str) -> DataSource:
 def _found_source(grafana: Grafana, rules: RuleSettings, earlier: DataSource) -> DataSource:
     """Return a data source with the series of *rules*. Keep the *earlier* one unless it is known not to have them."""
     selector = "outrider:servers_expected"
-    if rules is not SHIPPED_DIRECT:  # Without a settings file, any cluster counts.
+    if rules is not SHIPPED:  # Without a settings file, any cluster counts.
         selector = rules.dialect.expression(selector)
     reasons, sources = [], []
     try:

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from alert_rules.choices.settings import SHIPPED_DIRECT, RuleSettings
+from alert_rules.choices.settings import SHIPPED, RuleSettings
 from compose.commands.shared import note
 from compose.settings.file import Settings, ShortSettings, load_any_settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -18,7 +18,7 @@ def rules_or_defaults(file: Path, load: Callable[[Path], Settings | ShortSetting
     if is_named or file.exists():
         return load(file).rules
     note(f"there is no {file} in the current directory, so the default settings apply")
-    return SHIPPED_DIRECT
+    return SHIPPED
 
 
 def full_settings(file: Path, refusal: str) -> Settings:

@@ -19,7 +19,7 @@ from compose.install.builder.generate import artefacts
 from compose.install.builder.handover import Handover
 from compose.install.builder.job import FOLLOW
 from compose.install.configure.ask_nomad import ask_nomad
-from compose.install.configure.found import ConfigureError, Found, FoundDelivery
+from compose.install.configure.found import ConfigureError, Found
 from compose.install.configure.renewal import first
 from compose.install.configure.text import UNUSED_METRICS, blocks
 from compose.install.deploy import deployment, rollout
@@ -188,7 +188,7 @@ def prepare_command(data: Path, items: tuple[str, ...], *, follow: bool = False)
 
 def _configured(api: ApiSettings) -> str:
     """Return the file that `outrider configure` would write, without advice about settings that `deploy` manages."""
-    found = Found(cluster=ask_nomad(api, MANAGEMENT_TOKEN), delivery=FoundDelivery())
+    found = Found(cluster=ask_nomad(api, MANAGEMENT_TOKEN))
     for server in found.cluster.servers:
         if server.problem:
             say(f"note: server {server.name}: {server.problem}")

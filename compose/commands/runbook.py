@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
@@ -120,7 +120,7 @@ def _standalone_runbook(
         notes += map(printable, local.notes)
         found = _matching(local.labels, chosen)
         place = local.place
-    rules = short.rules if short else SHIPPED_DIRECT
+    rules = short.rules if short else SHIPPED
     page = standalone_page(rules, alert, _shown_labels(found, chosen), place if place.address else None)
     return _Runbook(page, found)
 

@@ -211,6 +211,7 @@ def _of_cluster(
     reader: Gatherer, settings: "Settings | None", place: Place, cluster: str, options: dict[str, Any], flags: list[str]
 ) -> tuple[Answer, Place]:
     # Import late: these modules load all rules, which would delay the answer about a job.
+    from compose.alertmanager.addresses import alertmanager_urls  # noqa: PLC0415
     from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415
     from compose.inspection.why.cluster import explain_cluster  # noqa: PLC0415
@@ -222,7 +223,7 @@ def _of_cluster(
     if settings is not None and not alertmanager and not prometheus:
         # Skip the default addresses: on the caller's machine, those ports may belong to any program.
         named, description = settings.named_watchers, settings.description
-        alertmanagers = [watcher(each).url for each in description.alertmanagers if "alertmanager" in named]
+        alertmanagers = alertmanager_urls(settings) if settings.names_alertmanagers else []
         urls = [watcher(each).url for each in description.prometheus_servers if "prometheus" in named]
     try:
         clients = [

@@ -583,5 +583,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-8ba6c3f8
+- name: outrider/demo/built-ec5ee14b
   time_intervals: []

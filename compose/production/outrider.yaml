@@ -9,7 +9,6 @@ clients:
   - {name: client-b, address: "client-b:4646", datacenter: b}
   - {name: client-c, address: "client-c:4646", datacenter: c}
 serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4750"}
-delivery: direct
 scrape:
   scheme: https
   ca_file: /secrets/ca.pem

@@ -61,9 +61,14 @@ class Login:
     """Where outrider.yaml has it, for errors."""
 
     @property
+    def given(self) -> dict[str, str]:
+        """The credentials that are set, by the name of their setting."""
+        return {name: getattr(self, name) for name in _CREDENTIALS if getattr(self, name) != getattr(Login(), name)}
+
+    @property
     def files(self) -> dict[str, str]:
         """The paths that are set, by the name of their setting."""
-        return {name: getattr(self, name) for name in _CREDENTIALS if name.endswith("_file") and getattr(self, name)}
+        return {name: path for name, path in self.given.items() if name.endswith("_file")}
 
     def credentials(self) -> Credentials:
         """Return the login for a client of the query API. A file that cannot be read fails the request."""

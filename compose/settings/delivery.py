@@ -1,8 +1,7 @@
-"""The settings `delivery` and `alertmanager_login` of outrider.yaml."""
+"""The settings of outrider.yaml that say how `outrider serve` reaches Alertmanager."""
 
-from alert_rules.choices.settings import Delivery, RuleSettings
+from alert_rules.choices.settings import RuleSettings
 from compose.settings.backend import Login, read_login
-from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import Section
 from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.scrape.description import ClusterDescription
@@ -10,9 +9,15 @@ from telemetry.scrape.description import ClusterDescription
 _LOGIN = "alertmanager_login"
 
 
-def read_delivery(top: Section) -> Delivery:
-    """Return the way of delivery. Raises SettingsError."""
-    return top.choice("delivery", {each.value: each for each in Delivery}, Delivery.RELAY)
+def check_delivery(top: Section) -> None:
+    """Raise SettingsError unless `delivery` is missing or has its only value."""
+    if (top.optional_text("delivery") or "").lower() == "relay":
+        raise top.error(
+            "delivery",
+            "is relay, which has been removed: `outrider serve` sends its alerts to Alertmanager itself. Delete this"
+            ' line, and follow "From the relay" in docs/operate/upgrade.md',
+        )
+    top.choice("delivery", {"direct": None}, None)
 
 
 def read_alertmanager_login(top: Section) -> Login | None:
@@ -25,17 +30,16 @@ def read_alertmanager_login(top: Section) -> Login | None:
     return login
 
 
-def obstacle_in(rules: RuleSettings, description: ClusterDescription, serve: ServeSettings | None) -> str:
-    """Return what in the settings prevents direct delivery, with its remedy; empty if there is nothing."""
-    if serve is None:
-        return "only `outrider serve` can send alerts; add a `serve` section"
-    for region in description.regions:
-        for target in region.exporters:
-            if target.address not in serve.addresses:
-                return f"the separate exporter {target.name} cannot send its alerts; remove it from `exporters`"
-    chosen = (choice.labels for alert, choice in rules.choices.items() if alert in WITH_PROMETHEUS)
-    for labels in (rules.alert_labels, *chosen, description.external_labels):
+def refuse_templates(top: Section, rules: RuleSettings, description: ClusterDescription) -> None:
+    """Raise SettingsError for a label that only Prometheus can fill in. The routes would miss the alerts of `serve`."""
+    external = {name: text for name, text in description.external_labels.items() if name != description.replica_label}
+    by_path = {("alert_labels",): rules.alert_labels, ("external_labels",): external}
+    chosen = {("rules", name, "labels"): each.labels for name, each in rules.choices.items() if name in WITH_PROMETHEUS}
+    for path, labels in (*by_path.items(), *chosen.items()):
         for name, value in labels.items():
-            if ("{{" in value or "${" in value) and name != description.replica_label:
-                return f"only Prometheus can fill in the value {value!r} of the label {name}; write a plain value"
-    return ""
+            if "{{" in value or "${" in value:
+                raise top.error_at(
+                    (*path, name),
+                    f"is {value!r}, which only Prometheus can fill in. `outrider serve` sends this label too, so write"
+                    " a plain value",
+                )

@@ -13,7 +13,7 @@ from alert_rules.output.kubernetes import Manifest
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import rule_set
 from compose.settings.backend import Login, read_backend
-from compose.settings.delivery import obstacle_in, read_alertmanager_login, read_delivery
+from compose.settings.delivery import check_delivery, read_alertmanager_login, refuse_templates
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
@@ -40,6 +40,8 @@ class Settings:
     deploy: DeploySettings = field(default_factory=DeploySettings)
     login: Login = field(default_factory=Login)
     alertmanager_login: Login = field(default_factory=Login)
+    alertmanager_discovery: bool | None = None
+    """Whether the Alertmanagers are those that Prometheus lists. None if the file does not say."""
     outrider_texts: bool = False
     """Whether a merge gives our texts to the operator's own receivers."""
     follow_routes: bool = True
@@ -53,6 +55,11 @@ class Settings:
     def cluster(self) -> str:
         """The cluster's name, the label `cluster` of every target and alert."""
         return self.description.cluster
+
+    @property
+    def names_alertmanagers(self) -> bool:
+        """Whether the file says where the Alertmanagers are. Another program may have the default address."""
+        return "alertmanager" in self.named_watchers or bool(self.alertmanager_discovery)
 
     @property
     def external_alert_labels(self) -> dict[str, str]:
@@ -120,7 +127,11 @@ def _short_settings(text: str, file: str) -> ShortSettings | None:
 
 def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     """Return the settings in *text*; *file* names it in errors."""
-    return settings_of(read_sections(text, file), text)
+    top = read_sections(text, file)
+    settings = settings_of(top, text)
+    if settings.rules.has_serve:
+        refuse_templates(top, settings.rules, settings.description)
+    return settings
 
 
 def settings_of(top: Section, text: str) -> Settings:
@@ -169,10 +180,9 @@ def settings_of(top: Section, text: str) -> Settings:
         alertmanagers=len(description.alertmanagers),
         has_serve=all(region.has_exporter for region in regions),
         backend=backend,
-        delivery=read_delivery(top),
     )
-    if rules.is_direct and (obstacle := obstacle_in(rules, description, serve)):
-        raise top.error("delivery", f"is direct, but {obstacle}, or write `delivery: relay`")
+    check_delivery(top)
+    alertmanager_discovery = top.optional_boolean("alertmanager_discovery")
     alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
@@ -187,6 +197,7 @@ def settings_of(top: Section, text: str) -> Settings:
         deploy=deploy,
         login=deploy.login if login == Login() else login,
         alertmanager_login=alertmanager_login,
+        alertmanager_discovery=alertmanager_discovery,
         outrider_texts=outrider_texts,
         follow_routes=follow_routes,
         source=text,
@@ -195,7 +206,7 @@ def settings_of(top: Section, text: str) -> Settings:
 
 
 def _with_job_defaults(top: Section, serve: ServeSettings | None) -> ServeSettings | None:
-    """Validate `jobs`, which the exporter loads separately. The token's policy depends on it."""
+    """Validate `jobs`, which `serve` loads separately. The token's policy depends on it."""
     quotes_stderr = any(default.quotes_stderr for default in read_job_defaults(top))
     return replace(serve, quotes_stderr=quotes_stderr) if serve else None
 

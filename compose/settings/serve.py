@@ -210,19 +210,10 @@ def _url(section: Section) -> str:
 
 
 def served(top: Section, regions: tuple[Region, ...], serve: ServeSettings | None) -> tuple[Region, ...]:
-    """Return *regions* with *serve* among the exporters of each. Raises SettingsError.
-
-    An exporter that is listed with the same address is replaced, because one process would be scraped twice.
-    """
+    """Return *regions* with the processes of *serve* as the exporters of each. Raises SettingsError."""
     if serve is None:
         return regions
-    found = []
     for region in regions:
         if not region.servers:
             raise top.error("serve", f"is set, but region {region.name} lists no servers; list them under `servers`")
-        others = tuple(target for target in region.exporters if target.address not in serve.addresses)
-        try:
-            found.append(replace(region, exporters=(*others, *serve.targets)))
-        except ValueError as error:
-            raise top.error("serve", f"cannot be used: {error}; set another `serve.name`") from None
-    return tuple(found)
+    return tuple(replace(region, exporters=serve.targets) for region in regions)

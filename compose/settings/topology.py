@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from compose.settings.scrape import Lookups, read_access, read_lookups, read_own_access
+from compose.settings.scrape import Lookups, read_lookups, read_own_access
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
 from telemetry.scrape.access import Access
@@ -30,16 +30,6 @@ def read_text(path: Path) -> str:
         raise SettingsError(f"{path}: cannot be read: {error.strerror}") from None
     except NoText as error:
         raise SettingsError(f"{path}: the file {error}") from None
-
-
-def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
-    """Read only the regions, each with its cluster, and the connection settings from outrider.yaml.
-
-    Raises SettingsError, one sentence with file, line, field, value and remedy.
-    """
-    top = read_sections(read_text(path), str(path))
-    cluster, regions = read_clusters(top, read_lookups(top, None))
-    return tuple(replace(region, cluster=region.cluster or cluster) for region in regions), read_access(top)
 
 
 def load_consuls(path: Path, text: str = "") -> dict[tuple[str, str], ConsulSettings | None]:
@@ -155,7 +145,7 @@ def _named(region: Region, cluster: str) -> str:
     return f"{region.cluster or cluster}/{region.name}"
 
 
-_OF_A_REGION = ("region", "servers", "clients", "exporters", "expected_servers")
+_OF_A_REGION = ("region", "servers", "clients", "expected_servers")
 
 
 def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]:
@@ -173,7 +163,14 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
 
 
 def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Region:
-    servers, clients, exporters = (_targets(section, field) for field in ("servers", "clients", "exporters"))
+    if section.has("exporters"):
+        raise section.error(
+            "exporters",
+            "lists separate exporters, which have been removed. Delete this list, and run `outrider serve` in their"
+            ' place, as in "From the relay" in docs/operate/upgrade.md',
+        )
+    servers = _targets(section, "servers")
+    clients = _targets(section, "clients")
     if not servers and not lookups.finds_servers:
         raise section.error("servers", "is missing or empty; list each server with `name` and `address`")
     if not servers and not section.has("expected_servers"):
@@ -188,7 +185,6 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
             expected_servers=expected,
             servers=servers,
             clients=clients,
-            exporters=exporters,
             cluster=cluster,
             lookup=lookups.lookup,
         )

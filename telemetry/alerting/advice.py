@@ -19,7 +19,7 @@ Each sentence is a template. Its fields are the alert's `subject` labels, `{caus
 and those that `advice` adds. A sentence is left out if the record has no value for one of its fields.
 """
 WHY = Command("outrider why -namespace {namespace} {job}", "{} shows the likely cause.")
-"""The first command in every alert about a job. The relay's templates show it and all that follows under "What to do"."""
+"""The first command in every alert about a job."""
 REVERT = Command(
     "nomad job revert -namespace {namespace} {job} {version}",
     "{} reverts the job.",
@@ -80,7 +80,6 @@ def advice_of(alert: AlertDefinition, fields: Mapping[str, str], place: Place) -
 def description_of(alert: AlertDefinition, cause: str, fields: Mapping[str, str], place: Place, bytes_max: int) -> str:
     """Return the cause and all advice. A command that does not fit into *bytes_max* is left out, never cut."""
     if cause := plain_text(cause).encode()[: bytes_max - 1].decode(errors="ignore"):
-        # The relay's templates look for the first command after a full stop.
         cause = cause.removesuffix(".") + "."
         fields = {**fields, "cause": cause}
     sentences = []
@@ -134,7 +133,7 @@ def place_word(value: str) -> str:
 
 @lru_cache(maxsize=1_024)
 def _with_place(templates: tuple[str, ...], place: Place) -> tuple[str, ...]:
-    """Return *templates* with the place in their commands. Every scrape needs them again for each record."""
+    """Return *templates* with the place in their commands. Every record needs them again."""
 
     def literal(value: str) -> str:
         return place_word(value).replace("{", "{{").replace("}", "}}")

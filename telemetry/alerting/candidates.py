@@ -53,7 +53,7 @@ def shared_incidents(
             for each in separate
             if not each.ended_at and each.owner[1] != INFO
         )
-    grouping = Grouping(alert, records, counted, now, thresholds.end_wait_seconds)
+    grouping = Grouping(alert, records, counted, now)
 
     def is_page(state: Due) -> bool:
         return thresholds.is_page(alert, state.finding.owner[1])

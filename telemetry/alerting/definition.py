@@ -42,7 +42,7 @@ class AlertDefinition:
 
     name: str
     subject: tuple[str, ...] = ()
-    """The labels of `outrider_alert` that say what a record is about. Without any, it is about the region."""
+    """The labels of `outrider_alert_firing` that say what a record is about. Without any, it is about the region."""
     _: KW_ONLY
     titles: Titles
     for_seconds: float = 0.0

@@ -104,14 +104,11 @@ class Grouping:
         records: Collection[AlertRecord],
         candidates: Iterable[Candidate],
         now: float,
-        end_wait_seconds: float,
     ) -> None:
-        self._end_wait_seconds = end_wait_seconds
         self._alert = alert
         self._now = now
-        self._open = {each.incident for each in records if each.shared_incident and not each.ended_at}
         incidents = {each.shared_incident.identity: each.shared_incident for each in records if each.shared_incident}
-        recent = (replace(each, sent_as=None) for each in incidents.values() if now - each.opened_at <= JOIN_SECONDS)
+        recent = (each for each in incidents.values() if now - each.opened_at <= JOIN_SECONDS)
         self._recent = sorted(recent, key=lambda each: each.opened_at)
         self._candidates: dict[str, list[tuple[float, Subject]]] = {}
         self._new_versions: set[Subject] = set()
@@ -140,9 +137,7 @@ class Grouping:
             is_notified = is_of_job and each.is_page and (cause is not None or is_named)
             is_notified &= is_private or not each.is_unlisted
             if each.key == key and abs(since - each.since) <= window and (is_notified or not is_page):
-                was_announced = self._alert is JOB_DOWN and is_named and each.incident in self._open
-                self._open.add(each.incident)
-                return (was_announced and self._unfinished(each, finding)) or each
+                return each
         others = self._candidates.get(key, [])
         first, last = (
             bisect_left(others, (since - window,)),
@@ -162,27 +157,10 @@ class Grouping:
                 number, title, key, since, self._now, is_page, _names(details), is_unlisted=is_private, details=details
             )
         )
-        self._open.add(number)
         return self._recent[-1]
 
     def _first_line(self, job: Subject) -> str:
         return shortened_line(self._first_lines[job]()) if job in self._first_lines else ""
-
-    def _unfinished(self, new: SharedIncident, finding: Finding) -> SharedIncident | None:
-        """Return *new* with the labels of an ended incident of the same job and cause, if its "resolved" is waiting.
-
-        One job takes these labels, which withdraws that message. The other jobs page in *new*, which also names this one.
-        """
-        for each in self._recent:
-            has_cause = finding.cause is None or (each.details is not None and each.details.is_caused_by(finding.cause))
-            is_same = (each.key, each.is_page) == (new.key, new.is_page) and has_cause
-            is_waiting = (
-                each.incident not in self._open and self._now - each.opened_at < self._end_wait_seconds - WAVE_SECONDS
-            )
-            if is_same and is_waiting and each.opened_at < new.opened_at and each.names(finding.subject[:2]):
-                self._open.add(each.incident)
-                return replace(new, sent_as=(each.incident, each.title))
-        return None
 
     def _place(self, cause: Cause | None, start: float, error: str) -> tuple[str, float]:
         if cause:

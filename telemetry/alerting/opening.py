@@ -25,7 +25,7 @@ from telemetry.shared.durations import duration_in_words
 RELAPSE_SECONDS = 120.0
 """A job that fails again within this time keeps its incident number.
 
-With a new number, the page could arrive before the previous "resolved". The time counts from `AlertRecord.published_at`.
+With a new number, the page could arrive before the previous "resolved".
 """
 _LETTERS_BEFORE_REVERT = CAUSE_LETTERS_MAX - 127
 """Leaves room for `CAUSE_MARK`, and for the sentences on flapping and on the revert."""
@@ -74,7 +74,7 @@ def _number(alert: AlertDefinition, last: AlertRecord | None, now: float) -> int
     if not last.ended_at:
         return last.number
     may_relapse = alert.is_of_job and last.ending is not Ending.EXPIRED
-    if may_relapse and max(last.ended_at, last.published_at) > now - RELAPSE_SECONDS:
+    if may_relapse and last.ended_at > now - RELAPSE_SECONDS:
         return last.number
     return last.number + 1
 
@@ -152,8 +152,7 @@ def _text(finding: Finding, prefix: str) -> str:
 
 
 def _in_shared_incident(record: AlertRecord, incident: SharedIncident) -> AlertRecord:
-    number, title = incident.sent_as or (incident.incident, incident.title)
-    return replace(record, incident=number, together="yes", about=title, shared_incident=incident)
+    return replace(record, incident=incident.incident, together="yes", about=incident.title, shared_incident=incident)
 
 
 def _in_own_incident(record: AlertRecord) -> AlertRecord:

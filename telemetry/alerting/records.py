@@ -15,15 +15,15 @@ from telemetry.catalogue.verdicts import SUBJECTS
 from telemetry.shared.commands import Place
 
 NAMES_MAX = 9
-"""Maximum names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
+"""Maximum names in one sentence."""
 CAUSE_LETTERS_MAX = 500
 _TITLE_LETTERS_MAX = 350
 FLAPPING = "The job is flapping."
 EXPIRED = "Expired without a recovery."
 CAUSE_MARK = "Cause: "
-"""These texts begin a cause. The notification templates look for them."""
-LABEL_BYTES_MAX = 2_048
-"""Mimir refuses a series with a longer label."""
+"""These texts begin a cause."""
+TEXT_BYTES_MAX = 2_048
+"""Limits the cause and the advice in a description."""
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
@@ -189,8 +189,6 @@ class SharedIncident(msgspec.Struct, frozen=True):
     opened_at: float
     is_page: bool
     jobs: str = ""
-    sent_as: tuple[str, str] | None = None
-    """The number and title of an earlier incident whose labels this one record has, to withdraw its "resolved"."""
     is_unlisted: bool = False
     """Whether the first message lacked *jobs*, because its alerts also went to a team that may not see them."""
     details: IncidentDetails | None = msgspec.field(default=None, name="facts")
@@ -234,11 +232,6 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     unknown_since: float = 0.0
     """When the evaluators stopped confirming it; 0 while they confirm it."""
     is_flapping: bool = False
-    published_at: float = 0.0
-    """Of a job's alert: the first complete evaluation after its end, or a time in the future until there is one.
-
-    Prometheus keeps the alert firing until then.
-    """
     details: CauseDetails | None = msgspec.field(default=None, name="facts")
     """None only in the stored data of releases up to 0.4.0. `stored.unpacked` fills it in."""
 
@@ -327,12 +320,12 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def plain_cause(self) -> str:
-        """The cause without the mark that the relay's templates need."""
+        """The cause without `CAUSE_MARK`."""
         return (self.details.unmarked if self.details else "") or self.cause
 
-    def text(self, place: Place, bytes_max: int = LABEL_BYTES_MAX) -> str:
+    def text(self, place: Place) -> str:
         """Return the cause, and the commands to run at *place*."""
-        return description_of(self.definition, self.stated_cause, self._fields(), place, bytes_max)
+        return description_of(self.definition, self.stated_cause, self._fields(), place, TEXT_BYTES_MAX)
 
     def advice(self, place: Place) -> Advice:
         """Return the one command to run at *place*, and the other parts of the advice."""

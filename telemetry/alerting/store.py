@@ -2,8 +2,7 @@
 
 import math
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -46,7 +45,6 @@ class AlertStore:
         """When another process last answered that it decides."""
         self._lock = threading.Lock()
         self._tables = {name: AlertTable(alert) for name, alert in BY_NAME.items()}
-        self._stamp = 0
         self._first_evaluated_at = math.inf
         self._aged_at = -math.inf
         for record in records:
@@ -65,17 +63,14 @@ class AlertStore:
         jobs that failed too recently to have a finding. They count towards a shared incident.
         """
         with self._lock:
-            # A clock that is set back must not make an open record look older than an earlier evaluation.
-            self._stamp = max(self._stamp, int(now))
             self._first_evaluated_at = min(self._first_evaluated_at, now)
             for alert, of_alert in results.items():
                 table = self._tables[alert.name]
                 if of_alert is None:
-                    table.complete_at = None
+                    table.is_complete = False
                     continue
                 self._evaluate_table(table, of_alert, early, now)
-                table.complete_at = self._stamp if is_complete and not table.may_hide_an_outage() else None
-                table.listener.evaluated(now, self._stamp)
+                table.is_complete = is_complete and not table.may_hide_an_outage()
             self._pass_time(now)
 
     def _evaluate_table(
@@ -160,7 +155,7 @@ class AlertStore:
 
     def is_evaluated(self, alert: AlertDefinition) -> bool:
         """Return whether the last evaluation of *alert* was complete."""
-        return self._tables[alert.name].complete_at is not None
+        return self._tables[alert.name].is_complete
 
     def open(self, alert: AlertDefinition) -> dict[Subject, AlertRecord]:
         """Return the open records of *alert*."""
@@ -202,11 +197,18 @@ class AlertStore:
         with self._lock:
             return [name for name, table in self._tables.items() if _is_evaluated(table, now)]
 
-    @contextmanager
-    def tables(self) -> Iterator[Sequence[AlertTable]]:
-        """Yield the tables, and hold the lock meanwhile. It is for a listener, which must see them unchanged."""
+    def samples(self, now: float) -> list[Sampled]:
+        """Return what is pending, whether the jobs are evaluated, and the settings. The rules and `check` read this."""
+        samples = [Sampled(series.ALERT_SETTING, value, setting) for setting, value in self.thresholds.chosen.items()]
         with self._lock:
-            yield list(self._tables.values())
+            for table in self._tables.values():
+                pending = sum(not isinstance(state, Suspected) for state in table.waiting().values())
+                if pending:
+                    samples.append(Sampled(series.ALERT_PENDING, pending, (table.alert.name,)))
+            of_jobs = (table for table in self._tables.values() if table.alert.name.startswith("NomadJob"))
+            if times := [table.evaluated_at for table in of_jobs if _is_evaluated(table, now)]:
+                samples.append(Sampled(series.ALERT_JUDGED, int(max(times)), (series.JOB_ALERTS,)))
+        return samples
 
 
 def _as_unknown(record: AlertRecord, since: float) -> AlertRecord:
@@ -214,16 +216,4 @@ def _as_unknown(record: AlertRecord, since: float) -> AlertRecord:
 
 
 def _is_evaluated(table: AlertTable, now: float) -> bool:
-    return table.complete_at is not None and now - table.evaluated_at <= GAP_SECONDS
-
-
-def state_samples(tables: Iterable[AlertTable], thresholds: Thresholds, now: float) -> Iterator[Sampled]:
-    """Yield what is pending, which alerts are evaluated, and their settings. The fall-backs and `check` read this."""
-    for table in tables:
-        labels = (table.alert.name,)
-        if pending := sum(not isinstance(state, Suspected) for state in table.waiting().values()):
-            yield Sampled(series.ALERT_PENDING, pending, labels)
-        if _is_evaluated(table, now):
-            yield Sampled(series.ALERT_JUDGED, table.complete_at or 0, labels)
-    for setting, value in thresholds.chosen.items():
-        yield Sampled(series.ALERT_SETTING, value, setting)
+    return table.is_complete and now - table.evaluated_at <= GAP_SECONDS

@@ -5,8 +5,6 @@ import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from telemetry.alerting import lifecycle
 from telemetry.alerting.alerts import JOB, JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
@@ -51,22 +49,6 @@ class StoredPending(NamedTuple):
     seen_at: float
 
 
-class TableListener:
-    """Is called after each change of a table, under the lock of the store. This base class does nothing."""
-
-    def evaluated(self, now: float, stamp: int) -> None:
-        """Note an evaluation. *stamp* is its time in whole seconds, and never decreases."""
-
-    def adopted(self, record: AlertRecord) -> None:
-        """Note that a peer's open record has been taken over."""
-
-    def ended(self, record: AlertRecord, *, is_of_peer: bool) -> None:
-        """Note the last ended record of a subject."""
-
-    def forgotten(self, subject: Subject) -> None:
-        """Note that the ended record of *subject* has been dropped."""
-
-
 class AlertTable:
     """The states and the records of one alert. Not thread-safe."""
 
@@ -79,13 +61,9 @@ class AlertTable:
         self.ended: dict[Subject, AlertRecord] = {}
         """The last ended record of each subject, the oldest first."""
         self.evaluated_at = -math.inf
-        self.complete_at: int | None = None
-        """The time of the last evaluation, or None if it was incomplete.
-
-        Only a complete evaluation may resolve alerts that an earlier process or the fall-back opened.
-        """
+        self.is_complete = False
+        """Whether the last evaluation has seen every subject. Only then may it overrule the fall-back."""
         self.read_times: ReadTimes | None = None
-        self.listener = TableListener()
 
     def restore(self, record: AlertRecord) -> None:
         """Take a record of the process before."""
@@ -145,10 +123,7 @@ class AlertTable:
 
     def learn_open(self, theirs: AlertRecord, now: float) -> None:
         """Merge a peer's open record."""
-        mine = self.open.get(theirs.subject)
         self._advance(theirs.subject, PeerOpened(theirs), self._situation(now))
-        if mine is not theirs and self.open.get(theirs.subject) is theirs:
-            self.listener.adopted(theirs)
 
     def learn_end(self, theirs: AlertRecord, now: float, *, is_reopened: bool) -> None:
         """Merge a peer's ended record. *is_reopened* means that the peer also has a later, open one."""
@@ -158,9 +133,6 @@ class AlertTable:
             self._advance(subject, PeerEnded(theirs, is_reopened), self._situation(now))
         elif (last is None or last.ended_at < theirs.opened_at) and now - theirs.ended_at <= RETENTION_SECONDS:
             self._keep_ended(theirs)
-            self.listener.ended(theirs, is_of_peer=True)
-        if last is not None and last.opened_at == theirs.opened_at and theirs.published_at >= last.ended_at:
-            self.note_published(subject, theirs.published_at)
 
     def pass_time(self, now: float, *, may_expire: bool) -> None:
         """Drop the ended records that are old or too many, and let the open ones age."""
@@ -168,7 +140,6 @@ class AlertTable:
         for place, record in enumerate(newest_first):
             if place >= ENDED_MAX or now - record.ended_at > RETENTION_SECONDS:
                 del self.ended[record.subject]
-                self.listener.forgotten(record.subject)
         situation = self._situation(now)
         for subject in list(self.open):
             self._advance(subject, TimePassed(may_expire), situation)
@@ -177,12 +148,6 @@ class AlertTable:
         """Let every finding without a record begin its `for` again."""
         for subject in self.waiting():
             self._set(subject, INACTIVE)
-
-    def note_published(self, subject: Subject, at: float) -> None:
-        """Store that the end of the last record of *subject* was published no later than *at*."""
-        record = self.ended[subject]
-        if at < record.published_at:
-            self.ended[subject] = replace(record, published_at=at)
 
     def waiting(self) -> dict[Subject, Waiting]:
         """Return the subjects that have a finding, but no record."""
@@ -215,11 +180,8 @@ class AlertTable:
     def _advance(self, subject: Subject, event: SubjectEvent, situation: AlertSituation) -> None:
         state = lifecycle.advance(self.states.get(subject, INACTIVE), event, situation)
         self._set(subject, state)
-        if isinstance(state, Resolved):
-            record = state.record
-            if record.ending:
-                log.info("ended alert=%s subject=%r as=%r", record.alert, "/".join(subject), record.ending.value)
-            self.listener.ended(record, is_of_peer=isinstance(event, PeerEnded))
+        if isinstance(state, Resolved) and (ending := state.record.ending):
+            log.info("ended alert=%s subject=%r as=%r", self.alert.name, "/".join(subject), ending.value)
 
     def _set(self, subject: Subject, state: SubjectState) -> None:
         if isinstance(state, Inactive | Resolved):

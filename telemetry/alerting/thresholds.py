@@ -18,12 +18,8 @@ class Thresholds:
     chosen: Mapping[tuple[str, str], float] = field(default_factory=dict)
     private: frozenset[tuple[str, bool]] = frozenset()
     """The teams whose receivers show an incident's list of jobs: with True for pages, and with False for warnings."""
-    end_wait_seconds: float = 300.0
-    """How long after an incident's first message its "resolved" can still be waiting in Alertmanager."""
     has_second_opinion: bool = True
     """Whether a Prometheus pages if nothing answers. It can tell an outage from a firewall in front of `serve`."""
-    reports_missed: bool = True
-    """Whether an outage can be reported after its end. The relay carries only open records."""
 
     def with_rules(self, rules: JobRules) -> "Thresholds":
         """Return the thresholds of a job with these *rules*."""

@@ -9,7 +9,7 @@ IDENTITY_PATH = "/outrider"
 IDENTITY_PARAMETER = "identify"
 """Makes any other path answer like `IDENTITY_PATH`, for a proxy that passes only some paths."""
 _GREETINGS = ("Outrider: see /", "see /metrics\n")
-"""How `outrider serve` and `outrider exporter` begin their answer."""
+"""How `outrider serve` begins its answer."""
 
 
 class NotOutrider(ApiUnreachable):

@@ -61,7 +61,7 @@ class Role(Flag):
     CLIENT = auto()
     AGENT = SERVER | CLIENT
     EXPORTER = auto()
-    """`outrider exporter`, beside a real Nomad."""
+    """`outrider serve`, beside a real Nomad."""
     RULE = auto()
     """A recording rule of ours, evaluated by Prometheus."""
     FOREIGN = auto()

@@ -89,32 +89,16 @@ SUBJECTS = (
 )
 """The labels that say what a record is about. The rules rename `agent` to `instance`, and `zone` to `datacenter`."""
 
-ALERT = exporter_gauge(
-    "outrider_alert",
-    "One series for each alert that `outrider serve` has opened. The value is the last time at which the alert"
-    " was judged and stayed open. The labels are fixed when the alert opens, but `cause` notes an expiry. `cause` explains the alert, and `about` is the"
-    " title of its incident. `argument` is the task, run or client for the command that the notification suggests, or"
-    " the title of an alert about servers. In a shared incident, `cause` ends with a tab character and the affected jobs."
-    " `text` has the finished sentences and commands for the description. The title or the affected jobs follow after a tab.",
-    Unit.UNIX_SECONDS,
-    labels=(
-        "alert",
-        *SUBJECTS,
-        "incident",
-        "together",
-        "team",
-        "severity",
-        "runbook",
-        "cause",
-        "argument",
-        "about",
-        "text",
-    ),
-)
+JOB_ALERTS = "NomadJob*"
+"""The label `alert` of `ALERT_JUDGED`.
+
+It must be no alert's name. Rules that were built for `delivery: relay` would then trust a `serve` that exports no
+records, and resolve its open pages. Without such a series they keep these pages, and fire OutriderJobsUnwatched.
+"""
 ALERT_JUDGED = exporter_gauge(
     "outrider_alert_judged_seconds",
-    "When `outrider serve` last evaluated this alert. Absent while the alert cannot be evaluated. An `outrider_alert`"
-    " series with an earlier value has resolved.",
+    "When `outrider serve` last evaluated the alerts about jobs. `alert` has one constant value. Absent while `serve`"
+    " cannot evaluate or send them.",
     Unit.UNIX_SECONDS,
     labels=("alert",),
 )
@@ -132,27 +116,24 @@ ALERT_SETTING = exporter_gauge(
     labels=("alert", "setting"),
 )
 
-# Direct delivery.
+# What `serve` sends.
 
 ALERT_FIRING = exporter_gauge(
     "outrider_alert_firing",
-    "1 for each open alert of `outrider serve`, whether or not Alertmanager has it. Exported only with"
-    " `delivery: direct`, where `ALERTS` does not list these alerts.",
+    "1 for each open alert of `outrider serve`, whether or not Alertmanager has it. `ALERTS` does not list these alerts.",
     Unit.BOOLEAN,
     labels=("alertname", "severity", *SUBJECTS, "team"),
 )
 ALERT_OVERRULED = exporter_gauge(
     "outrider_alert_overruled",
     "1 while `outrider serve` evaluates this alert and can send it, so that the alert's fall-back stays silent; otherwise 0."
-    " For NomadQuorumLost, NomadNoLeader and NomadQuorumAtRisk, it is also 0 while `serve` reports that fault. Exported"
-    " only with `delivery: direct`.",
+    " For NomadQuorumLost, NomadNoLeader and NomadQuorumAtRisk, it is also 0 while `serve` reports that fault.",
     Unit.BOOLEAN,
     labels=("alert",),
 )
 DELIVERY_FAILING = exporter_gauge(
     "outrider_delivery_failing_seconds",
-    "For how long the requests of `outrider serve` to this Alertmanager have failed; 0 while they succeed. Exported"
-    " only with `delivery: direct`.",
+    "For how long the requests of `outrider serve` to this Alertmanager have failed; 0 while they succeed.",
     Unit.SECONDS,
     labels=("alertmanager",),
 )

@@ -17,8 +17,6 @@ BLOCKED_FAILURES = 4
 STEADY_SUCCESSES = 6
 """A server at its limit accepts a connection whenever another one closes, so one success proves little."""
 
-_PUBLISH_SECONDS = 300.0
-"""Long enough for several scrapes."""
 _FAILURES = {
     ProbeFailure.TIMEOUT: "time out",
     ProbeFailure.REFUSED: "are refused",
@@ -74,8 +72,7 @@ class ConnectionEvidence:
 def evaluate_connections(evidence: ConnectionEvidence, alert_store: AlertStore, now: float) -> None:
     """Evaluate the page and the warnings. Only new connections that work resolve them.
 
-    An evaluation is incomplete while a subject neither works nor has a record. Otherwise a process that has lost its
-    records would end their alerts in the relay.
+    An evaluation is incomplete while a subject neither works nor has a record.
     """
     is_decided = bool(evidence.steady or alert_store.open(alerts.CONNECTIONS_BLOCKED))
     alert_store.evaluate({alerts.CONNECTIONS_BLOCKED: _of_region(evidence)}, now, is_complete=is_decided)
@@ -83,10 +80,8 @@ def evaluate_connections(evidence: ConnectionEvidence, alert_store: AlertStore, 
     is_paged = evidence.quorum.is_blocked and alert_store.thresholds.is_enabled(alerts.CONNECTIONS_BLOCKED)
     warned = {name for (name,) in alert_store.open(alerts.SERVER_BLOCKED)}
     undecided = evidence.quorum.servers.keys() - {*evidence.steady, *evidence.removed, *warned}
-    # The relay ends a warning only after a complete evaluation. Another server that is down must not delay that.
-    has_new_end = bool(alert_store.ended(alerts.SERVER_BLOCKED, now - _PUBLISH_SECONDS))
     warnings = _of_servers(evidence, is_paged=is_paged)
-    alert_store.evaluate({alerts.SERVER_BLOCKED: warnings}, now, is_complete=has_new_end or not undecided)
+    alert_store.evaluate({alerts.SERVER_BLOCKED: warnings}, now, is_complete=not undecided)
 
 
 def _of_region(evidence: ConnectionEvidence) -> list[Result]:

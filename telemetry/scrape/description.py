@@ -35,7 +35,7 @@ class AgentRole(Enum):
     SERVER = "server"
     CLIENT = "client"
     EXPORTER = "exporter"
-    """`outrider exporter`, which is not a Nomad agent."""
+    """`outrider serve`, which is not a Nomad agent."""
 
 
 SERVER_AND_CLIENT = "server-client"

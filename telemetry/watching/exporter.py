@@ -1,4 +1,4 @@
-"""`outrider exporter`: exports `outrider_*` series that fill the gaps in Nomad's metrics.
+"""Watches one region, and renders the `outrider_*` series that fill the gaps in Nomad's metrics.
 
 It reads the API of a region's servers, and writes only the optional test job. It omits values that it cannot read: a
 stale value would look fresh, and 0 would look like a lost leader. The rules then fall back to Nomad's metrics. Jobs are
@@ -9,10 +9,9 @@ import io
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from http import HTTPStatus
 
 from prometheus_client import CollectorRegistry
-from prometheus_client.exposition import choose_encoder
+from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from telemetry import catalogue
@@ -24,8 +23,7 @@ from telemetry.jobs.workload import Workload
 from telemetry.metrics import exposition
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
-from telemetry.shared.clock import Clock, SystemClock
-from telemetry.shared.http_server import HttpServer, Request, Response
+from telemetry.shared.clock import Clock
 from telemetry.watching.poller import Poller
 from telemetry.watching.polling.peers import state_for_peer, with_peers
 from telemetry.watching.polling.state_file import StateWriter
@@ -34,18 +32,13 @@ from telemetry.watching.state.region_clock import RegionClock
 from telemetry.watching.state.settings import ExporterSettings
 from telemetry.watching.state.status import RegionStatus
 
-CONNECTIONS_MAX = 16
 EVALUATED_SECONDS = 30.0
-REQUEST_TIMEOUT_SECONDS = 10.0
 
 _Family = CounterMetricFamily | GaugeMetricFamily
 
-_END = b"# EOF\n"
-_PAGE = "Outrider exporter: the series are at /metrics.\n"
-
 
 class RegionExporter:
-    """Polls the servers of one region and renders their series. It does not listen on a port."""
+    """Polls the servers of one region and renders their series."""
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
         self.clock = clock = RegionClock(clock, len(settings.servers))
@@ -84,28 +77,23 @@ class RegionExporter:
         """Count a state file that could not be written; `outrider check` reads the count."""
         self.region_state.task_failed(StateWriter.task)
 
-    def metrics(self, accept: str, more: bytes = b"", *, can_deliver: bool = True) -> tuple[bytes, str]:
-        """Return the series in the format that the header *accept* asks for, and its type. *more* is appended.
+    def metrics(self, more: bytes = b"", *, can_deliver: bool = True) -> bytes:
+        """Return the series in Prometheus's text format. *more* is appended.
 
         A process that cannot deliver its alerts reports no evaluation, so that the fall-backs take over.
         """
-        encode, content_type = choose_encoder(accept)
-        own = encode(self._registry)
-        # OpenMetrics ends with "# EOF". Otherwise gauges look the same in both formats.
-        end = _END if own.endswith(_END) else b""
         # A large outage has 20 MB of series, so each part is freed before the next one is written.
         body = io.BytesIO()
-        body.write(own.removesuffix(end))
+        body.write(generate_latest(self._registry))
         # Render job series directly as text: each group has three, and prometheus_client needs 10 µs per series.
         workload = self.region_state.workload or Workload()
         body.write(workload.scraped(self.clock.wall(), self.region_state.visibility).encode())
-        records = self.region_state.records(self.clock.wall())
-        for metric, samples in _by_metric(records):
+        for metric, samples in _by_metric(self.region_state.alert_store.samples(self.clock.wall())):
             if can_deliver or metric is not ALERT_JUDGED:
                 body.write(exposition.header(metric, metric.name).encode())
                 body.writelines(line_of(*each).encode() for each in samples)
-        body.write(more + end)
-        return body.getvalue(), content_type
+        body.write(more)
+        return body.getvalue()
 
     def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
         """Return the answer to another process's request for `/state`, and its type."""
@@ -134,66 +122,6 @@ class RegionExporter:
             for reason in reasons
             if reason is not StaleReason.NO_LEADER
         ]
-
-
-class Exporter(HttpServer):
-    """Watches the servers of *settings*, and serves metrics on *address*, host and port. Port 0 chooses a free one.
-
-    Raises OSError when it cannot listen.
-    """
-
-    client_seconds = REQUEST_TIMEOUT_SECONDS
-
-    def __init__(
-        self, settings: ExporterSettings, address: tuple[str, int], *, version: str = "", clock: Clock | None = None
-    ) -> None:
-        self.region = RegionExporter(settings, clock or SystemClock(), version)
-        self._settings = settings
-        super().__init__(address, threads=CONNECTIONS_MAX)
-
-    def respond(self, request: Request) -> Response:
-        """Route a request."""
-        match request.path:
-            case "/metrics":
-                return Response(HTTPStatus.OK, *self.region.metrics(request.headers.get("Accept", "")))
-            case "/state":
-                return Response(HTTPStatus.OK, *self.region.state(request.query))
-            case "/healthz" | "/livez" if not self.region.is_alive:
-                return Response(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
-            case "/healthz" if problems := self.region.problems():
-                return Response(HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{each}\n" for each in problems).encode())
-            case "/healthz" | "/livez":
-                return Response(HTTPStatus.OK, b"ok\n")
-            case "/":
-                return Response(HTTPStatus.OK, _PAGE.encode())
-            case _:
-                return Response(HTTPStatus.NOT_FOUND, b"see /metrics\n")
-
-    @property
-    def address(self) -> tuple[str, int]:
-        """The host and port that the exporter listens on."""
-        host, port = self.server_address[:2]
-        return str(host), port
-
-    def run(self) -> None:
-        """Watch and serve until `stop`."""
-        self.watch(self._settings)
-        with self:
-            self.serve_forever(poll_interval=0.1)
-
-    def server_close(self) -> None:
-        """Stop reading, and close the port."""
-        self.region.stop()
-        super().server_close()
-
-    def watch(self, settings: ExporterSettings) -> None:
-        """Switch to the servers in *settings*. Thread-safe."""
-        self.region.watch(settings)
-
-    def stop(self) -> None:
-        """Make `run` return. Safe to call from any thread or a signal handler."""
-        # shutdown() waits for the loop, which may run in the thread that a signal's handler interrupts.
-        threading.Thread(target=self.shutdown, name="stop", daemon=True).start()
 
 
 class _Collector:

@@ -32,7 +32,6 @@ from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot, Client, ListedClient, NodeCounts, Troubles
 from telemetry.nomad.probe_failures import ProbeFailure
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
-from telemetry.relay.series import RelaySeries
 from telemetry.shared.commands import Place
 from telemetry.watching.state.drivers import Had, with_lost_drivers
 from telemetry.watching.state.peer_views import PeerViews
@@ -111,7 +110,6 @@ class RegionState:
         """The last node list, before and after adding the lost drivers."""
         self.alert_store = AlertStore(saved_state.records, saved_state.pending)
         self.alert_store.awaits_peer = bool(settings.peers)
-        self._relay = RelaySeries(self.alert_store)
         self.peers = PeerViews(wall, has_peers=bool(settings.peers))
         self._server_evaluator = ServerEvaluator(self.alert_store, saved_state.servers, saved_state.term)
         self._client_evaluator = ClientEvaluator(self.alert_store, self._server_evaluator, saved_state.clients)
@@ -428,14 +426,10 @@ class RegionState:
         with self._lock:
             return [*self._cluster_samples(now), *self._verdicts.samples, *self._own_samples(now)]
 
-    def records(self, wall: float) -> list[Sampled]:
-        """Return the series of the records."""
-        return self._relay.samples(self.place(), wall, self._settings.linger_seconds)
-
     def place(self) -> Place:
         """Return the place for printed commands: the first listed server that works.
 
-        Following the leader would change the series of every open alert at each election.
+        Following the leader would change the text of every open alert at each election.
         """
         with self._lock:
             listed = self._settings.servers

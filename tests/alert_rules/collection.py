@@ -6,7 +6,6 @@ in a row and in a column with each other, so that a rule which forgets the clust
 
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from dataclasses import replace
 from functools import cache
 from importlib import import_module
 from itertools import count, cycle, islice, product
@@ -54,8 +53,7 @@ def case_trials() -> tuple[CaseTrial, ...]:
 def case_problems(promtool: Program, trial: CaseTrial) -> list[str]:
     """Return where the shipped rule files contradict the cases of *trial*."""
     # To evaluate all rules takes seconds, and a trial is about a few.
-    settings = replace(case_settings(), delivery=trial.delivery)
-    needed = rule_graph(settings, trial.given).ancestors(trial.subjects) - trial.given
+    needed = rule_graph(case_settings(), trial.given).ancestors(trial.subjects) - trial.given
     files = [_only(needed, content) for content in files_of(trial.settings).values()]
     answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
     return [problem for _, problem in trial.problems(answers)]

@@ -64,6 +64,6 @@ def _watchful(rules):
 
 def _alert(name, rules, ends_at):
     labels = {"alertname": name, "cluster": CLUSTER, "region": REGION, "severity": BY_NAME[name].severity.value}
-    if rules.is_direct and BY_NAME[name].fallback:
+    if BY_NAME[name].fallback:
         labels[DECIDED_BY] = BY_PROMETHEUS
     return PostedAlert(labels=labels, annotations={}, starts_at=_START, ends_at=ends_at)

@@ -5,6 +5,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from telemetry.relay.series import labels_of
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
@@ -14,7 +15,6 @@ from telemetry.alerting.store import AlertStore
 from telemetry.alerting.stored import unpacked
 from telemetry.jobs.unwatched import JobCoverage, ReadAccess, evaluate_unwatched
 from telemetry.jobs.visibility import StaleReason, Visibility
-from telemetry.relay.series import labels_of
 from telemetry.shared.commands import Place
 from tests.alert_rules.case import Case
 from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from alert_rules.alerts import BY_NAME, SPECS
-from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, Delivery
+from alert_rules.choices.settings import SHIPPED, Delivery
 from alert_rules.model import budget
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
 from compose.inspection.check.needed import rule_names
@@ -268,7 +268,7 @@ def test_the_file_has_only_rules_on_metrics(text):
 def test_every_alert_is_listed_with_the_labels_of_the_relay():
     """Routes and silences are built from this list."""
     for relayed in rule_set(SHIPPED).alerts:
-        rule = rule_set(SHIPPED_DIRECT).alert(relayed.alert)
+        rule = rule_set(SHIPPED).alert(relayed.alert)
 
         assert (relayed.labels, relayed.surely_labelled) == (rule.labels, rule.surely_labelled)
 

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from alert_rules.alerts import BY_NAME, SPECS
-from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, Choice
+from alert_rules.choices.settings import SHIPPED, Choice
 from alert_rules.mixin import rules as mixin
 from alert_rules.output.mixin_files import PROMETHEUS_FILE, RULES_FILE, mixin_files
 from alert_rules.queries.parsing import parse
@@ -95,21 +95,21 @@ def test_no_expression_asks_whether_another_alert_fires(file):
 @pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.fallback], ids=lambda spec: spec.alert)
 def test_a_fallback_is_the_plain_rule_and_one_unless(spec):
     """It also has the labels of the alert that `serve` sends, which continues it."""
-    whole = parse(rule_set(SHIPPED_DIRECT).alert(spec.alert).expr)
+    whole = parse(rule_set(SHIPPED).alert(spec.alert).expr)
 
-    assert ("unless", parse(spec.filled(spec.fallback.expr, SHIPPED_DIRECT))) == (whole.operator, whole.left)
+    assert ("unless", parse(spec.filled(spec.fallback.expr, SHIPPED))) == (whole.operator, whole.left)
     assert ["outrider_alert_overruled"] == [each.name for each in selectors(whole.right)]
     assert set(labels_of(spec.judged)) == resolve(str(whole)).shape.labels
 
 
 def test_the_warnings_on_metrics_are_the_same_with_the_relay():
-    direct = rule_set(SHIPPED_DIRECT)
+    direct = rule_set(SHIPPED)
     on_metrics = [rule for rule in rule_set(SHIPPED).alerts if not rule.is_judged and "serve" not in rule.summary]
 
     assert {"OutriderBlind"} == {rule.alert for rule in on_metrics if rule.expr != direct.alert(rule.alert).expr}
 
 
-@pytest.mark.parametrize("settings", [SHIPPED, SHIPPED_DIRECT], ids=["relay", "direct"])
+@pytest.mark.parametrize("settings", [SHIPPED], ids=["relay", "direct"])
 def test_the_series_of_released_dashboards_are_recorded(settings):
     recorded = {rule.record.name for rule in rule_set(settings).recording}
 
@@ -119,7 +119,7 @@ def test_the_series_of_released_dashboards_are_recorded(settings):
 def test_a_rule_whose_for_is_a_range_can_be_set_to_fire_at_once():
     at_once = {spec.alert: Choice(hold_seconds=0.0) for spec in SPECS if "$hold" in spec.expr}
 
-    found = rules_in(rule_files(replace(SHIPPED_DIRECT, choices=at_once))[NOMAD_FILE])
+    found = rules_in(rule_files(replace(SHIPPED, choices=at_once))[NOMAD_FILE])
 
     assert "NomadEvaluationsBlocked" in map(name_of, found)
 

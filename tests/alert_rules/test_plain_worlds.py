@@ -13,8 +13,8 @@ from functools import cache
 import pytest
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.choices.settings import SHIPPED_DIRECT, ExpectedRegion
-from alert_rules.direct import fallback_seconds
+from alert_rules.choices.settings import SHIPPED, ExpectedRegion
+from alert_rules.fallbacks import fallback_seconds
 from alert_rules.mixin import rules as mixin
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from tests.alert_rules.asking import Question, ask, rules_in
@@ -136,19 +136,19 @@ class SetUp:
     def settings(self):
         sizes = (len(story.world.servers) for story in self.stories().values())
         regions = (ExpectedRegion(name=f"r{number}", expected_servers=size) for number, size in enumerate(sizes))
-        return replace(SHIPPED_DIRECT, regions=tuple(regions))
+        return replace(SHIPPED, regions=tuple(regions))
 
     def rules(self):
-        content = mixin.mixin_file(SHIPPED_DIRECT)[0] if self.is_mixin else rule_files(self.settings())[NOMAD_FILE]
+        content = mixin.mixin_file(SHIPPED)[0] if self.is_mixin else rule_files(self.settings())[NOMAD_FILE]
         needed = RuleGraph(rules_in(content)).ancestors(ALERTS)
         rules = [rule for rule in rules_in(content) if name_of(rule) in needed]
         return {"groups": [{"name": "all", "rules": rules[::-1] if self.is_reversed else rules}]}
 
     def notified(self, course):
         if self.is_mixin:
-            inhibit_rules = mixin.inhibit_rules(SHIPPED_DIRECT)
-            return first_notifications(course, SHIPPED_DIRECT, route=OPERATORS_ROUTE, inhibit_rules=inhibit_rules)
-        return first_notifications(course, SHIPPED_DIRECT)
+            inhibit_rules = mixin.inhibit_rules(SHIPPED)
+            return first_notifications(course, SHIPPED, route=OPERATORS_ROUTE, inhibit_rules=inhibit_rules)
+        return first_notifications(course, SHIPPED)
 
     @property
     def evaluation(self):

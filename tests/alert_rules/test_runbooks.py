@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT, Choice, Severity
+from alert_rules.choices.settings import SHIPPED, Choice, Severity
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import RunbookError, Subject, parse_runbook, runbook_page, runbook_pages, runbooks
 from alert_rules.runbooks.pages import SAMPLES, source
@@ -26,9 +26,7 @@ def test_every_page_is_where_the_annotation_points():
     """`runbook_url` of each alert is a file that `outrider build` writes."""
     settings = load_settings(ROOT / "compose/outrider.yaml")
 
-    urls = {
-        rule.document(settings.rules.links)["annotations"]["runbook_url"] for rule in rule_set(SHIPPED_DIRECT).alerts
-    }
+    urls = {rule.document(settings.rules.links)["annotations"]["runbook_url"] for rule in rule_set(SHIPPED).alerts}
     linked = {re.search(r"(runbooks/\w+\.md)", url)[1] for url in urls}
 
     assert {f"runbooks/{alert}.md" for alert in PAGES} == linked

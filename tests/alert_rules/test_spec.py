@@ -3,7 +3,7 @@
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import SHIPPED_DIRECT, Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
+from alert_rules.choices.settings import SHIPPED, Choice, RuleSettings, Severity, Times, Windows
 from alert_rules.model.rule_types import RuleError
 from alert_rules.model.spec import substitute
 from alert_rules.output.alerts_page import defaults_yaml, document
@@ -11,7 +11,6 @@ from alert_rules.rule_set import rule_set
 from compose.settings.file import parse_settings
 from telemetry.catalogue.metric import Unit
 
-SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 BY_NAME = {spec.alert: spec for spec in SPECS}
 
 
@@ -119,7 +118,7 @@ def test_the_defaults_are_settings_that_change_nothing():
 
 def test_the_page_of_alerts_names_every_number():
     """Each alert has its section, with hold and numbers."""
-    text = document(SHIPPED_DIRECT)
+    text = document(SHIPPED)
 
     for spec in SPECS:
         section = text.partition(f"## {spec.alert}\n")[2].partition("\n## ")[0]

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import SHIPPED, SHIPPED_DIRECT
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
 from telemetry.alerting.advice import outline
 
@@ -34,7 +34,7 @@ every_alert = pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert
 
 def subjects_of(spec):
     """Return the labels that tell two alerts of *spec* apart."""
-    labels = rule_set(SHIPPED_DIRECT).alert(spec.alert).surely_labelled & SUBJECTS
+    labels = rule_set(SHIPPED).alert(spec.alert).surely_labelled & SUBJECTS
     # The series of a target may have the first two labels, but need not. A name makes an ID needless.
     return labels - (
         {"exported_job", "datacenter"} if "instance" in labels else {"node_id"} if "client" in labels else set()

@@ -4,7 +4,7 @@ import promql_parser as pp
 import pytest
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import SHIPPED_DIRECT, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import SHIPPED, ExpectedRegion, RuleSettings
 from alert_rules.queries.series import KNOWN
 from alert_rules.rule_set import rule_set
 from telemetry.catalogue import Role
@@ -46,7 +46,7 @@ def can_yield(tree, has, inside=()):
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
 def test_an_alert_states_what_it_needs(spec, has_exporter):
     """On each version an alert can fire exactly if its series are exported, by Nomad or by the exporter beside it."""
-    rules = rule_set(SHIPPED_DIRECT) if spec.special.needs_direct else RULES
+    rules = rule_set(SHIPPED) if spec.special.needs_direct else RULES
     rule = rules.alert(spec.alert)
     tree = pp.parse(rule.condition or rule.expr)
 

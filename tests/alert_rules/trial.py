@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Protocol
 
 from alert_rules.choices.backend import Backend
-from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from alert_rules.queries.dialect import Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
 from tests.alert_rules.asking import Question, Sample
@@ -92,7 +92,6 @@ class CaseTrial:
     name: str
     parts: tuple[Part, ...]
     foreign: tuple[Part, ...] = ()
-    delivery: Delivery = Delivery.RELAY
 
     @cached_property
     def subjects(self) -> frozenset[str]:
@@ -130,7 +129,7 @@ class CaseTrial:
     @cached_property
     def settings(self) -> RuleSettings:
         """Those of all cases, with a region for each place; what watches is in none."""
-        first, usual = self.parts[0].case, replace(case_settings(), delivery=self.delivery)
+        first, usual = self.parts[0].case, case_settings()
         if first.table:
             # Tables give `servers_expected`. So they share their settings, and the rules are built only once.
             clusters = (
@@ -267,7 +266,7 @@ def documents_of(settings: RuleSettings) -> tuple[Document, ...]:
     """Return the rules that *settings* give, in the order of their file, and without the matcher of clusters."""
     dialect, rules = Dialect(selectors=dict(settings.selectors)), rules_of(settings)
     recording = [rule.document(dialect) for rule in rules.recording]
-    alerts = [rule.document(settings.links, dialect) for rule in rules.alerts]
+    alerts = [rule.document(settings.links, dialect) for rule in rules.alerting_rules]
     return (*recording, *alerts)
 
 

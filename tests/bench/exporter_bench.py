@@ -1,4 +1,4 @@
-"""What the exporter costs: five servers and 1,000 clients, faked in a process of their own, asked every 5 s.
+"""What the readers of `serve` cost: five servers and 1,000 clients, faked in a process of their own, asked every 5 s.
 
 Baselines are what is aimed at: 45 MB and 3 % of a core. The nodes change all the time, so that the whole list is read
 every 30 s, and a scrape comes every 5 s. Run: `python -m tests.bench.exporter_bench`.
@@ -8,15 +8,17 @@ import argparse
 import json
 import multiprocessing
 import subprocess
+import tempfile
 import threading
 import time
+from pathlib import Path
 
 import psutil
 
-from compose.lab.local.settings import default_agent_command
 from tests.bench.figures import figure, progress, sized
 from tests.bench.workload_bench import scrape
 from tests.harness.ports import free_ports
+from tests.harness.serving import serve_command
 from tests.harness.waiting import wait_until
 from tests.telemetry.watching.fake_nomad import LISTS, FakeNomad
 
@@ -42,7 +44,8 @@ def main() -> None:
     cluster = context.Process(target=serve, args=(addresses,), daemon=True)
     cluster.start()
     try:
-        measure(addresses.get(timeout=60), options.seconds)
+        with tempfile.TemporaryDirectory() as folder:
+            measure(Path(folder), addresses.get(timeout=60), options.seconds)
     finally:
         cluster.terminate()
         cluster.join(10)
@@ -55,7 +58,7 @@ def serve(addresses) -> None:
     jobs = [LISTS["/v1/jobs"][0] | {"ID": f"job-{number}"} for number in range(JOBS)]
     for server in servers:
         server.lists |= {"/v1/nodes": nodes, "/v1/jobs": jobs}
-    addresses.put([f"{server.name}={server.target.address}" for server in servers])
+    addresses.put({server.name: server.target.address for server in servers})
     pause = threading.Event()
     while not pause.wait(CHANGE_SECONDS):
         for server in servers:
@@ -64,11 +67,10 @@ def serve(addresses) -> None:
             server.requests.clear()
 
 
-def measure(servers: list[str], seconds: float) -> None:
-    """Start the exporter, let it begin, and look at its process for *seconds*."""
+def measure(folder: Path, servers: dict[str, str], seconds: float) -> None:
+    """Start `serve`, let it begin, and look at its process for *seconds*."""
     port = free_ports(1)[0]
-    watched = [word for server in servers for word in ("-server", server)]
-    command = [*default_agent_command(), "exporter", *watched, "-listen", f"127.0.0.1:{port}"]
+    command = serve_command(folder, servers, port)
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         progress(f"scraping the exporter for {seconds:g} s")

@@ -35,7 +35,6 @@ servers: [{{name: s1, address: "{nomad}"}}]
 jobs: [{{down_after: {down_after}s}}]
 """
 WITH_ALERTMANAGER = """\
-delivery: direct
 alertmanager: 127.0.0.1:{port}
 serve: {{address: "127.0.0.1:4650"}}
 receivers: [{{name: operators, webhook: {{url: "{url}"}}}}]

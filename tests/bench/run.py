@@ -23,7 +23,6 @@ BENCHES = {
     "scheduler": "tests.bench.scheduler_bench",
     "batch": "tests.bench.batch_bench",
     "dispatch": "tests.bench.dispatch_bench",
-    "job-down": "tests.bench.job_down_bench",
     "rules": "tests.bench.rules_bench",
     "dashboards": "tests.bench.dashboards_bench",
     "exporter": "tests.bench.exporter_bench",

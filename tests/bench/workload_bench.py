@@ -85,7 +85,7 @@ def _seconds_to_alert(port: int, counts) -> float:
     """Let a check fail on all allocations of a job. Scrape, evaluation and `group_wait` come on top."""
     progress("waiting for the alert of a failing check")
     began, counts[FAILS] = time.monotonic(), 1
-    while 'outrider_alert{alert="NomadJobDown"' not in scrape(port)[0]:
+    while 'outrider_alert_firing{alertname="NomadJobDown"' not in scrape(port)[0]:
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the failing check raises no alert"
         time.sleep(1.0)
     return time.monotonic() - began

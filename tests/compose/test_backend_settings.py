@@ -36,11 +36,12 @@ def test_the_back_end_and_the_intervals_decide_whether_serve_is_needed(text, nee
     assert (needs_serve, delay, gap) == (rules.needs_verdicts, rules.times.delay_seconds, rules.times.gap_seconds)
 
 
-def test_the_delay_is_added_to_every_promise():
+def test_the_delay_is_added_to_the_promise_of_every_rule():
     """A ruler that looks a minute into the past sees each fault a minute later."""
     now, late = (parse_settings(SERVERS + f"backend: {{kind: mimir, delay: {each}}}").rules for each in ("0s", "1m"))
 
-    pairs = zip(rule_set(now).alerts, rule_set(late).alerts, strict=True)
+    both = zip(rule_set(now).alerts, rule_set(late).alerts, strict=True)
+    pairs = [(one, two) for one, two in both if not one.is_judged]
 
     assert 60 == min(round(two.promised_seconds(late.times) - one.promised_seconds(now.times)) for one, two in pairs)
 

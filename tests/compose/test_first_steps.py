@@ -10,7 +10,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from alert_rules.alertmanager.routes import START_DELAY
+from alert_rules.alertmanager.routes import start_delay
 from compose.cli import outrider
 from compose.commands.deploy import _carry_out
 from compose.install.builder import apply, generate
@@ -45,7 +45,7 @@ def write_settings(url, more=""):
 
 def test_a_reload_outlasts_the_start_delay_and_says_why_it_waits(monkeypatch):
     """This Alertmanager answers only after the wait was announced."""
-    assert parse_duration(START_DELAY.partition("=")[2]) < apply.RELOAD_SECONDS
+    assert parse_duration(start_delay(has_serve=False).partition("=")[2]) < apply.RELOAD_SECONDS
     monkeypatch.setattr(apply, "SLOW_SECONDS", 0.0)
     file, said, announced = Path("alertmanager.yml"), [], threading.Event()
     file.write_text("old")
@@ -56,7 +56,7 @@ def test_a_reload_outlasts_the_start_delay_and_says_why_it_waits(monkeypatch):
         lines = list(apply.apply(merged, [url], lambda line: (said.append(line), announced.set())))
 
     assert f"reloaded Alertmanager at {url}" == lines[-1]
-    assert START_DELAY in said[0]
+    assert "--dispatch.start-delay" in said[0]
 
 
 @pytest.mark.parametrize(

@@ -15,9 +15,9 @@ EXISTING = "receivers: [{name: ops, existing: {receiver: ops}}]\n"
 INHIBITOR = {"alertname": "OutriderInhibitor", "inhibits_as": "NomadQuorumLost", "severity": "none", "cluster": "a"}
 
 
-def settings(cluster, more="", delivery="direct"):
+def settings(cluster, more=""):
     servers = f"servers: [{{name: s, address: '{cluster}:4646'}}]"
-    return parse_settings(f"cluster: {cluster}\n{servers}\nserve: {{}}\ndelivery: {delivery}\n{more}")
+    return parse_settings(f"cluster: {cluster}\n{servers}\nserve: {{}}\n{more}")
 
 
 @pytest.fixture
@@ -28,10 +28,8 @@ def theirs(tmp_path):
 
 
 @pytest.mark.parametrize("receivers", ["", EXISTING])
-@pytest.mark.parametrize("delivery", ["direct", "relay"])
-def test_a_merge_drops_inhibitors(theirs, receivers, delivery):
-    """After a switch to the relay, Alertmanager still has the last ones."""
-    merged = generate.alertmanager_merge(settings("a", receivers, delivery), theirs)
+def test_a_merge_drops_inhibitors(theirs, receivers):
+    merged = generate.alertmanager_merge(settings("a", receivers), theirs)
 
     assert () == routing_in(merged.text, "").notified(INHIBITOR)
 

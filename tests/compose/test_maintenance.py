@@ -8,7 +8,6 @@ import pytest
 from click.testing import CliRunner
 
 from alert_rules.alerts import monitoring
-from alert_rules.choices.settings import Delivery
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.api import Matcher
 from compose.alertmanager.job_patterns import job_regex, matches_job
@@ -105,15 +104,10 @@ def test_the_silenced_risk_is_only_that_of_the_silenced_server(caused_by, is_cov
     assert is_covered == bool(covered(plan, labels_of("NomadQuorumAtRisk", "warning", caused_by=caused_by)))
 
 
-@pytest.mark.parametrize(
-    ("delivery", "said"),
-    [(Delivery.DIRECT, "unless it names another server than server-2"), (Delivery.RELAY, "whichever server is down")],
-)
-def test_the_notes_say_whose_risk_is_silenced(delivery, said):
-    settings = parse_settings(THREE)
-    settings = replace(settings, rules=replace(settings.rules, delivery=delivery))
+def test_the_notes_say_whose_risk_is_silenced():
+    notes = plan_agent(parse_settings(THREE), "server-2", Where(), with_risk=True).notes
 
-    assert said in " ".join(plan_agent(settings, "server-2", Where(), with_risk=True).notes)
+    assert "unless it names another server than server-2" in " ".join(notes)
 
 
 NO_LABELS = 'labels: {cluster: "", region: ""}\n'
@@ -372,9 +366,8 @@ def test_a_name_that_nobody_knows_is_refused(tmp_path):
     assert [] == added
 
 
-@pytest.mark.parametrize("more", ["", "delivery: direct\nserve: {name: serve}"])
-def test_a_job_is_silenced_with_the_outages_that_it_causes(more):
-    plan = plan_job(parse_settings(THREE + more), "shop", "db.1", Where())
+def test_a_job_is_silenced_with_the_outages_that_it_causes():
+    plan = plan_job(parse_settings(THREE), "shop", "db.1", Where())
 
     def page(job, culprit):
         about = f"Job {culprit} is down, and 2 jobs that depend on it"
@@ -385,9 +378,8 @@ def test_a_job_is_silenced_with_the_outages_that_it_causes(more):
     assert [] == covered(plan, page("web", "shop/db-1")) == covered(plan, labels_of("NomadQuorumLost", "critical"))
 
 
-@pytest.mark.parametrize("more", ["", "delivery: direct\nserve: {name: serve}"])
-def test_a_pattern_silences_its_jobs_and_its_family_in_one_namespace(more):
-    plan = plan_job(parse_settings(THREE + more), "ci", "pr.*", Where())
+def test_a_pattern_silences_its_jobs_and_its_family_in_one_namespace():
+    plan = plan_job(parse_settings(THREE), "ci", "pr.*", Where())
 
     def page(job, culprit="", namespace="ci"):
         about = f"Job {culprit} is down, and 2 jobs that depend on it"

@@ -9,7 +9,7 @@ from compose.inspection.report_formats import as_markdown, as_text
 from compose.serve.evidence.incidents import IncidentHistory
 from compose.settings.file import load_any_settings, load_settings
 from compose.settings.jobs import load_job_defaults
-from compose.settings.thresholds import load_thresholds
+from compose.settings.thresholds import thresholds_of
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, Brief, Ending
 from telemetry.history.availability import AvailabilityState, JobAvailability
@@ -106,13 +106,13 @@ def test_each_kind_of_normal_work_gets_its_mildest_setting_and_the_outages_get_n
     assert all(source.hides.startswith("Hides") for source in noise(**busy()).sources)
 
 
-@pytest.mark.parametrize("before", ["", FULL, f"{FULL}delivery: direct\n"])
+@pytest.mark.parametrize("before", ["", FULL])
 def test_the_lines_load_as_they_are_and_are_not_suggested_twice(tmp_path, before):
     file = tmp_path / "outrider.yaml"
     file.write_text(before + noise(**busy()).settings)
 
     settings = (load_settings if before else load_any_settings)(file)
-    present = {"defaults": load_job_defaults(file), "thresholds": load_thresholds(file)}
+    present = {"defaults": load_job_defaults(file), "thresholds": thresholds_of(settings.rules)}
     again = noise(**busy(), **present, elastic_pools=settings.serve.elastic_node_pools)
 
     assert "" == again.settings

@@ -47,8 +47,7 @@ def test_a_recovery_plan_is_advised_only_with_a_survivor(answers, can_recover):
     assert can_recover == ("recovery-plan" in page(region.restart())["description"])
 
 
-@pytest.mark.parametrize("delivery", ["direct", "relay"])
-def test_the_fallback_knows_only_that_nomad_does_not_answer(delivery):
-    rules = artefacts(settings(1, f"delivery: {delivery}"))["rules/nomad.yml"]
+def test_the_fallback_knows_only_that_nomad_does_not_answer():
+    rules = artefacts(settings(1))["rules/nomad.yml"]
 
     assert [True, False, False] == [text in rules for text in ("Nomad does not answer", "Quorum lost", "recovery-plan")]

@@ -127,7 +127,7 @@ def test_check_and_configure_say_which_token_files_prometheus_cannot_use(nomad):
 
 @pytest.mark.parametrize(
     "command",
-    ["exporter", "top", "check", "configure", "job status", "discovery write --once"],
+    ["serve", "top", "check", "configure", "job status", "discovery write --once"],
 )
 def test_each_command_refuses_a_bad_token_without_repeating_it(command, monkeypatch):
     """From the environment here."""

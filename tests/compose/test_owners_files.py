@@ -181,10 +181,10 @@ def test_a_placeholder_is_not_blamed_on_the_merge_and_templates_must_render(monk
 
 
 def test_the_forecast_names_fed_rules_and_open_alerts():
-    """A rule that selects another job is not fed, and an alert that has ended does not fire."""
+    """A rule that selects another job is not fed."""
     queries = ["up == 0", 'rate(nomad_x{a="b"}[5m])', 'up{job="node"} == 0', 'up{env="prod"}', "node_load1"]
     rules = [{"name": str(number), "query": query} for number, query in enumerate(queries)]
-    metrics = 'outrider_alert{alert="A",agent="c1"} 9\noutrider_alert{alert="A"} 8\noutrider_alert_judged_seconds{alert="A"} 9\n'
+    metrics = 'outrider_alert_firing{alertname="A",agent="c1"} 1\n'
 
     with serving({"/metrics": Answer(metrics)}) as url:
         lines = list(forecast.firing(parse_settings(f"{PLAIN}serve: {{address: '{url[7:]}'}}")))

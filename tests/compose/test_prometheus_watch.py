@@ -15,8 +15,7 @@ from tests.alert_rules.asking import Question, ask
 from tests.tools import find
 
 FRESH, STALE, EMPTY, UNKNOWN = Storage
-RELAY = "cluster: c\nserve: {}\nservers: [{name: s, address: 's:1'}]\n"
-DIRECT = RELAY + "delivery: direct\n"
+SETTINGS = "cluster: c\nserve: {}\nservers: [{name: s, address: 's:1'}]\n"
 DOWN = (130, [UNKNOWN], False)
 FULL = (130, [STALE], True)
 COURSES = {
@@ -52,33 +51,32 @@ def test_the_record_follows_the_evidence(is_open, phases):
     assert is_open == bool(alert_store.open(PROMETHEUS_UNAVAILABLE))
 
 
-def test_only_the_first_region_watches_and_only_with_direct_delivery():
-    assert watch(DIRECT)
-    assert None is watch(DIRECT, "second")
-    assert None is watch(RELAY)
+def test_only_the_first_region_watches():
+    assert watch(SETTINGS)
+    assert None is watch(SETTINGS, "second")
 
 
 def test_the_password_of_the_deployed_job_does_not_replace_the_login_of_the_back_end(monkeypatch):
     monkeypatch.setenv(FILE_VARIABLE, "/secrets/password")
 
-    assert "/secrets/password" == watch(DIRECT).login.password_file
-    assert "/p" == watch(DIRECT + "backend: {kind: mimir, username: u, password_file: /p}").login.password_file
+    assert "/secrets/password" == watch(SETTINGS).login.password_file
+    assert "/p" == watch(SETTINGS + "backend: {kind: mimir, username: u, password_file: /p}").login.password_file
 
 
 def test_one_request_for_the_metrics_is_not_scraping():
-    servers = parse_settings(DIRECT).description.regions[0].servers
+    servers = parse_settings(SETTINGS).description.regions[0].servers
     exporter = RegionExporter(ExporterSettings(servers=servers), SystemClock())
 
-    exporter.metrics("")
+    exporter.metrics()
     assert not exporter.region_state.is_scraped_since(0.0)
-    exporter.metrics("")
+    exporter.metrics()
     assert exporter.region_state.is_scraped_since(0.0)
 
 
 @pytest.mark.skipif(not find("promtool"), reason="`make tools` brings promtool")
 @pytest.mark.parametrize(("text", "fresh", "stale"), [("", 40, 50), ("backend: mimir", 190, 300)])
 def test_the_query_allows_for_the_delay_and_the_write_gap(text, fresh, stale):
-    questions = [Question(watch(DIRECT + text).query, at) for at in (fresh, stale)]
+    questions = [Question(watch(SETTINGS + text).query, at) for at in (fresh, stale)]
 
     answers = ask(find("promtool")[-1], [], {'outrider:servers_expected{cluster="c"}': "3"}, 5, questions)
 

@@ -25,7 +25,7 @@ ID = "11111111-1111-1111-1111-11111111111"
 
 def plan(**servers):
     """Each cluster has one server: a port, and optionally the last digit of its ID."""
-    lines = ["serve: {}", "delivery: direct", "alertmanager: 127.0.0.1:1", "clusters:"]
+    lines = ["serve: {}", "alertmanager: 127.0.0.1:1", "clusters:"]
     for name, server in servers.items():
         port, _, digit = str(server).partition("/")
         more = f", id: {ID}{digit}" if digit else ""

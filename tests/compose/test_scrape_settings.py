@@ -21,7 +21,7 @@ servers:
   - {name: server-1, address: "10.0.0.1:4646", datacenter: dc1}
   - {name: server-2, address: "10.0.0.2:4646"}
 clients: [{name: client-1, address: "10.0.1.1:4646"}]
-exporters: [{name: exporter-1, address: "127.0.0.1:4650"}]
+serve: {name: exporter-1}
 """
 TWO_REGIONS = """\
 cluster: demo
@@ -233,6 +233,7 @@ def test_the_exporter_has_a_plain_job_of_its_own():
     labels = {"cluster": "demo", "region": "global", "role": "exporter", "instance": "exporter-1"}
     assert {
         "job_name": "outrider-exporter",
+        "params": {"cluster": ["demo"], "region": ["global"]},
         "static_configs": [{"targets": ["127.0.0.1:4650"], "labels": labels}],
     } == config
 

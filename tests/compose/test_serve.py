@@ -65,14 +65,11 @@ def test_every_region_is_scraped_and_listed_by_each_process():
     ]
 
 
-def test_separate_exporter_and_discovery_settings_still_apply():
-    """An endpoint and an exporter elsewhere stay; an exporter at the address of `serve` is not scraped twice."""
-    exporters = 'exporters: [{name: old, address: "127.0.0.1:4650"}, {name: other, address: "b:4650"}]\n'
-    text = f'{ONE}{exporters}serve: {{}}\ndiscovery: http\nhttp: {{url: "http://127.0.0.1:4651/targets"}}\n'
+def test_a_separate_discovery_still_applies():
+    text = f'{ONE}serve: {{}}\ndiscovery: http\nhttp: {{url: "http://127.0.0.1:4651/targets"}}\n'
 
     [region] = parse_settings(text).description.regions
 
-    assert ["other", "serve"] == [target.name for target in region.exporters]
     assert "http://127.0.0.1:4651/targets" == region.lookup.url
 
 
@@ -117,7 +114,6 @@ def test_runbook_links_point_to_serve_with_the_labels_of_the_alert():
         ("serve: {url: 'https://a/{{.}}'}", "write a URL"),
         ("serve: {token: secret}", "put the secret into a file"),
         ("serve: {adress: 'a:1'}", "did you mean 'address'"),
-        ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another `serve.name`"),
     ],
 )
 def test_a_wrong_setting_is_one_error(text, message):

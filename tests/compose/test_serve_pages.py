@@ -380,7 +380,7 @@ def test_the_job_that_holds_back_a_resolved_is_shown_in_its_new_incident(serve):
         SharedIncident(name, "2 jobs failed", "NomadJobDown", at, at, is_page=True)
         for name, at in (("1f", NOW - 250), ("2f", NOW - 100))
     )
-    held = replace(down("held", 99, shared_incident=replace(new, sent_as=("1f", old.title))), incident="1f")
+    held = replace(down("held", 99, shared_incident=new), incident="1f")
     pages.store(down(ago=250, lasted=60, shared_incident=old), down(shared_incident=new), held)
 
     found = pages.watched.incident_history.incidents(pages.watched.exporter.region_state.alert_store.records())

@@ -38,7 +38,7 @@ class Outage:
         self.world, self.broken, self.site = World(1, delivery), set(), Site()
         self.jobs = {}
         servers = [{"name": "server-1", "address": nomad.target.address}]
-        settings = parse_settings(json.dumps({"cluster": "prod", "servers": servers, "delivery": "relay"}))
+        settings = parse_settings(json.dumps({"cluster": "prod", "servers": servers, "alertmanager": "127.0.0.1:1"}))
         options = Options(file=folder / "o.yaml", api=ApiSettings(token="serve"))
         plan = plan_of(settings, options, Standalone() if delivery is Delivery.NOTIFY else None)
         self.service = WatchedRegions(plan, folder, SystemClock())
@@ -144,7 +144,7 @@ def unsigned(link):
     return link.partition("&signature=")[0]
 
 
-@pytest.mark.parametrize("delivery", [Delivery.NOTIFY, Delivery.RELAY])
+@pytest.mark.parametrize("delivery", [Delivery.NOTIFY, Delivery.DIRECT])
 def test_an_open_incident_is_about_the_job_that_stays_down(start, delivery):
     outage = start(delivery)
     earlier_link = outage.first_link()

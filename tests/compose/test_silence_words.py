@@ -26,7 +26,6 @@ regions:
 """
 VARIANTS = (
     "",
-    "delivery: relay\n",
     "labels: {cluster: nomad_cluster, region: nomad_region, instance: node}\n",
     "labels: {cluster: null, region: null}\n",
 )

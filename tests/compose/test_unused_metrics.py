@@ -23,7 +23,7 @@ def dropped(names):
     return sorted(name for name in set(names) if re.fullmatch(UNUSED_NAMES, name))
 
 
-@pytest.mark.parametrize("more", ["", "serve: {}", "serve: {}\ndelivery: direct", "backend: victoriametrics"])
+@pytest.mark.parametrize("more", ["", "serve: {}", "backend: victoriametrics"])
 def test_no_rule_or_panel_reads_a_dropped_metric(more):
     needed = needed_series(parse_settings(SETTINGS + more).rules)
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, RuleSettings
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from telemetry.scrape.duration import parse_duration
 from tests.drill.fault import Fault, Later, Setup
 from tests.drill.faults_of_capacity import CAPACITY_FAULTS
@@ -55,6 +55,5 @@ def rule_settings(fault: Fault, servers: int) -> RuleSettings:
         cluster="drill",
         regions=(ExpectedRegion(name="global", expected_servers=servers),),
         has_serve=fault.has_serve,
-        delivery=Delivery.DIRECT if fault.has_serve else Delivery.RELAY,
         choices={alert: Choice(hold_seconds=seconds) for alert, seconds in holds.items()},
     )

@@ -17,7 +17,6 @@ from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import silenced_by
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY
-from alert_rules.queries.series import BY_METRICS
 from compose.lab.local.receiver import Alert, Record
 from telemetry.alerting.alerts import BY_NAME as JUDGED
 from telemetry.catalogue.verdicts import ALERT_FIRING
@@ -74,17 +73,16 @@ def direct_alerts(url: str, session: requests.Session, now: float) -> list[Activ
 
 
 def is_any_waiting(url: str, session: requests.Session, active: Sequence[ActiveAlert]) -> bool:
-    """Return whether `serve` or a fallback has a pending alert that no firing alert explains.
+    """Return whether `serve` has a pending alert that no firing alert explains.
 
-    Prometheus does not list them as pending, because `serve` decides them, and the fall-backs have no `for`.
+    Prometheus does not list them as pending.
     """
     firing = [alert.labels for alert in active if alert.state == "firing"]
     if any(labels.get("severity") == "critical" for labels in firing):
         return False
     names = {labels.get("alertname") for labels in firing}
     free = [name for name in JUDGED if names.isdisjoint((name, *silenced_by(name)))]
-    conditions = (f"{metric.name} == 1" for alert, metric in BY_METRICS.items() if alert.name in free)
-    query = " or ".join([f'outrider_alert_pending{{alert=~"{"|".join(free)}"}}', *conditions])
+    query = f'outrider_alert_pending{{alert=~"{"|".join(free)}"}}'
     try:
         answer = session.get(f"{url}/api/v1/query", params={"query": query}, timeout=_ASK_TIMEOUT_SECONDS)
         return answer.ok and bool(answer.json()["data"].get("result"))

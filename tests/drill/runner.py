@@ -89,7 +89,7 @@ class _View:
         self.name = name
         self.observer = observer
         self.times = times = settings.times
-        self.has_serve = settings.is_direct
+        self.has_serve = settings.has_serve
         self._settings = settings
         self._rules = rule_set(settings)
         self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)

@@ -114,7 +114,7 @@ def test_a_deadline_is_the_promise_and_what_the_fault_needs():
 
 @pytest.mark.parametrize(("delay", "seconds"), [(0, 27), (60, 87)])
 def test_a_slower_stack_moves_the_deadline_and_a_slower_product_does_not(monkeypatch, delay, seconds):
-    settings = replace(SHIPPED, has_serve=True, times=Times(delay_seconds=delay))
+    settings = replace(SHIPPED, has_serve=False, times=Times(delay_seconds=delay))
     rules, computed = rule_set(settings), AlertRule.promised_seconds
     monkeypatch.setattr(AlertRule, "promised_seconds", lambda rule, times: computed(rule, times) + 100)
 

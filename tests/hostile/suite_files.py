@@ -94,14 +94,14 @@ def bad_input() -> Iterator[str]:
         yield from refused(name, ["build", "-f", "bad.yaml"], words, cpu_max)
         yield from refused(f"merging {name}", ["build", "--merge-alertmanager", "bad.yaml"], words, cpu_max)
     yield from refused("an endless file", ["check", "-f", "/dev/zero"], "larger than", cpu_max)
-    # Without servers, the exporter ends even if it accepts the token.
-    exporter = ["exporter", "--token-file"]
+    # Without its settings, `serve` ends even if it accepts the token.
+    serve = ["serve", "-f", "absent.yaml", "--token-file"]
     for name, data in BAD_TOKENS.items():
         Path("token").write_bytes(data)
-        yield from refused(name, [*exporter, "token"], "token: ", cpu_max)
-    yield from refused("an endless token", [*exporter, "/dev/zero"], "larger than", cpu_max)
-    yield from refused("a token as the path", [*exporter, SECRET], "a token, not a path", cpu_max)
-    yield from refused("NOMAD_TOKEN", ["exporter"], "NOMAD_TOKEN: ", cpu_max, {"NOMAD_TOKEN": f"{SECRET}\nmore"})
+        yield from refused(name, [*serve, "token"], "token: ", cpu_max)
+    yield from refused("an endless token", [*serve, "/dev/zero"], "larger than", cpu_max)
+    yield from refused("a token as the path", [*serve, SECRET], "a token, not a path", cpu_max)
+    yield from refused("NOMAD_TOKEN", serve[:-1], "NOMAD_TOKEN: ", cpu_max, {"NOMAD_TOKEN": f"{SECRET}\nmore"})
 
 
 def contents(folder):

@@ -24,7 +24,6 @@ EVERY_SECTION = (
 cluster: c
 {SERVERS}
 clients: [{{name: c, address: 'c:1'}}]
-exporters: [{{name: e, address: 'e:1'}}]
 serve: {{tls: {{cert_file: c, key_file: k}}, test_job: {{namespace: n, driver: exec}}}}
 scrape: {{size: {{jobs: 1, tasks_per_client: 1}}}}
 rules: {{NomadTwoLeaders: {{}}}}

@@ -2,13 +2,12 @@
 
 import re
 import tomllib
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from alert_rules.alerts import BY_NAME
-from alert_rules.choices.settings import SHIPPED, Delivery
+from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
 from compose.settings.file import load_settings, parse_settings
 from tests.drill.grading import promised
@@ -68,7 +67,7 @@ def test_the_image_that_the_manual_builds_has_this_version():
 def test_the_times_are_the_promised_ones():
     printed = dict(re.findall(r"\| (Nomad\w+), .*\| (\d+) \|$", README, re.MULTILINE))
 
-    assert {alert: str(BY_NAME[alert].promise.direct or BY_NAME[alert].promise.seconds) for alert in printed} == printed
+    assert {alert: str(BY_NAME[alert].promise.seconds) for alert in printed} == printed
     assert f"within {printed['NomadQuorumLost']} seconds" in README
 
 
@@ -84,7 +83,7 @@ def test_the_times_are_the_promised_ones():
 )
 def test_the_drill_grades_each_fault_against_the_printed_time(row, faults):
     alert, seconds = re.search(rf"\| {row} \| (\w+), .*\| (\d+) \|", README).groups()
-    settings = replace(SHIPPED, has_serve=True, delivery=Delivery.DIRECT)
+    settings = SHIPPED
 
     for name in faults.split():
         [arrival] = find(name).arrives[3]

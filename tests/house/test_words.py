@@ -6,7 +6,7 @@ from collections import defaultdict
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = ("alerting", "cluster", "explaining", "history", "jobs", "nomad", "relay", "watching")
+FOLDERS = ("alerting", "cluster", "explaining", "history", "jobs", "nomad", "watching")
 SOURCES = {
     str(path.relative_to(ROOT)): ast.parse(path.read_text(encoding="utf-8"))
     for folder in (ROOT / "compose/serve", *(ROOT / "telemetry" / name for name in FOLDERS))

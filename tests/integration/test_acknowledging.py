@@ -62,7 +62,6 @@ class Installation:
         email = {"to": "a@example.org", "from": "b@example.org", "require_tls": False}
         settings = {
             "cluster": "demo",
-            "delivery": "direct",
             "group_interval": "15s",
             "repeat_interval": f"{REPEAT_SECONDS}s",
             "servers": [{"name": "nuc", "address": self.nomad.address}],

@@ -33,7 +33,6 @@ ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 SETTINGS = """\
 cluster: demo
-delivery: direct
 group_wait: 1s
 group_interval: 2s
 alertmanager: 127.0.0.1:{alertmanager}

@@ -1,4 +1,4 @@
-"""The exporter beside a real agent: what it says is what the agent says of itself, and a paused agent costs only its own."""
+"""`serve` beside a real agent: what it says is what the agent says of itself, and a paused agent costs only its own."""
 
 import subprocess
 
@@ -6,11 +6,11 @@ import pytest
 import requests
 from prometheus_client.parser import text_string_to_metric_families
 
-from compose.lab.local.settings import default_agent_command
 from telemetry.catalogue import exporter, outrider
 from tests.harness.agents import dev_agent
 from tests.harness.cluster import running
 from tests.harness.ports import free_ports
+from tests.harness.serving import serve_command
 from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 @pytest.fixture
 def agents(tmp_path):
-    """Two clusters of one server each, as an exporter sees two servers."""
+    """Two clusters of one server each, as `serve` sees two servers."""
     found = []
     for name in ("first", "second"):
         folder = tmp_path / name
@@ -30,12 +30,11 @@ def agents(tmp_path):
 
 @pytest.fixture
 def scrape(tmp_path, agents):
-    """Start the exporter as a process; return a function that gives its samples by name and labels."""
+    """Start `serve` as a process; return a function that gives its samples by name and labels."""
     port = free_ports(1)[0]
-    servers = [word for agent in agents for word in ("-server", f"{agent.name}=127.0.0.1:{agent.ports.http}")]
-    command = [*default_agent_command(), "exporter", *servers, "-listen", f"127.0.0.1:{port}", "-poll", "1s"]
+    command = serve_command(tmp_path, {agent.name: f"127.0.0.1:{agent.ports.http}" for agent in agents}, port)
     with (tmp_path / "exporter.log").open("wb") as log:
-        process = subprocess.Popen([*command, "-timeout", "4s"], stdout=log, stderr=log)
+        process = subprocess.Popen(command, stdout=log, stderr=log)
 
     def scraped():
         try:

@@ -1,4 +1,4 @@
-"""The direct rules and their inhibitions, on a real Prometheus and Alertmanager."""
+"""The fall-backs and their inhibitions, on a real Prometheus and Alertmanager."""
 
 import json
 import time
@@ -19,8 +19,7 @@ from tests.tools import find
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find("prometheus"), reason="`make tools` brings Prometheus")]
 
-RELAY = "cluster: c\nserve: {}\nservers: [{name: s, address: '127.0.0.1:1'}]\nscrape_interval: 1s\nevaluation_interval: 1s\n"
-DIRECT = RELAY + "delivery: direct\n"
+SETTINGS = "cluster: c\nserve: {}\nservers: [{name: s, address: '127.0.0.1:1'}]\nscrape_interval: 1s\nevaluation_interval: 1s\n"
 
 
 def served(name, **labels):
@@ -61,7 +60,7 @@ INDEPENDENT = (
 @pytest.fixture
 def address(tmp_path):
     """The address of an Alertmanager with the inhibitions of a merge."""
-    rules = fragment(parse_settings(DIRECT).rules, {})["inhibit_rules"]
+    rules = fragment(parse_settings(SETTINGS).rules, {})["inhibit_rules"]
     file = tmp_path / "alertmanager.yml"
     file.write_text(json.dumps({"route": {"receiver": "a"}, "receivers": [{"name": "a"}], "inhibit_rules": rules}))
     with run_alertmanager(find("alertmanager")[-1].path, file, tmp_path / "a") as server:
@@ -84,35 +83,33 @@ def test_only_an_alert_about_the_same_outage_inhibits_a_fallback(address):
     assert [(number, "prometheus") for number in range(len(INHIBITING))] == inhibited()
 
 
-def rules_with_open_pages(text):
-    """Return the rule file of the settings *text*, and rules that stand in for a `serve` with two open pages."""
-    place = {"cluster": "c", "region": "global"}
-    pages = ({"alert": "NomadQuorumLost"}, {"alert": "NomadJobDown", "exported_job": "web"})
-    records = [{"record": "outrider_alert", "expr": "vector(time())", "labels": place | page} for page in pages]
-    groups = rule_files(parse_settings(text).rules)[NOMAD_FILE]["groups"]
-    return yaml.safe_dump({"groups": [{"name": "serve", "interval": "1s", "rules": records}, *groups]})
+def rules_of_the_relay():
+    """Return rules that fire two pages as those of the relay do: with the labels of `serve`, and without `decided_by`."""
+    labels = {"cluster": "c", "region": "global", "severity": "critical"}
+    rules = [{"alert": name, "expr": "vector(1)", "labels": labels} for name in ("NomadQuorumLost", "NomadJobDown")]
+    return yaml.safe_dump({"groups": [{"name": "outrider-quorum", "interval": "1s", "rules": rules}]})
 
 
-def test_loading_the_direct_rules_neither_resolves_nor_silences_a_relayed_page(address, tmp_path):
+def test_an_upgrade_of_the_rules_neither_resolves_nor_silences_a_relayed_page(address, tmp_path):
     """`serve` continues these alerts under the same labels."""
     api, file = Alertmanagers([address]), tmp_path / "prometheus.yml"
     config = (
         f"rule_files: [rules.yml]\nalerting: {{alertmanagers: [{{static_configs: [{{targets: ['{address}']}}]}}]}}\n"
     )
     file.write_text(config)
-    (tmp_path / "rules.yml").write_text(rules_with_open_pages(RELAY))
-    beside = {"rules.yml": rules_with_open_pages(DIRECT)}
+    (tmp_path / "rules.yml").write_text(rules_of_the_relay())
+    beside = {"rules.yml": yaml.safe_dump(rule_files(parse_settings(SETTINGS).rules)[NOMAD_FILE])}
 
     def pages():
         return [alert["status"]["state"] for alert in api.alerts() if alert["labels"]["severity"] == "critical"]
 
     flags = ["--rules.alert.resend-delay=10s"]
     with run_prometheus(find("prometheus")[-1].path, file, tmp_path / "p", flags=flags) as prometheus:
-        settings = parse_settings(f"{DIRECT}prometheus: 127.0.0.1:{prometheus.port}\nalertmanager: {address}\n")
+        settings = parse_settings(f"{SETTINGS}prometheus: 127.0.0.1:{prometheus.port}\nalertmanager: {address}\n")
         wait_until(lambda: len(pages()) == 2, 60, "the pages arrive")
         merged = Merged(program=PROMETHEUS, theirs=file, text=config, beside=beside, sign="rules.yml")
         list(effect.load(settings, merged, print, verifies=False))
         query = f"/api/v1/query?query=timestamp(outrider:servers_up)>{time.time() + 2:.0f}"
-        wait_until(lambda: "global" in str(prometheus.get(query)), 30, "the direct rules are evaluated")
+        wait_until(lambda: "global" in str(prometheus.get(query)), 30, "the new rules are evaluated")
 
         assert ["active", "active"] == pages()

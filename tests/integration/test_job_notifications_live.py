@@ -5,7 +5,6 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from alert_rules.alertmanager.routes import START_DELAY
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from compose.tools import has_start_delay
@@ -114,7 +113,7 @@ def test_only_the_start_delay_keeps_a_restarted_alertmanager_from_resolving_a_li
             wait_until(lambda: found.requests, 30, "the page arrives")
             time.sleep(0.5)  # until Alertmanager has noted that
         found.requests.clear()
-        with run_alertmanager(*place, flags=[f"{START_DELAY.partition('=')[0]}={delay}"]):
+        with run_alertmanager(*place, flags=[f"--dispatch.start-delay={delay}"]):
             post(port, down("b", ended=True, **SHARED) | old)
             time.sleep(0.5)
             post(port, *(down(job, **SHARED) | old for job in "ac"))

@@ -14,7 +14,7 @@ from tests.integration.watch import OF_A_BUSY_MACHINE, Watch
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-QUORUM_LOST_SECONDS_MAX = PROMISES["NomadQuorumLost"].seconds
+QUORUM_LOST_SECONDS_MAX = PROMISES["NomadQuorumLost"].without_serve
 LEADERLESS_SECONDS_MAX = PROMISES["NomadNoLeader"].seconds
 """The manual's times for five-second intervals. With one second, the rules need up to 11 and 22 s on an idle machine."""
 RESOLVED_SECONDS_MAX = 150

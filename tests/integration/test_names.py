@@ -1,6 +1,6 @@
 """One set of awkward names goes through every output, and stays text in each.
 
-Prometheus writes the alerts and answers the dashboards, Alertmanager writes the notifications, and bash runs the
+Prometheus and `serve` write the alerts, Prometheus answers the dashboards, Alertmanager writes the notifications, and bash runs the
 commands. Each output is compared with that for an ordinary name: only the name may differ.
 """
 
@@ -13,6 +13,7 @@ import signal
 import subprocess
 import time
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
 from urllib.parse import parse_qs, unquote, urlsplit
@@ -30,6 +31,7 @@ from alert_rules.choices.settings import SHIPPED, Links, Receiver
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import Subject, parse_runbook, runbook_page
 from compose.cli import outrider
+from compose.serve.messages.writer import Messages
 from dashboards.job import JOB
 from dashboards.preview.model import read_board
 from dashboards.preview.server import Preview, answered
@@ -39,7 +41,6 @@ from telemetry.alerting.records import AlertRecord
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload
 from telemetry.jobs.owner import owner_of
-from telemetry.relay.series import labels_of
 from telemetry.shared.clock import ManualClock, SystemClock
 from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body
@@ -79,6 +80,8 @@ DETAILS = (
     workload.STATE_SECONDS, workload.FAILURES, workload.UNPLACED, workload.SIDECARS_DOWN, workload.SERVICE_FAILING,
     workload.RUNS_FAILED, workload.RUN_WAITING_SECONDS, exporter.CSI_VOLUMES_UNSCHEDULABLE,
 )  # fmt: skip
+NAMESPACE = "-n;>RAN"
+"""It is short, so that both commands of an alert fit into a notification."""
 NOTIFIED = {"job": "NomadJobDown", "list": "NomadJobDown", "client": "NomadClientDown", "plugin": "NomadCsiUnhealthy"}
 COMMAND = re.compile(r"`((?:nomad|outrider why) [^`]*)`")
 
@@ -86,18 +89,13 @@ COMMAND = re.compile(r"`((?:nomad|outrider why) [^`]*)`")
 def series(number, name):
     """Return the rules that record the series of one name; its region is its number."""
     labels = dict.fromkeys(NAMED, name) | {"cluster": "demo", "region": str(number), "runbook": runbook_of(name)}
-    labels["namespace"] = "-n;>RAN"  # short, so that both commands of an alert fit into a notification
+    labels["namespace"] = NAMESPACE
     rules = [
         {"record": each, "expr": "vector(1)", "labels": labels} for each in ("named", *(each.name for each in DETAILS))
     ]
     # The failed task is in those commands too. NomadJobSidecarDown has the whole name after `-task`.
     [failures] = [rule for rule in rules if rule["record"] == workload.FAILURES.name]
     failures["labels"] = labels | {"task": "-t;"}
-    for alert in OF_SERVE.values():
-        subject = tuple(labels.get(each, name) for each in alert.subject)
-        argument = "-t;" if alert.name == "NomadJobDown" else name
-        text = labels_of(AlertRecord(alert.name, subject, 1, 1, cause="It failed.", argument=argument), PLACE)[-1]
-        rules.append({"record": alert.name, "expr": "vector(1)", "labels": labels | {"text": text}})
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}
     for record in ("outrider_job_running", "outrider_job_wanted", "nomad_nomad_job_summary_running"):
@@ -114,15 +112,27 @@ def runbook_of(name):
 
 
 def alert_rules():
-    """Yield every alert that has a name, with its real annotations, so that it fires for each name."""
-    for rule in rule_set(SHIPPED).alerts:
+    """Yield every rule whose alert has a name, with its real annotations, so that it fires for each name."""
+    for rule in rule_set(SHIPPED).alerting_rules:
         if rule.surely_labelled & set(NAMED):
             labels = ", ".join(rule.surely_labelled - {"alertname", "severity"} | {"region"})
             annotations = rule.document(LINKS)["annotations"]
-            expr = f'max by ({labels}, __name__) (label_join({rule.alert}, "__name__", "", "text"))'
-            if not rule.is_judged or rule.alert == "NomadJobOutOfMemory":  # its fall-back has commands
-                expr = f"max by ({labels}) (named)"
-            yield {"alert": rule.alert, "expr": expr, "annotations": annotations}
+            yield {"alert": rule.alert, "expr": f"max by ({labels}) (named)", "annotations": annotations}
+
+
+def alerts_of_serve():
+    """Return the labels and annotations of each alert that only `serve` sends, by its name and the number of the name."""
+    alerts = {}
+    for number, name in enumerate(NAMES):
+        messages = Messages(replace(SHIPPED, links=LINKS), "demo", str(number), {})
+        for alert in (each for each in OF_SERVE.values() if not each.has_fallback):
+            subject = tuple(NAMESPACE if each == "namespace" else name for each in alert.subject)
+            argument = "-t;" if alert.name == "NomadJobDown" else name
+            owner = ("", "", owner_of("default", "web", {"outrider_runbook": runbook_of(name)}).runbook)
+            record = AlertRecord(alert.name, subject, 1, 1, owner=owner, cause="It failed.", argument=argument)
+            annotations = messages.annotations(record, PLACE, "serve")
+            alerts[alert.name, number] = {"labels": messages.labels(record, "serve"), "annotations": annotations}
+    return alerts
 
 
 @pytest.fixture(scope="module")
@@ -157,7 +167,7 @@ def prometheus(evaluated):
 
 @pytest.fixture(scope="module")
 def alerts(evaluated):
-    return evaluated[1]
+    return evaluated[1] | alerts_of_serve()
 
 
 def arguments(commands, folder, shell="bash"):

@@ -63,7 +63,7 @@ def notification_of(message, jobs, began):
 
 
 def _within(alert):
-    return PROMISES[alert].of(servers=3, has_serve=True, is_direct=True)
+    return PROMISES[alert].of(servers=3, has_serve=True)
 
 
 def _of_quorum(observer, limits):

@@ -86,7 +86,7 @@ def test_the_labels_say_how_many_series_a_metric_has(metric, counted_by, size, r
         ("outrider_job_down", "at most 1 for each task group"),
         ("outrider_job_sidecars_down", "1 for each set of labels"),
         ("outrider_driver_unhealthy", "1 for each set of labels"),
-        ("outrider_alert", "1 for each open alert"),
+        ("outrider_alert_firing", "1 for each open alert"),
         ("ALERTS", "1 for each set of labels"),
     ],
 )

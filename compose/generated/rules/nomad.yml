@@ -601,7 +601,7 @@ groups:
           outrider:servers_expected{cluster="demo"}
           and on (cluster, region) (
             outrider_client_servers_connected{cluster="demo"} > 0
-            or outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+            or outrider_verdict_quorum_lost{cluster="demo"}
           )
           unless on (cluster, region) up{cluster="demo", role="server"} == 1
         )

@@ -4,7 +4,6 @@ Every back end has `up`. Only a back end that does the scraping also lists its t
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from itertools import pairwise
 from statistics import median_low
@@ -42,18 +41,6 @@ def listed_targets(client: Prometheus) -> list[Mapping[str, Any]] | None:
         return list(client.read("targets", {"state": "active"})["activeTargets"] or ())
     except PrometheusFailure:
         return None
-
-
-def alertmanagers_of(ruler: Prometheus) -> list[str] | None:
-    """Return the URLs to which Prometheus or vmalert sends alerts; None if *ruler* does not say."""
-    with suppress(PrometheusFailure):
-        return [str(each["url"]) for each in ruler.read("alertmanagers")["activeAlertmanagers"]]
-    with suppress(PrometheusFailure):
-        notifiers = ruler.read("notifiers")["notifiers"] or ()
-        addresses = (str(target["address"]) for each in notifiers for target in each["targets"] or ())
-        # With -notifier.blackhole, the address is the word "blackhole".
-        return [address for address in addresses if "://" in address]
-    return None
 
 
 def targets_of(client: Prometheus, listed: Sequence[ScrapeTarget], now: float) -> tuple[ScrapeTarget, ...]:

@@ -1,17 +1,15 @@
-"""Checks whether `outrider exporter` runs and what it cannot see, using the exporter's metrics in Prometheus."""
+"""Checks whether `outrider serve` runs and what it cannot see, using its metrics in Prometheus."""
 
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from alert_rules.alerts.blindness import SEES_NO_JOB
 from alert_rules.queries.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
-from alert_rules.queries.series import OPEN
+from alert_rules.queries.series import RELAY_STEP
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.targets import answering, from_build, of_clusters, takes, with_settings
 from compose.settings.thresholds import thresholds_of
-from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.certificate import Validity
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
@@ -85,7 +83,7 @@ _BY_STATUS = {
 }
 _LOG = "read the log of `serve`"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send `serve` SIGHUP"
-_TOKEN = "give `serve` a valid token with the policy from generated/policy.hcl; it rereads its token file, and `outrider exporter` needs SIGHUP"  # noqa: S105
+_TOKEN = "give `serve` a valid token with the policy from generated/policy.hcl; it rereads its token file"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
@@ -322,25 +320,17 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
-    loaded = [rule.expr for rule in prometheus.rules if rule.name in WITH_PROMETHEUS]
-    # Grafana does not list its rules, so assume that they are up to date.
-    of_records = (verdicts.ALERT_JUDGED, verdicts.ALERT_OVERRULED, *OPEN.values())
-    reads_records = not loaded or any(series.name in expr for series in of_records for expr in loaded)
+    has_relay_rules = any(rule.name.startswith(RELAY_STEP) for rule in prometheus.rules)
     for each in exporters_of(prometheus, facts):
-        place, judges = f"{prometheus.url}, {each.place}", bool(each.of(verdicts.ALERT_JUDGED))
-        is_blind = any(_label(reason, "reason") in SEES_NO_JOB.split("|") for reason in each.of(workload.BLIND))
-        if judges and not reads_records:
+        place = f"{prometheus.url}, {each.place}"
+        if has_relay_rules:
             yield Seen(
-                Weight.WARNING,
+                Weight.ERROR,
                 place,
-                "the loaded rules are of an older release than `outrider serve`",
-                why="The old rules still page, but they can overrule `outrider serve`.",
-                remedy="Run `outrider build`, and load the new rules.",
+                "the loaded rules were built for the relay, which has been removed",
+                why="They take `outrider serve` for blind, and do not resolve their open alerts.",
+                remedy='Follow "From the relay" in docs/operate/upgrade.md.',
             )
-        elif each.of(verdicts.DELIVERY_FAILING):
-            pass  # It reports no evaluation then. The check `serve-sends` reports that.
-        elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
-            yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
         for other in {_label(info, "version") for info in each.of(exporter.INFO)} - {facts.version, ""}:
             seen = f"`outrider serve` has version {other}, but this command has version {facts.version}"
             yield Seen(Weight.WARNING, place, seen, why="Rules that this version builds may not fit that `serve`.")
@@ -363,7 +353,7 @@ EXPORTER_CHECKS = (
         what="Each `serve` must be running, and Prometheus must scrape it.",
         why="Most job alerts cannot fire without the metrics of `serve`.",
         remedy="Start `outrider serve`. If it is already running, correct its address in"
-        " the `serve` or `exporters` section of outrider.yaml.",
+        " the `serve` section of outrider.yaml.",
         subjects=answering,
         look=_runs,
     ),
@@ -381,8 +371,8 @@ EXPORTER_CHECKS = (
     Check(
         name="exporter-release",
         what="`outrider serve` and the loaded rules must be of the same release.",
-        why="The rules read the alerts that `outrider serve` decides. With an older `serve`, no job alert fires.",
-        remedy="Upgrade and restart `outrider serve`.",
+        why="The rules watch `outrider serve`, and stand in for it. With another release, they can misjudge it.",
+        remedy="Upgrade and restart `outrider serve`, and apply the settings.",
         subjects=answering,
         look=_release,
     ),
@@ -390,7 +380,7 @@ EXPORTER_CHECKS = (
         name="exporter-settings",
         what="Each `serve` must use the values under `rules` in outrider.yaml.",
         why="`serve` applies `for` and the thresholds of the alerts that it decides.",
-        remedy="Send `outrider serve` SIGHUP to reload it, or start `outrider exporter` with `-f outrider.yaml`.",
+        remedy="Send `outrider serve` SIGHUP to reload it.",
         subjects=with_settings,
         look=_thresholds,
     ),

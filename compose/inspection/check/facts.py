@@ -388,6 +388,10 @@ class Facts:
     """The fingerprint of an Alertmanager configuration built from these settings."""
     delivery_steps: tuple[str, ...] = ()
     """What the settings lack, so that `serve` sends its alerts as Prometheus does."""
+    relabelled_differences: tuple[str, ...] = ()
+    """What Prometheus's `alert_relabel_configs` would do to the alerts of `serve`."""
+    discovers_alertmanagers: bool = False
+    """The setting `alertmanager_discovery`."""
     has_outrider_texts: bool = False
     """The setting `outrider_texts`."""
     has_unrouted_pages: bool = False

@@ -108,7 +108,7 @@ def _taken(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
 
 def _inhibitors(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
     """Report receivers that get the inhibitors of `serve`, for example by a route that was put before ours."""
-    if (routing := alertmanager.routing) is None or facts.settings is None or not facts.settings.is_direct:
+    if (routing := alertmanager.routing) is None or facts.settings is None:
         return
     own = {"alertname": INHIBITOR, "severity": Severity.NONE.value}
     if names := {name for page in facts.pages for name in routing.notified({**page, **own})}:
@@ -222,7 +222,7 @@ NOTIFICATION_CHECKS = (
     ),
     Check(
         name="inhibitors",
-        what=f"With direct delivery, the alert {INHIBITOR} should reach no receiver.",
+        what=f"The alert {INHIBITOR} should reach no receiver.",
         why="`outrider serve` sends this alert only to inhibit others. It would be an extra message about each outage.",
         remedy="Run `outrider build --merge-alertmanager YOURS.yml --apply`. Keep Outrider's routes before your own.",
         subjects=_answering,

@@ -213,7 +213,7 @@ PROMETHEUS_CHECKS = (
     Check(
         name="prometheus",
         what="Each configured Prometheus must answer.",
-        why="Without Prometheus, no alert on a metric fires. With the relay, no alert fires at all.",
+        why="Without Prometheus, no alert on a metric fires.",
         remedy="Start Prometheus, or correct its address in outrider.yaml or in `--prometheus`.",
         subjects=_subjects,
         look=_answers,

@@ -15,8 +15,7 @@ from typing import Any
 
 import requests
 
-from alert_rules.alertmanager.routes import START_DELAY
-from compose.inspection.check.arriving import alertmanagers_of
+from compose.alertmanager.addresses import alertmanagers_of
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
 from compose.install.builder.their_jobs import TheirJob
 from compose.settings.login_advice import login_remedy, tls_remedy
@@ -177,7 +176,7 @@ def _missing_mount(merged: Merged) -> str:
 def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
     line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
     if merged.program != PROMETHEUS:
-        line += f". If Alertmanager has just started, it reloads only after the delay set by {START_DELAY}"
+        line += ". If Alertmanager has just started, it reloads only after its --dispatch.start-delay"
     timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
     timer.start()
     try:

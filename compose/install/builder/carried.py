@@ -14,7 +14,7 @@ from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
 from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import Delivery, Receiver
+from alert_rules.choices.settings import Receiver
 from compose.install.builder.document import Document
 from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SERVE, DeploySettings
 from compose.settings.file import parse_settings
@@ -53,11 +53,6 @@ class Carried:
     items: Mapping[str, str]
     has_own_tokens: bool = False
     """Whether each cluster's token is among the items. The job's token is valid in only one cluster, and is not used."""
-
-    @property
-    def is_direct(self) -> bool:
-        """Whether `serve` sends its alerts to Alertmanager itself."""
-        return Document(self.text).text_at("delivery").lower() == Delivery.DIRECT.value
 
     def item_of(self, path: str) -> str:
         """Return the variable item for the file at *path* in outrider.yaml."""
@@ -105,7 +100,7 @@ def for_serve(source: str, deploy: DeploySettings) -> Carried:
     document.drop("deploy")
     document.drop("receivers")
     rules = parse_settings(source).rules
-    for receiver in rules.receivers if rules.is_direct else ():
+    for receiver in rules.receivers:
         if receiver.severities:
             document.append("receivers", _without_secrets(receiver))
     document.drop("serve", "token_file")

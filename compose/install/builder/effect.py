@@ -9,6 +9,7 @@ from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
 from alert_rules.rule_set import NOMAD_FILE
+from compose.alertmanager.addresses import alertmanager_urls
 from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_alertmanagers, wait_for_scrapes
 from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed
@@ -28,11 +29,9 @@ _NO_RULES = "groups: []\n"
 
 def urls_of(settings: Settings, program: str) -> list[str]:
     """Return the URLs of all instances of *program*."""
-    description = settings.description
-    return [
-        watcher(each).url
-        for each in (description.prometheus_servers if program == PROMETHEUS else description.alertmanagers)
-    ]
+    if program == PROMETHEUS:
+        return [watcher(each).url for each in settings.description.prometheus_servers]
+    return alertmanager_urls(settings)
 
 
 def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *, verifies: bool) -> Iterator[str]:

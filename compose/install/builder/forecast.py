@@ -22,7 +22,7 @@ from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.apis.serve_api import connect_to_serve
-from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED, SUBJECTS
+from telemetry.catalogue.verdicts import ALERT_FIRING, SUBJECTS
 from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import watcher
 from telemetry.shared.scraped import NotAnExposition, Scrape, read_exposition
@@ -55,11 +55,10 @@ def firing(settings: Settings) -> Iterator[str]:
                 if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
                     reason = "`outrider serve` does not watch a region of that name yet"
                 continue
-            judged = {each.labels["alert"]: each.value for each in scrape.of(ALERT_JUDGED.name)}
-            found = [each.labels for each in scrape.of(ALERT.name) if each.value >= judged.get(each.labels["alert"], 0)]
+            found = [each.labels for each in scrape.of(ALERT_FIRING.name)]
             for labels in found:
                 subject = (f" {name}={labels[name]}" for name in SUBJECTS if labels.get(name))
-                yield f"will fire in {where}: {labels['alert']}{''.join(subject)}"
+                yield f"will fire in {where}: {labels['alertname']}{''.join(subject)}"
             yield f"open alerts of `outrider serve` in {where}: {len(found)}. Alerts on Nomad's metrics may fire too"
             break
         else:

@@ -16,6 +16,7 @@ from alert_rules.choices.settings import NOTIFYING
 from alert_rules.queries.dialect import ABOUT, DECIDED_BY, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import alternatives, one_of
 from alert_rules.queries.promql import canonical
+from compose.alertmanager.addresses import alertmanager_urls
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
@@ -190,7 +191,7 @@ class Handover:
 
 def _is_sent_by_serve(labels: Labels, settings: Settings) -> bool:
     """Return whether `serve` continues this alert under the same labels, so that a silence would hide it."""
-    return settings.rules.is_direct and labels.get("alertname") in WITH_PROMETHEUS and DECIDED_BY not in labels
+    return settings.rules.has_serve and labels.get("alertname") in WITH_PROMETHEUS and DECIDED_BY not in labels
 
 
 def _written(text: str) -> Iterator[_Rule]:
@@ -260,5 +261,4 @@ def _silence(matchers: tuple[Matcher, ...], span: timedelta) -> Silence:
 
 
 def _alertmanagers(settings: Settings) -> Alertmanagers:
-    urls = (watcher(each).url for each in settings.description.alertmanagers)
-    return Alertmanagers(urls, settings.alertmanager_login.credentials())
+    return Alertmanagers(alertmanager_urls(settings), settings.alertmanager_login.credentials())

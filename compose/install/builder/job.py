@@ -82,7 +82,7 @@ def monitoring_job(inside: Carried, deploy: DeploySettings) -> str:
     tasks = {
         SERVE.name: _serve(inside, deploy, interpolated("--listen=${NOMAD_ADDR_serve}"), password),
         PROMETHEUS.name: _prometheus(deploy),
-        ALERTMANAGER.name: _alertmanager(deploy, start_delay(is_direct=inside.is_direct)),
+        ALERTMANAGER.name: _alertmanager(deploy),
         GRAFANA.name: _grafana(deploy, inside, password),
     }
     client = _variable(
@@ -351,7 +351,7 @@ def _prometheus(deploy: DeploySettings) -> Block:
     return _task(PROMETHEUS.name, deploy, PROMETHEUS, words, script=_RELOADING)
 
 
-def _alertmanager(deploy: DeploySettings, delay: str) -> Block:
+def _alertmanager(deploy: DeploySettings) -> Block:
     words = [
         f"--config.file={CONFIG}/alertmanager.yml",
         interpolated("--storage.path=${local.data}/alertmanager"),
@@ -361,6 +361,7 @@ def _alertmanager(deploy: DeploySettings, delay: str) -> Block:
         *_web(ALERTMANAGER, deploy),
     ]
     env = Block("env", {"NFLOG": interpolated("${local.data}/alertmanager/nflog")} | _heap_limit(ALERTMANAGER))
+    delay = start_delay(has_serve=True)
     flag, _, _ = delay.partition("=")
     script = f'{_RELOADING} $(test -s "$NFLOG" && "$0" --help 2>&1 | grep -q -e {flag} && echo {delay})'
     task = _task(ALERTMANAGER.name, deploy, ALERTMANAGER, words, env, script=script)

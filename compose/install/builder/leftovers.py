@@ -13,6 +13,7 @@ import yaml
 from alert_rules.alertmanager.fragment import OWN_LABEL, prefix_of
 from alert_rules.choices.settings import NOBODY, PREFIX
 from alert_rules.queries.dialect import INHIBITOR
+from compose.alertmanager.addresses import alertmanager_urls
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.alertmanager.conditions import conditions_of
 from compose.install.builder.apply import NotApplied
@@ -21,7 +22,6 @@ from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, text_at
 from compose.settings.yaml_loader import load_nodes
-from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
 
@@ -80,7 +80,7 @@ def end_silences(settings: Settings, merged: Merged, urls: Sequence[str]) -> Non
 
 def open_alerts(settings: Settings) -> list[dict[str, str]] | None:
     """Return the labels of the alerts in all Alertmanagers; None if one of them does not answer."""
-    urls = [watcher(address).url for address in settings.description.alertmanagers]
+    urls = alertmanager_urls(settings)
     if not urls:
         return None
     apis = Alertmanagers(urls, settings.alertmanager_login.credentials()).singly()

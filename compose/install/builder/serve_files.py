@@ -143,9 +143,8 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
     given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
     given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.password_file) if path}
-    if settings.rules.is_direct:
-        logins = (settings.alertmanager_login, settings.login)
-        given |= {credential_name(path): path for login in logins for path in login.files.values()}
+    logins = (settings.alertmanager_login, settings.login)
+    given |= {credential_name(path): path for login in logins for path in login.files.values()}
     lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
     unit = {UNIT_FILE: _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)}
     watch = _WATCH.format(paths="".join(f"PathChanged={_unit_path(path)}\n" for path in given.values()))

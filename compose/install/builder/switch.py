@@ -1,7 +1,8 @@
-"""Keeps the relay's rules loaded until `outrider serve` has taken over. Otherwise open pages would expire."""
+"""Keeps the relay's rules loaded until `outrider serve` has taken over. Until then, they warn that jobs are unwatched."""
 
 import threading
 
+from alert_rules.queries.series import RELAY_STEP
 from compose.alertmanager.sending import ask_sending
 from compose.install.builder.apply import NotApplied
 from compose.install.builder.forecast import scrape_of
@@ -15,28 +16,30 @@ from telemetry.shared.scraped import NotAnExposition
 
 RELOAD_SECONDS = 20.0
 """`serve` reads a changed file within 10 s."""
-_RELAY_RULE = "record: outrider:open_"
 
 
 def is_switch(settings: Settings, loaded_rules: str) -> bool:
     """Return whether *settings* replace the relay's rules."""
-    return settings.rules.is_direct and _RELAY_RULE in loaded_rules
+    return settings.rules.has_serve and f"record: {RELAY_STEP}" in loaded_rules
 
 
 def await_takeover(settings: Settings) -> None:
     """Return once `serve` sends its alerts as Prometheus does. Raises NotApplied."""
     prometheus = Prometheus(watcher(settings.description.prometheus).url, credentials=settings.login.credentials())
     if sending := ask_sending(prometheus):
-        if sending.obstacle:
-            raise NotApplied(f"{sending.obstacle}. Set `delivery: relay`, or add --no-verify if that does not matter")
-        if steps := list(sending.differences(settings)):
+        if steps := list(sending.steps(settings)):
             raise NotApplied(f"`outrider serve` would not send alerts as Prometheus does; {', and '.join(steps)}")
+        if differences := sending.relabelled_differences(settings):
+            raise NotApplied(
+                f"the alerts of `outrider serve` do not pass `alert_relabel_configs`, which would {differences[0]}. Run"
+                " `outrider check` for all differences. If your routes need none of them, add --no-verify"
+            )
     clock = SystemClock()
     pause = threading.Event().wait
     deadline = clock.monotonic() + RELOAD_SECONDS
     while problem := _problem(settings):
         if clock.monotonic() >= deadline:
-            raise NotApplied(f"Prometheus keeps relaying the alerts, because {problem}")
+            raise NotApplied(f"the relay's rules stay loaded, because {problem}")
         pause(1.0)
 
 
@@ -49,7 +52,7 @@ def _problem(settings: Settings) -> str:
             except (ApiFailure, NotAnExposition, ValueError) as error:
                 return f"{name} does not answer ({error}); start it"
             if not series:
-                return f"{name} does not run with `delivery: direct`; give it this outrider.yaml and this release"
+                return f"{name} sends no alerts to Alertmanager; give it this outrider.yaml and this release"
             if failing := [each.labels["alertmanager"] for each in series if each.value]:
                 return f"{name} cannot send to {', '.join(failing)}; its log has the reason"
     return ""

@@ -18,7 +18,7 @@ from compose.settings.yaml_lists import as_written, comments_in, node_at, text_a
 from compose.settings.yaml_loader import load_nodes
 
 TOPOLOGY = ("region", "regions", "servers", "expected_servers", "clients")
-_OF_ONE_CLUSTER = (*TOPOLOGY, "exporters", "consul_checks", "scrape")
+_OF_ONE_CLUSTER = (*TOPOLOGY, "consul_checks", "scrape")
 _SHARED_IN_SCRAPE = frozenset({"timeout", "size"})
 _HEAD = (
     "# Each cluster has its own token and TLS files. To add or update one, run `outrider configure --cluster NAME`.\n"

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from compose.alertmanager.sending import Sending
+from compose.settings.backend import Login
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region
 
@@ -112,12 +113,15 @@ class FoundAlertmanager:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundDelivery:
-    """The settings for direct delivery, or the *obstacle* that calls for the relay."""
+    """The settings with which `outrider serve` sends its alerts as Prometheus does."""
 
-    obstacle: str = ""
     external_labels: Mapping[str, str] = field(default_factory=dict)
     alertmanagers: tuple[str, ...] = ()
     """If empty, the Alertmanager is the one that the operator has named."""
+    discovers: bool = False
+    login: Login = field(default_factory=Login)
+    errors: tuple[str, ...] = ()
+    """Why this host does not reach some Alertmanagers of Prometheus."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,7 +132,7 @@ class Found:
     prometheus: FoundPrometheus | None = None
     alertmanager: FoundAlertmanager | None = None
     grafana: str = ""
-    delivery: FoundDelivery | None = None
+    delivery: FoundDelivery = field(default_factory=FoundDelivery)
     password_file: str = ""
     has_signed_links: bool = False
     token_file: str = ""

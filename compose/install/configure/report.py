@@ -50,10 +50,12 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
         if server.problem:
             yield f"note: server {server.name}: {server.problem}"
     yield from _about_prometheus(found)
-    if found.delivery and found.delivery.obstacle:
+    for error in found.delivery.errors:
+        yield f"note: `outrider serve` must reach every Alertmanager of Prometheus, but this host cannot: {error}"
+    if (sending := found.prometheus and found.prometheus.sending) and any(sending.relabellings):
         yield (
-            f"note: the alerts of `outrider serve` go through Prometheus, because {found.delivery.obstacle}."
-            " docs/operate/relay.md shows how to send them directly"
+            "note: the alerts of `outrider serve` do not pass Prometheus's `alert_relabel_configs`. `outrider check`"
+            " prints any difference"
         )
     if found.others and found.alertmanager and not found.alertmanager.follows_routes:
         yield f"note: {', '.join(found.alertmanager.notified)} is notified for every cluster, as chosen with --receiver"

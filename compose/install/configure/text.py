@@ -11,7 +11,7 @@ import yaml
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import NOBODY, NOTIFYING, Delivery
+from alert_rules.choices.settings import NOBODY, NOTIFYING
 from alert_rules.choices.versions import OLDEST, parse_version
 from compose.install.configure.found import Found, FoundAlertmanager, FoundCluster, FoundRegion, Scraping
 from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
@@ -262,7 +262,7 @@ def _watchers(found: Found) -> Iterator[Block]:
                 " for different back ends. If the back end needs a login, set the login under `backend`."
             )
             yield Block("backend", dict(found.prometheus.backend), about)
-    listed = found.delivery.alertmanagers if found.delivery else ()
+    listed = found.delivery.alertmanagers
     if found.alertmanager is not None:
         if listed:
             yield Block("alertmanager", list(listed), "The Alertmanagers that receive alerts from Prometheus.")
@@ -285,13 +285,12 @@ def _watchers(found: Found) -> Iterator[Block]:
 
 
 def _delivery(found: Found) -> Iterator[Block]:
-    if (delivery := found.delivery) is None:
-        return
-    if delivery.obstacle:
-        about = f"The alerts of `outrider serve` go through Prometheus, because {delivery.obstacle}. See docs/operate/relay.md."
-        yield Block("delivery", Delivery.RELAY.value, about)
-        return
-    yield Block("delivery", Delivery.DIRECT.value, "`outrider serve` sends its alerts to Alertmanager itself.")
+    delivery = found.delivery
+    if delivery.discovers:
+        about = "Prometheus discovers its Alertmanagers. `outrider serve` and the commands follow its list."
+        yield Block("alertmanager_discovery", value=True, comment=about)
+    if login := delivery.login.given:
+        yield Block("alertmanager_login", login, "How `outrider serve` and the commands log in to Alertmanager.")
     if delivery.external_labels:
         about = "The labels that your Prometheus adds to its alerts. `outrider serve` adds them too."
         yield Block("external_labels", dict(delivery.external_labels), about)

@@ -1,7 +1,6 @@
 """Keeps a starting copy from sending alerts until it has caught up, as long as the other copy runs.
 
-Its Prometheus still has the alerts that were firing when it stopped, and would page again for resolved ones. A new
-Prometheus would page for the alerts that have just ended, which `serve` still exports.
+Its Prometheus still has the alerts that were firing when it stopped, and would page again for resolved ones.
 """
 
 import socket
@@ -17,10 +16,10 @@ SECONDS_MAX = 300.0
 _ANSWER_SECONDS = 2.0
 _SENDING = "\nalerting:\n"
 _HOLDING = _SENDING + "  alert_relabel_configs: [{action: drop, regex: '.*'}]\n"
-_JUDGED = f'max({ALERT_JUDGED.name}{{alert="NomadJobDown"}} offset 20s)'
+_JUDGED = f"max({ALERT_JUDGED.name} offset 20s)"
 """Queries the time of the latest verdict, as of 20 s ago.
 
-The offset gives the rules time to resolve old alerts. They need 12 s after a newer verdict, plus one evaluation.
+The offset gives the rules time to resolve old alerts.
 """
 
 

@@ -10,7 +10,6 @@ from urllib.parse import unquote, urlsplit
 import yaml
 from msgspec.structs import replace as with_fields
 
-from alert_rules.choices.settings import Delivery
 from compose.install.standalone.finding import host_port
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.roster import Roster, as_settings, save_roster
@@ -69,7 +68,6 @@ class StandalonePlans:
             standalone = replace(standalone, knows_servers=not roster.is_guess)
         settings = settings_of(*completed(node, added, str(self._file or "the settings found through NOMAD_ADDR")))
         self._cluster = settings.cluster
-        settings = replace(settings, rules=replace(settings.rules, delivery=Delivery.DIRECT))
         return plan_of(settings, options, replace(standalone, has_listed_servers=has_listed_servers))
 
     def remember(self) -> None:

@@ -361,7 +361,7 @@ class LocalCluster:
 
 def with_start_delay(command: tuple[str, ...], settings: LocalSettings) -> tuple[str, ...]:
     """Return the *command* of an Alertmanager that restarts, which must get its alerts back before it notifies."""
-    flag = start_delay(is_direct=settings.is_direct)
+    flag = start_delay(has_serve=settings.exporter_port is not None)
     name = flag.partition("=")[0]
     if any(word.startswith(name) for word in command) or not has_start_delay(Path(command[0])):
         return command

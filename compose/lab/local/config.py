@@ -28,7 +28,6 @@ _NOT_REMEMBERED = {
     "acl_token",
     "exporter_token_file",
     "second_exporter_port",
-    "delivery",
     "notify_options",
     "discovers_clients",
     "receivers",
@@ -148,7 +147,7 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
     serve["signed_links"] = True
     if settings.has_test_job:
         serve["test_job"] = {"namespace": "default", "driver": "raw_exec", "datacenters": list(settings.zones)}
-    keys = {"serve": serve, "delivery": settings.delivery.value}
+    keys: dict[str, Any] = {"serve": serve}
     if settings.discovers_clients:
         keys["discovery"] = "http"
     return keys

@@ -147,11 +147,9 @@ def _message_of_serve(alerts: list[Alert]) -> list[str]:
 
 
 def _message_of_rules(alerts: list[Alert]) -> list[str]:
-    """Return the title and the text for alerts of Prometheus, which can be a shared incident from the relay."""
+    """Return the title and the text for alerts of Prometheus."""
     if not alerts:
         return []
-    if shared := next((alert for alert in alerts if alert.labels.get("together")), None):
-        return [f"{_state(shared)}: {shared.labels.get('about', '')}", shared.annotations.get("affected_jobs", "")]
     first = alerts[0]
     subject = first.annotations.get("title") or first.labels.get("alertname", "?")
     summary = first.annotations.get("summary", "")

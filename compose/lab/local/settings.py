@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
-from alert_rules.choices.settings import Delivery
 from compose.tools import TOOLS_FOLDER
 
 LOOPBACK = "127.0.0.1"
@@ -145,8 +144,6 @@ class LocalSettings:
     receiver_port: int = 9095
     exporter_port: int | None = None
     """The port of `outrider serve`; None to run without it."""
-    delivery: Delivery = Delivery.DIRECT
-    """How the alerts of `outrider serve` reach Alertmanager, if it runs."""
     notify_options: tuple[str, ...] = ()
     """If set, `outrider serve` gets these options and NOMAD_ADDR, and no settings file."""
     second_exporter_port: int | None = None
@@ -262,11 +259,6 @@ class LocalSettings:
         name = LocalRole.EXPORTER.value
         ports = {name: self.exporter_port, f"{name}-2": self.second_exporter_port}
         return {name: port for name, port in ports.items() if port is not None}
-
-    @property
-    def is_direct(self) -> bool:
-        """Whether `outrider serve` runs and posts its alerts to Alertmanager."""
-        return self.exporter_port is not None and self.delivery is Delivery.DIRECT
 
     def state_folder(self, exporter: str) -> Path:
         """Return the state folder of one of `exporters`."""

@@ -1,5 +1,6 @@
 """`POST /test-alert`: `serve` sends the alert of `outrider alert test`, from its own host and with its own login."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from http import HTTPStatus
 
@@ -7,7 +8,7 @@ import msgspec
 
 from compose.alertmanager.alert_test import send_test
 from compose.alertmanager.api import AlertmanagerError
-from compose.serve.alertmanager.region import alertmanagers_of
+from compose.serve.alertmanager.region import client_of
 from compose.settings.file import Settings
 from telemetry.shared.clock import Clock
 from telemetry.shared.http_server import Request, Response
@@ -23,19 +24,18 @@ class AlertTestRequest(msgspec.Struct, frozen=True, kw_only=True):
     labels: dict[str, str] = {}
 
 
-def answer(request: Request, settings: Settings, clock: Clock) -> Response:
-    """Send the alert to every Alertmanager. The answer maps each one's URL to its error, or to ""."""
+def answer(request: Request, settings: Settings, urls: Sequence[str], clock: Clock) -> Response:
+    """Send the alert to the Alertmanagers at *urls*. The answer maps each one's URL to its error, or to ""."""
     # Browsers add `Origin` to every POST, so that no web page can page anybody.
     if request.method != "POST" or "Origin" in request.headers:
         return Response(HTTPStatus.BAD_REQUEST, b"run `outrider alert test`\n")
-    if not settings.rules.is_direct:
-        return Response(HTTPStatus.CONFLICT, b"its settings lack `delivery: direct`; apply your outrider.yaml\n")
     try:
         trial = msgspec.json.decode(request.body, type=AlertTestRequest)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         return Response(HTTPStatus.BAD_REQUEST, f"{error}\n".encode())
     errors = {}
-    for url, api in alertmanagers_of(settings).items():
+    for url in urls:
+        api = client_of(settings, [url])
         try:
             send_test(api, replace(settings.rules, cluster=trial.cluster), trial.severity, trial.labels, clock)
             errors[url] = ""

@@ -101,15 +101,12 @@ class Posting:
         decides = self._peers.is_deciding(present.now)
         if decides:
             self._decided_at, self._copied = self.feed.clock.monotonic(), b""
-        # After a switch to the relay, `serve` only ends the alerts that it has begun.
-        is_direct = table.messages.settings.is_direct
         opened = table.follow(
             present,
             lambda record: decides or is_of_process(record.key),
-            admits=is_direct,
             by_team=not table.messages.settings.receivers,  # The operator's own routes may send any alert to a team.
         )
-        for incident, member in opened if is_direct else ():
+        for incident, member in opened:
             if has_team_copy(table, incident, member) and not self._reaches_all(incident, member):
                 table.admit(member.record, present.now, is_for_team=True)
         return present
@@ -229,6 +226,10 @@ class Posting:
         if incident.is_for_team:
             return labels | {AUDIENCE: FOR_TEAM}
         return labels | {AUDIENCE: FOR_OPERATORS} if has_team_copy(self._table, incident, member) else labels
+
+    def is_holder(self, url: str) -> bool:
+        """Return whether the Alertmanager at *url* has an alert that it has not seen end."""
+        return any(url in post.holders for _, post in self.posts.values())
 
     def has_member_like(self, labels: Mapping[str, str]) -> bool:
         """Return whether any alert about the same subject fires."""

@@ -1,18 +1,19 @@
-"""The direct delivery of one region: its threads, its file, and what it reports about itself."""
+"""The delivery of one region to Alertmanager: its threads, its file, and what it reports about itself."""
 
 import logging
 import math
 import socket
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
+from compose.alertmanager.addresses import listed_urls
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.serve.access.logins import in_this_process
 from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.audience import own_group
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.posting import Posting
-from compose.serve.alertmanager.sender import RETRY_SECONDS, AlertmanagerSender
+from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.alertmanager.stored import StoredDelivery, decoded_with_links, encoded
 from compose.serve.incidents.feed import IncidentFeed
@@ -27,7 +28,6 @@ from telemetry.alerting.alerts import STANDALONE
 from telemetry.catalogue.verdicts import ALERT_FIRING, ALERT_OVERRULED, DELIVERY_FAILING
 from telemetry.jobs.jobs import text_of
 from telemetry.metrics.registry import Sampled
-from telemetry.shared.address import watcher
 from telemetry.shared.clock import Clock
 from telemetry.shared.whole_files import File, NotWritten, Way, is_missing, write_files
 from telemetry.watching.exporter import RegionExporter
@@ -36,6 +36,8 @@ log = logging.getLogger("outrider.serve")
 
 CUT_OFF_SECONDS = 10.0
 """After this long without any Alertmanager, `serve` reports no evaluation, and Prometheus' fall-backs take over."""
+GONE_SECONDS = 60.0
+"""An Alertmanager that Prometheus has dropped counts as gone after this long without an answer."""
 SAVE_SECONDS = 1.0
 MEMBERS_SAVED_PER_SECOND = 500
 """A large outage is saved less often. Alertmanager has what a crash loses."""
@@ -57,27 +59,46 @@ class RegionDelivery:
         table = IncidentTable(self._messages(), stored.incidents, own_group)
         self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
         self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager, links=stored.links)
-        self.answers: AlertmanagerAnswers | None = None
-        """None with the relay, because `serve` may then reach no Alertmanager."""
+        self.answers = self._answers(listed_urls(settings))
         self._saved = encoded(table.incidents.values(), stored.links)
         self._is_unsaved = False
         self._is_stopped = False
         repeat_in_thread(state, self._save, lambda: not self._is_stopped)
 
-    def follow(self, settings: Settings) -> None:
-        """Use *settings* from now on."""
+    def follow(self, settings: Settings, urls: Sequence[str]) -> None:
+        """Use *settings* from now on, and send to the Alertmanagers at *urls*."""
         self._settings = settings
         feed = self._feed
-        apis = alertmanagers_of(settings)
         messages = self._messages()
         with feed.lock:
             feed.table.messages = messages
-            self._posting.alertmanagers = list(apis)
             self._posting.links.are_signed = settings.serve is not None and bool(settings.serve.signed_links)
-        self.answers = self._answers(list(apis)) if settings.rules.is_direct else None
+        self._send_to(self._with_leaving(urls))
+
+    def follow_discovery(self, urls: Sequence[str]) -> None:
+        """Send to the Alertmanagers at *urls* from now on."""
+        wanted = self._with_leaving(urls)
+        if set(wanted) != self._senders.keys():
+            self._send_to(wanted)
+
+    def _with_leaving(self, urls: Sequence[str]) -> list[str]:
+        """Add those that Prometheus has dropped, but that still run and have our alerts. They would never get the ends."""
+        if not self._settings.alertmanager_discovery:
+            return list(urls)
+        dropped = (
+            url for url, each in self._senders.items() if url not in urls and each.failing_seconds < GONE_SECONDS
+        )
+        with self._feed.lock:
+            return [*urls, *(url for url in dropped if self._posting.is_holder(url))]
+
+    def _send_to(self, urls: list[str]) -> None:
+        with self._feed.lock:
+            self._posting.alertmanagers = urls
+        self.answers = self._answers(urls)
         earlier = self._senders
         senders = {}
-        for url, api in apis.items():
+        for url in urls:
+            api = client_of(self._settings, [url])
             senders[url] = earlier.get(url) or AlertmanagerSender(
                 self._posting, url, api, self._statuses, self._host_clock
             )
@@ -124,7 +145,7 @@ class RegionDelivery:
     def is_cut_off(self) -> bool:
         """Whether no Alertmanager gets the alerts."""
         senders = self._senders.values()
-        return self._settings.rules.is_direct and all(sender.failing_seconds >= CUT_OFF_SECONDS for sender in senders)
+        return all(sender.failing_seconds >= CUT_OFF_SECONDS for sender in senders)
 
     def problems(self) -> list[str]:
         """Say why alerts cannot be sent, if they reach no Alertmanager."""
@@ -135,8 +156,8 @@ class RegionDelivery:
         ]
 
     def metrics(self) -> bytes:
-        """Return the series of direct delivery in Prometheus' text format."""
-        return text_of(self._samples()).encode() if self._settings.rules.is_direct else b""
+        """Return the series of the delivery in Prometheus' text format."""
+        return text_of(self._samples()).encode()
 
     def _samples(self) -> Iterator[Sampled]:
         for url, sender in self._senders.items():
@@ -168,7 +189,7 @@ class RegionDelivery:
 
     def _answers(self, urls: list[str]) -> AlertmanagerAnswers:
         settings = self._settings
-        api = Alertmanagers(urls, in_this_process(settings.alertmanager_login, settings).credentials())
+        api = client_of(settings, urls)
         return AlertmanagerAnswers(self._posting, settings, api, self._statuses.silences, self._upkeep_problem)
 
     def _upkeep_problem(self) -> str:
@@ -184,9 +205,6 @@ class RegionDelivery:
 
     def _step(self, sender: AlertmanagerSender) -> float:
         posting = self._posting
-        if not self._settings.rules.is_direct and not self._feed.table.incidents:
-            sender.rest()
-            return RETRY_SECONDS
         serve = self._settings.serve
         names = {target.address: target.name for target in serve.targets} if serve else {}
         own_address = next(iter(names)) if len(names) == 1 else self._feed.region_state.peers.own_address
@@ -212,9 +230,6 @@ class RegionDelivery:
         return max(SAVE_SECONDS, size / MEMBERS_SAVED_PER_SECOND)
 
 
-def alertmanagers_of(settings: Settings) -> dict[str, Alertmanagers]:
-    """Return a client for each Alertmanager, by its URL."""
-    urls = (watcher(address).url for address in settings.description.alertmanagers)
-    return {
-        url: Alertmanagers([url], in_this_process(settings.alertmanager_login, settings).credentials()) for url in urls
-    }
+def client_of(settings: Settings, urls: Sequence[str]) -> Alertmanagers:
+    """Return a client for the Alertmanagers at *urls*, with the login of *settings*."""
+    return Alertmanagers(urls, in_this_process(settings.alertmanager_login, settings).credentials())

@@ -97,12 +97,6 @@ class AlertmanagerSender:
             return RETRY_SECONDS
         return min(max(STEP_SECONDS, size / MEMBERS_PER_SECOND), STATUS_SECONDS)
 
-    def rest(self) -> None:
-        """Note that there is nothing to send, because Prometheus relays the alerts."""
-        self._compared_at = -math.inf
-        self.problem = ""
-        self._worked_at = self._feed.clock.monotonic()
-
     def post(self) -> None:
         """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
         feed = self._feed

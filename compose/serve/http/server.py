@@ -20,6 +20,7 @@ from compose.serve.web.site import STATIC_FILES, Site
 from compose.settings.serve import RUNBOOKS_PATH, is_loopback
 from telemetry.apis.job_login import CHALLENGE, admits, own_login
 from telemetry.apis.serve_api import IDENTITY_PARAMETER, IDENTITY_PATH
+from telemetry.metrics import exposition
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.http_server import HttpServer, Lane, Request, Response
@@ -141,7 +142,7 @@ class ServePort(HttpServer):
             return Response(HTTPStatus.CONFLICT, b"it uses no Alertmanager; run `outrider alert test --notify URL`\n")
         if self._is_open_to_strangers():
             return Response(HTTPStatus.FORBIDDEN, _NEEDS_PASSWORD)
-        return alert_test.answer(request, plan.settings, self.clock)
+        return alert_test.answer(request, plan.settings, self.service.alertmanagers.urls, self.clock)
 
     def _page(self, request: Request) -> Response:
         serve, headers, path = self.service.plan.settings.serve, request.headers, request.path
@@ -176,10 +177,8 @@ class ServePort(HttpServer):
             return Response(HTTPStatus.OK, *found[0].exporter.state(request.query))
         discovery = found[0].discovery
         more = found[0].history.metrics() + found[0].delivery.metrics() + (discovery.metrics() if discovery else b"")
-        # Always Prometheus' text format: the discovery writes no OpenMetrics.
-        return Response(
-            HTTPStatus.OK, *found[0].exporter.metrics("", more, can_deliver=not found[0].delivery.is_cut_off)
-        )
+        body = found[0].exporter.metrics(more, can_deliver=not found[0].delivery.is_cut_off)
+        return Response(HTTPStatus.OK, body, exposition.CONTENT_TYPE)
 
     def _targets(self, request: Request) -> Response:
         discoveries = [found for watched in self.service.regions.values() if (found := watched.discovery)]

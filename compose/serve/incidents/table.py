@@ -45,13 +45,13 @@ class IncidentTable:
         self.followed_from = math.inf
         """An older record may have been in an incident that this table has never had."""
         self._handled: set[MemberId] = set()
-        """The open records that an incident or the relay has had."""
+        """The open records that an incident has had."""
         self._open_groups: dict[str, Incident] = {}
         self._memberships: dict[MemberId, Incident] = {}
         self.index()
 
     def follow(
-        self, present: Present, is_mine: Callable[[AlertRecord], bool], *, admits: bool = True, by_team: bool = False
+        self, present: Present, is_mine: Callable[[AlertRecord], bool], *, by_team: bool = False
     ) -> list[Membership]:
         """Update the members whose record *is_mine* to decide. Return those that have just got a record to report.
 
@@ -65,12 +65,12 @@ class IncidentTable:
             self._drop_named(incident, present)
         records = {member_id(each): each for each in present.open_records}
         outsiders = [each for name, each in records.items() if name not in self._memberships and is_mine(each)]
-        opened += (self.admit(each, present.now) for each in outsiders if admits and self._is_news(each, present))
-        missed = [each for each in present.missed_outages() if admits and is_mine(each) and not self.incident_of(each)]
+        opened += (self.admit(each, present.now) for each in outsiders if self._is_news(each, present))
+        missed = [each for each in present.missed_outages() if is_mine(each) and not self.incident_of(each)]
         opened += self._admit_missed(missed, present, by_team=by_team)
         for incident in self._unannounced(is_mine):
             self._name_failing_jobs(incident, present)
-        self._note_handled(records, present.now, is_relayed=not admits)
+        self._note_handled(records, present.now)
         return opened
 
     def index(self) -> None:
@@ -158,9 +158,9 @@ class IncidentTable:
         present.note_reported(records)
         return [self.admit(each, present.now) for each in records if named_at.get(each.job, 0.0) < each.brief.since]
 
-    def _note_handled(self, open_ids: Iterable[MemberId], now: float, *, is_relayed: bool) -> None:
+    def _note_handled(self, open_ids: Iterable[MemberId], now: float) -> None:
         self.followed_from = min(self.followed_from, now)
-        self._handled = {name for name in open_ids if is_relayed or name in self._handled or name in self._memberships}
+        self._handled = {name for name in open_ids if name in self._handled or name in self._memberships}
 
     def _is_news(self, record: AlertRecord, present: Present) -> bool:
         """An older record that this process cannot confirm may belong to an incident that has ended."""
@@ -272,7 +272,7 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
         return None
     if shared is None:
         return SharedIncident(record.incident, record.about, "", record.opened_at, record.opened_at, is_page=False)
-    return replace(shared, incident=record.incident, title=record.about, sent_as=None)
+    return replace(shared, incident=record.incident, title=record.about)
 
 
 def _reported_jobs(incident: Incident) -> Iterator[tuple[float, Subject]]:

@@ -13,13 +13,13 @@ from alert_rules.choices.settings import Severity
 from compose.api_access import client_name, named, with_access
 from compose.serve.notify.region import Standalone
 from compose.serve.running.prometheus_watch import prometheus_watch
+from compose.settings.delivery import refuse_templates
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
-from compose.settings.thresholds import load_thresholds, thresholds_of
+from compose.settings.thresholds import thresholds_of
 from compose.settings.topology import handed_over, handed_over_access, load_consuls
-from compose.settings.yaml_reader import SettingsError
-from telemetry.alerting.thresholds import Thresholds
+from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.job_login import own_login
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, token_or_remedy
@@ -113,7 +113,9 @@ def cluster_logins(settings: Settings, options: Options) -> dict[str, ClusterLog
 
 def read_plan(options: Options) -> ServePlan:
     """Read outrider.yaml, the tokens and the TLS files. Raises SettingsError."""
-    return plan_of(load_settings(options.file), options)
+    settings = load_settings(options.file)
+    refuse_templates(read_sections(settings.source, str(options.file)), settings.rules, settings.description)
+    return plan_of(settings, options)
 
 
 def plan_of(settings: Settings, options: Options, standalone: Standalone | None = None) -> ServePlan:
@@ -134,7 +136,7 @@ def plan_of(settings: Settings, options: Options, standalone: Standalone | None 
 
 def _without_prometheus(plan: RegionPlan, settings: Settings, standalone: Standalone) -> RegionPlan:
     chosen = thresholds_of(settings.rules, is_standalone=True).chosen
-    thresholds = replace(plan.exporter.thresholds, chosen=chosen, has_second_opinion=False, reports_missed=True)
+    thresholds = replace(plan.exporter.thresholds, chosen=chosen, has_second_opinion=False)
     exporter = replace(
         plan.exporter,
         prometheus=None,
@@ -149,25 +151,37 @@ def _plans_of(
     cluster: str, login: ClusterLogin, settings: Settings, options: Options, password_file: str
 ) -> Iterator[RegionPlan]:
     description, serve = settings.description, settings.serve
-    listed = [replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster]
-    exporters = exporters_of(listed, login.access, login.api, options.file, settings.source)
-    for region, shared in zip(listed, exporters, strict=True):
-        thresholds = replace(thresholds_of(settings.rules), private=_private(settings, region.cluster))
-        if settings.rules.is_direct:
-            thresholds = replace(thresholds, end_wait_seconds=0.0)
-        else:
-            thresholds = replace(thresholds, reports_missed=False)
-        exporter = replace(
-            shared,
-            thresholds=thresholds,
-            password_file=password_file,
-            checks_per_second=options.checks_per_second,
-            scrape_seconds=description.scrape_interval_seconds,
-            evaluation_seconds=description.evaluation_interval_seconds,
-            synthetic_job=serve.test_job if serve else None,
-            elastic_pools=serve.elastic_node_pools if serve else (),
-            prometheus=prometheus_watch(settings, cluster, region.name),
-        )
+    consuls = load_consuls(options.file, settings.source)
+    job_defaults = load_job_defaults(options.file, settings.source)
+    thresholds = replace(thresholds_of(settings.rules), private=_private(settings, cluster))
+    access, api = login.access, login.api
+    for region in (
+        replace(each, cluster=cluster) for each in description.regions if description.cluster_of(each) == cluster
+    ):
+        try:
+            exporter = ExporterSettings(
+                cluster=cluster,
+                region=region.name,
+                servers=region.servers,
+                scheme="https" if access.is_https or api.chooses_tls else "http",
+                api=named(api, access.server_name_of("server", region.name)),
+                job_defaults=job_defaults,
+                consul=consuls[cluster, region.name],
+                expected_servers=region.expected_servers,
+                clients=region.clients,
+                client_tls_name=access.server_name_of("client", region.name) or client_name(api),
+                peers=peers_of(region, cluster),
+                thresholds=thresholds,
+                password_file=password_file,
+                checks_per_second=options.checks_per_second,
+                scrape_seconds=description.scrape_interval_seconds,
+                evaluation_seconds=description.evaluation_interval_seconds,
+                synthetic_job=serve.test_job if serve else None,
+                elastic_pools=serve.elastic_node_pools if serve else (),
+                prometheus=prometheus_watch(settings, cluster, region.name),
+            )
+        except ValueError as error:
+            raise SettingsError(f"{options.file}: region {region.name}: {error}") from None
         yield RegionPlan(region, exporter, login.token_file)
 
 
@@ -181,41 +195,6 @@ def _private(settings: Settings, cluster: str) -> frozenset[tuple[str, bool]]:
         for severity in each.severities
         if severity is not Severity.CRITICAL or isinstance(each.channel, Webhook | Raw | Existing)
     )
-
-
-def exporters_of(
-    regions: Iterable[Region], access: Access, api: ApiSettings, file: Path | None, text: str = ""
-) -> Iterator[ExporterSettings]:
-    """Yield the exporter settings of each region. Raises SettingsError.
-
-    The *file* need not be complete. It is read unless its *text* is given.
-    """
-    consuls, job_defaults = (load_consuls(file, text), load_job_defaults(file, text)) if file else ({}, ())
-    api, thresholds = (with_access(api, access, file), load_thresholds(file, text)) if file else (api, Thresholds())
-    for region in regions:
-        found = {consuls[key] for key in chosen_by({"cluster": region.cluster, "region": region.name}, consuls)}
-        if len(found) > 1:
-            log.warning(
-                "`serve` does not watch Consul's health checks, because the regions have different Consul"
-                " settings. Choose one region with -cluster and -region"
-            )
-        try:
-            yield ExporterSettings(
-                cluster=region.cluster,
-                region=region.name,
-                servers=region.servers,
-                scheme="https" if access.is_https or api.chooses_tls else "http",
-                api=named(api, access.server_name_of("server", region.name)),
-                job_defaults=job_defaults,
-                consul=found.pop() if len(found) == 1 else None,
-                expected_servers=region.expected_servers,
-                clients=region.clients,
-                client_tls_name=access.server_name_of("client", region.name) or client_name(api),
-                peers=peers_of(region, region.cluster),
-                thresholds=thresholds,
-            )
-        except ValueError as error:
-            raise SettingsError(f"{file}: region {region.name}: {error}" if file else str(error)) from None
 
 
 def discovery_of(

@@ -1,4 +1,4 @@
-"""The process around `serve`, `exporter`, `discovery` and `receiver`: its log, token, port and signals."""
+"""The process around `serve`, `discovery` and `receiver`: its log, token, port and signals."""
 
 import ctypes
 import errno

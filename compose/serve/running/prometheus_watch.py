@@ -17,7 +17,7 @@ def prometheus_watch(settings: Settings, cluster: str, region: str) -> Prometheu
     description = settings.description
     first = description.regions[0]
     is_first = (cluster, region) == (description.cluster_of(first), first.name)
-    if not (is_first and rules.is_direct and rules.choices.get(PROMETHEUS_UNAVAILABLE.name, Choice()).enabled):
+    if not (is_first and rules.choices.get(PROMETHEUS_UNAVAILABLE.name, Choice()).enabled):
         return None
     series = SERVERS_EXPECTED.name
     fresh = format_duration(budget.visible_seconds(rules.times))

@@ -2,13 +2,14 @@
 
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from compose.serve.access.certificate import ServerCertificate
 from compose.serve.access.last_verified import LastVerified
 from compose.serve.access.local_key import LocalKey
+from compose.serve.alertmanager.discovery import AlertmanagerDiscovery
 from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.answering.answers import Answers
@@ -142,16 +143,16 @@ class WatchedRegion:
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self.state, self.exporter.count_unsaved_state)
 
-    def deliver(self, plan: ServePlan) -> None:
-        """Send the alerts as *plan* says."""
+    def deliver(self, plan: ServePlan, alertmanagers: Sequence[str]) -> None:
+        """Send the alerts as *plan* says: to its services, or else to the *alertmanagers*."""
         if isinstance(self.delivery, RegionDelivery):
-            self.delivery.follow(plan.settings)
+            self.delivery.follow(plan.settings, alertmanagers)
         elif plan.standalone:
             self.delivery.follow(plan.settings, plan.standalone)
 
     @property
-    def answers(self) -> Answers | None:
-        """The acknowledgements and silences; None with the relay."""
+    def answers(self) -> Answers:
+        """The acknowledgements and silences."""
         if isinstance(self.delivery, RegionNotifications):
             return self.delivery.notifier.answers
         return self.delivery.answers
@@ -208,7 +209,7 @@ class WatchedRegion:
                 leader=status.sole_leader,
                 sent=sent,
                 exchanges=self.delivery.feed.sent.hand_over_exchanges(),
-                quiet_until=self.answers.quiet_until if self.answers else None,
+                quiet_until=self.answers.quiet_until,
                 pools=self._pools(),
             )
         except NotWritten as error:
@@ -254,7 +255,10 @@ class WatchedRegions:
         self._logged_gaps: set[str] = set()
         self.certificate = ServerCertificate()
         self.local_key = LocalKey(folder) if plan.standalone else None
+        self.alertmanagers = AlertmanagerDiscovery(folder, plan.settings)
         self.follow(plan)
+        if not plan.standalone:
+            self.alertmanagers.start()
         self.heartbeat: Heartbeat | None = None
         if plan.standalone and plan.standalone.dead_mans_switch:
             self.heartbeat = Heartbeat(plan.standalone.dead_mans_switch, self._can_notify)
@@ -292,6 +296,8 @@ class WatchedRegions:
 
     def follow(self, plan: ServePlan) -> None:
         """Watch the regions of *plan* from now on, and no others."""
+        if not plan.standalone:
+            self.alertmanagers.follow(plan.settings)
         self._stop_renamed(plan)
         states = self.known.follow(plan)
         regions = {}
@@ -310,7 +316,7 @@ class WatchedRegions:
             delivery.keep_apart_from(deliveries)
         for key, each in plan.regions.items():
             regions[key].watch(each, plan.settings.description, plan.history)
-            regions[key].deliver(plan)
+            regions[key].deliver(plan, self.alertmanagers.urls)
         gone = [watched for key, watched in self.regions.items() if key not in regions]
         self.plan, self.regions = plan, regions
         for watched in gone:
@@ -345,9 +351,12 @@ class WatchedRegions:
             log.warning("%s", gap)
         self.certificate.follow(self.plan.settings.serve.tls if self.plan.settings.serve else None)
         self.known.restore_file()
+        self.alertmanagers.file.restore()
         if self.local_key:
             self.local_key.restore_file()
         for key, watched in self.regions.items():
+            if isinstance(watched.delivery, RegionDelivery):
+                watched.delivery.follow_discovery(self.alertmanagers.urls)
             watched.restore_files()
             watched.keep_incidents()
             if watched.exporter.region_state.candidates():
@@ -379,6 +388,7 @@ class WatchedRegions:
 
     def stop(self) -> None:
         """Stop reading."""
+        self.alertmanagers.stop()
         if self.heartbeat:
             self.heartbeat.stop()
         for watched in self.regions.values():

@@ -51,8 +51,6 @@ def delivery_line(view: RegionView) -> str:
     standalone = view.plan.standalone
     has_problems = bool(view.watched.delivery.problems())
     if standalone is None:
-        if not view.plan.settings.rules.is_direct:
-            return "Through Prometheus and Alertmanager. Outrider cannot see whether they deliver."
         return "Sending to Alertmanager fails." if has_problems else "Sent to Alertmanager."
     if not standalone.services:
         return "Nobody is notified."

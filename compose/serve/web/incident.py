@@ -23,7 +23,6 @@ from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.records import AlertRecord, IncidentDetails, Subject
 from telemetry.nomad.diagnosis import Kind
-from telemetry.shared.address import watcher
 from telemetry.shared.commands import SUBCOMMAND, Place, command
 
 CHANGES_MAX = 8
@@ -263,7 +262,7 @@ class IncidentView:
             # The incident can have jobs that the visitor does not see, also later. Its other alerts have no namespace.
             seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
-        alertmanager = links.alertmanager_url or watcher(settings.description.alertmanagers[0]).url
+        alertmanager = links.alertmanager_url or view.alertmanagers[0]
         owners = first.owner[2] if first and not shared else ""
         subject = dict(zip(first.definition.subject, first.subject, strict=True)) if first else {}
         group = {"task_group": subject["task_group"]} if "task_group" in subject else {}

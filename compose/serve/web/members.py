@@ -19,7 +19,7 @@ class RecordId(NamedTuple):
 
 
 def shared_numbers(feed: IncidentFeed) -> dict[RecordId, str]:
-    """Return the number of the open shared incident of each member. With the relay, there are none."""
+    """Return the number of the open shared incident of each member."""
     with feed.lock:
         return {
             id_of(member.record): incident.shared.incident

@@ -82,9 +82,9 @@ class PageWriter:
         """Return what the visitor sees of a region."""
         return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now)
 
-    def silencing_of(self, view: RegionView) -> Silencing | None:
-        """Return what the visitor may do with the region's silences; None if Alertmanager has them."""
-        return Silencing(view, view.answers, is_trusted=self.request.has_password) if view.answers else None
+    def silencing_of(self, view: RegionView) -> Silencing:
+        """Return what the visitor may do with the region's silences."""
+        return Silencing(view, view.answers, is_trusted=self.request.has_password)
 
     def page(self, error: str = "") -> Response:
         """Return the page, with an *error* at its top."""

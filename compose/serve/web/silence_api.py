@@ -72,8 +72,7 @@ def _regions(
     regions = []
     for key in asked_regions(service, query):
         view = RegionView(service, key, token if key[0] == own_cluster else "", now)
-        if view.answers is not None:
-            regions.append(Silencing(view, view.answers, is_trusted=is_trusted))
+        regions.append(Silencing(view, view.answers, is_trusted=is_trusted))
     return regions
 
 

@@ -133,15 +133,15 @@ def _signed_link(service: WatchedRegions, request: Visit) -> SignedLink | None:
     if request.path != "/incident" or SIGNATURE not in request.query:
         return None
     for key in chosen_by(request.query, service.regions):
-        answers = service.regions[key].answers
-        if answers and (incident := answers.of_link(request.query)):
+        if incident := service.regions[key].answers.of_link(request.query):
             return SignedLink(key, incident)
     return None
 
 
 def _act(writer: PageWriter, form: Mapping[str, str]) -> None:
     """Do what a button asks for. Another site knows neither the link's signature nor the form's token. Raises CallerRefused."""
-    if writer.link and (answers := writer.service.regions[writer.link.region].answers):
+    if writer.link:
+        answers = writer.service.regions[writer.link.region].answers
         forms.answer_incident(answers, writer.link.incident.key, form["action"], forms.BY_LINK)
         return
     if SIGNATURE in writer.request.query:
@@ -152,10 +152,9 @@ def _act(writer: PageWriter, form: Mapping[str, str]) -> None:
             HTTPStatus.FORBIDDEN, "Nothing was changed, because the form is outdated. Sign in, and try again."
         )
     key = form.get("cluster", ""), form.get("region", "")
-    silencing = writer.silencing_of(writer.view(key)) if key in writer.service.regions else None
-    if silencing is None:
+    if key not in writer.service.regions:
         raise CallerRefused(HTTPStatus.NOT_FOUND, "Outrider keeps no silences for this region.")
-    forms.submit(silencing, form)
+    forms.submit(writer.silencing_of(writer.view(key)), form)
 
 
 def _back_to(request: Visit) -> str:

@@ -47,6 +47,7 @@ class RegionView:
         self.name = "/".join(key)
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
+        self.alertmanagers = service.alertmanagers.urls
         self.region_state = self.watched.exporter.region_state
         self.place = self.region_state.place()
         self.status = self.watched.exporter.status()
@@ -228,20 +229,18 @@ class RegionView:
         return tuple(dict.fromkeys(line for logs in telling for line in logs.lines))
 
     @property
-    def answers(self) -> Answers | None:
-        """The acknowledgements and silences; None if Alertmanager has them."""
+    def answers(self) -> Answers:
+        """The acknowledgements and silences."""
         return self.watched.answers
 
     def notified(self, incident: RecordedIncident) -> IncidentState | None:
-        """Return what `--notify` knows of an open *incident* that it has notified."""
-        if self.answers is None:
-            return None
+        """Return the state of an open *incident* that has been notified."""
         return next(filter(None, map(self.answers.of_record, incident.records)), None)
 
     def response(self, incident: RecordedIncident) -> str:
-        """Return in a word how a person has answered an open *incident*; "" without `--notify`."""
+        """Return in a word how a person has answered an open *incident*."""
         records = [record for record in incident.records if not record.ended_at]
-        if self.answers is None or not records:
+        if not records:
             return ""
         if all(record.owner[1] == INFO for record in records):
             return "nobody is notified"
@@ -265,7 +264,7 @@ class RegionView:
     def job_quiet_until(self, job: Subject) -> float:
         """Return until when all open alerts of *job* are silenced; 0 if one is not, or if it has none."""
         records = (each for each in self.region_state.alert_store.records() if each.job == job and not each.ended_at)
-        return min(map(self.answers.quiet_until, records), default=0.0) if self.answers else 0.0
+        return min(map(self.answers.quiet_until, records), default=0.0)
 
     @lazy
     def clients(self) -> Mapping[Subject, ListedClient] | None:

@@ -52,7 +52,7 @@ class MissedOutages:
     ) -> None:
         """Update `due` after the *evaluated* jobs have changed. It waits for the jobs that are just recovering."""
         now = moment.now
-        if not moment.thresholds.reports_missed or not moment.thresholds.is_enabled(JOB_DOWN):
+        if not moment.thresholds.is_enabled(JOB_DOWN):
             self.due = ()
             return
         for key, job in evaluated.items():

@@ -103,7 +103,7 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
         evidence=_evidence(case.timeline.broken_services),
         may_open=may_open_page(group.status, group.situation(now)),
     )
-    # The store sees a booting group as pending. Otherwise its wait would look like a recovery to the relay.
+    # The store sees a booting group as pending.
     for_seconds = math.inf if group.status.state is GroupState.BOOTING else group.down_after_seconds
     if _owner(case) != case.job.owner.labels:
         # An accepted preemption waits as long as the warning about any other missing allocation.

@@ -1,6 +1,6 @@
 """Processes that watch the same region read each other's records, and the incidents of the one that decides.
 
-So an outage that only one of them sees still pages, and the relay gets the same labels from both.
+So an outage that only one of them sees still pages.
 """
 
 import logging

@@ -1,7 +1,6 @@
 """What an exporter keeps across a restart, and its formats. Version 2 is written; version 1 is read too."""
 
 from collections import defaultdict
-from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
@@ -98,16 +97,3 @@ def _with_indexes(saved_state: SavedState) -> SavedState:
         for each in saved_state.records
     ]
     return replace(saved_state, records=records)
-
-
-def read_saved_state(path: Path) -> SavedState:
-    """Return the saved state, or an empty one if the file is missing. Raises ValueError for an invalid file."""
-    try:
-        with path.open("rb") as file:
-            return decoded(file.read(BYTES_MAX) or encoded(SavedState()))
-    except FileNotFoundError:
-        return SavedState()
-    except (OSError, ValueError) as error:
-        raise ValueError(
-            f"{path} cannot be read as a state file: {error}; move the file aside or name another one"
-        ) from None

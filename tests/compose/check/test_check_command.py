@@ -199,9 +199,9 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
     assert (1, 1) == (done.output.count("`scheme`, `ca_file`"), done.output.count("and 1 more; `--json`"))
 
 
-def test_an_exporter_in_the_settings_is_no_agent(world):
+def test_serve_in_the_settings_is_no_agent(world):
     """It has no API of an agent and is not asked. That Prometheus does not scrape it is an error."""
-    done = world(more=["exporters:", '  - {name: exporter, address: "127.0.0.1:1"}']).check()
+    done = world(more=['serve: {address: "127.0.0.1:1"}']).check()
 
     assert 1 == done.exit_code, done.output
     assert "lists `serve` for region demo/global" in done.stdout

@@ -14,7 +14,7 @@ from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED
 from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
-from telemetry.catalogue.verdicts import ALERT_JUDGED, ALERT_SETTING, DELIVERY_FAILING
+from telemetry.catalogue.verdicts import ALERT_JUDGED, ALERT_SETTING
 from telemetry.shared.finding import Weight
 from tests.compose.check.world import healthy, target, with_prometheus
 
@@ -142,26 +142,16 @@ def test_a_refused_password_is_not_called_a_stopped_process():
     assert "password" in finding.remedy
 
 
-JUDGES = series(ALERT_JUDGED, 1.7e9, alert="NomadJobDown")
+JUDGES = series(ALERT_JUDGED, 1.7e9, alert="NomadJob*")
 READS_JOBS = series(workload.LEFT_OUT, 0)
-OLD_RULES = (LoadedRule(name="NomadJobDown", expr="outrider_job_down"),)
+RELAY_RULES = (LoadedRule(name="outrider:open_jobs", expr="outrider_alert"),)
 
 
-@pytest.mark.parametrize(
-    ("samples", "changes", "older"),
-    [
-        ([JUDGES], {}, []),
-        ([series(DELIVERY_FAILING, 20)], {}, []),
-        ([], {"rules": OLD_RULES}, []),
-        ([], {}, ["`outrider serve` is"]),
-        ([JUDGES], {"rules": OLD_RULES}, ["the loaded rules are"]),
-    ],
-)
-def test_rules_and_serve_of_different_releases(samples, changes, older):
-    """The finding says which of the two is older."""
-    findings = looked_at(EXPORTER_CHECKS, world(READS_JOBS, *samples, **changes))[0]
+@pytest.mark.parametrize(("changes", "seen"), [({}, []), ({"rules": RELAY_RULES}, ["the loaded rules were built"])])
+def test_rules_of_the_relay_are_an_error(changes, seen):
+    findings = looked_at(EXPORTER_CHECKS, world(READS_JOBS, JUDGES, **changes))[0]
 
-    assert older == [each.seen.partition(" of an older release")[0] for each in findings]
+    assert seen == [each.seen.partition(" for the relay")[0] for each in findings]
 
 
 @pytest.mark.parametrize(("wanted", "used"), [(0.0, 0.0), (0.0, None), (None, 0.0), (30.0, 40.0)])

@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.choices.settings import Delivery
 from compose.alertmanager.notified import routing_of
 from compose.inspection.check.gather import ask_alertmanager
 from tests.compose.check.fakes import Answer, serving
@@ -79,7 +78,7 @@ def test_a_receiver_that_gets_inhibitors_is_named(routes, count):
     facts = facts_with([])
     facts = replace(
         facts,
-        settings=replace(facts.settings, delivery=Delivery.DIRECT, has_serve=True),
+        settings=replace(facts.settings, has_serve=True),
         alertmanagers=(replace(facts.alertmanagers[0], routing=routing),),
     )
 

@@ -193,8 +193,8 @@ def prometheus_of(**clusters):
             }
         )
     data = {"activeTargets": targets, "activeAlertmanagers": [], "resultType": "vector", "result": []}
-    answer = Answer(json.dumps({"status": "success", "data": data}))
-    return serving({f"/api/v1/{path}": answer for path in ("targets", "alertmanagers", "query")})
+    answer = Answer(json.dumps({"status": "success", "data": data | {"yaml": "global: {}"}}))
+    return serving({f"/api/v1/{path}": answer for path in ("targets", "alertmanagers", "query", "status/config")})
 
 
 def test_the_selectors_cover_the_owners_jobs_of_all_clusters(nomad, file):

@@ -9,7 +9,6 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
-from compose.install.configure.found import FoundDelivery
 from compose.install.configure.text import Block
 from compose.settings.file import load_settings
 from tests.certificates import Authority, plain_context
@@ -79,18 +78,6 @@ def test_only_a_new_file_drops_the_unused_metrics(nomad, tmp_path, monkeypatch):
         earlier_release.setattr("compose.install.configure.rewrite.UNUSED_METRICS", Block("group_wait", "5s", ""))
         drops()
     assert not drops()
-
-
-def test_a_new_file_sends_directly_and_an_existing_one_keeps_its_delivery(nomad, tmp_path, monkeypatch):
-    url, file = nomad(), tmp_path / "outrider.yaml"
-    for first, is_direct in ((FoundDelivery(), True), (FoundDelivery(obstacle="of reasons"), False), (None, False)):
-        file.unlink(missing_ok=True)
-        with monkeypatch.context() as patch:
-            patch.setattr("compose.commands.configure.choose_delivery", lambda *_, first=first: first)
-            configure(tmp_path, "--nomad", url)
-
-        assert "is up to date" in configure(tmp_path).output
-        assert is_direct == load_settings(file).rules.is_direct
 
 
 def test_a_cluster_becomes_settings_that_build(nomad, tmp_path):
@@ -275,6 +262,6 @@ def test_our_own_scrape_jobs_are_not_taken_for_the_operators(nomad, tmp_path, po
     data |= {"resultType": "vector", "result": []}
     answer = Answer(json.dumps({"status": "success", "data": data}))
     with serving({f"/api/v1/{path}": answer for path in ("targets", "alertmanagers", "query")}) as prometheus:
-        configure(tmp_path, "--nomad", url, "--prometheus", prometheus)
+        configure(tmp_path, "--nomad", url, "--prometheus", prometheus, "--external-labels", "none")
 
     assert "http" == load_settings(tmp_path / "outrider.yaml").description.discovery.value

@@ -11,7 +11,7 @@ from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import SETTINGS, World, from_prometheus
 
 
-def test_a_page_from_the_relay_keeps_its_labels():
+def test_a_page_that_the_relay_opened_before_an_upgrade_keeps_its_labels():
     world = World().down("a").wait(1)
     [sent] = world.alertmanager.firing()
     relayed = replace(

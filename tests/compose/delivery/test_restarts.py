@@ -96,10 +96,9 @@ def test_an_unreadable_stamp_is_logged_once_and_stops_no_page(caplog):
     assert 1 == caplog.text.count("cannot take over")
 
 
-@pytest.mark.parametrize("text", [SETTINGS + "alert_labels: {site: b}", SETTINGS.replace("direct", "relay")])
-def test_new_settings_neither_end_nor_repeat_a_page(text):
+def test_new_settings_neither_end_nor_repeat_a_page():
     world = World().down("a").wait(30)
-    world.serve.start(text=text)
+    world.serve.start(text=SETTINGS + "alert_labels: {site: b}")
 
     assert ["a/"] == world.wait(100).got()
     assert ["a/", "/a"] == world.up("a").wait(20).got()

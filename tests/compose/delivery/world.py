@@ -37,7 +37,6 @@ from tests.harness.alertmanager_model import Alertmanager, Flush
 
 SETTINGS = """\
 cluster: demo
-delivery: direct
 serve: {address: "127.0.0.1:4650"}
 servers: [{name: s1, address: "127.0.0.1:4646"}]
 receivers:
@@ -178,7 +177,7 @@ class Serve:
         exporter = ExporterSettings(
             servers=settings.description.regions[0].servers,
             saved_state=SavedState(records or (self.region_state.alert_store.records() if keeps_state else [])),
-            thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)}), end_wait_seconds=0),
+            thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, frozenset({("shop", True)})),
             peers=tuple(self.others),
         )
         world.starts += 1  # Peers tell each other apart by their start times.

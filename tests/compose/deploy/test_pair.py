@@ -78,7 +78,7 @@ def test_each_copy_links_to_itself():
     )
     assert expected == notes
     assert all(
-        "https://127.0.7.2:" in notes["NomadJobDown"][each] for each in ("incident_url", "runbook_url", "dashboard")
+        "https://127.0.7.2:" in notes["NomadQuorumLost"][each] for each in ("incident_url", "runbook_url", "dashboard")
     )
     assert '"serve-1" }}https://127.0.7.2:4650/runbooks{{ else' in notes["OutriderExporterDown"]["runbook_url"]
     assert (("/alloc/secrets/c", "/alloc/secrets/k"), "https://127.0.7.2:9093") == (

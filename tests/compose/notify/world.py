@@ -74,7 +74,7 @@ class World(world.World):
         exporter = ExporterSettings(
             servers=SETTINGS.description.regions[0].servers,
             saved_state=SavedState(self.saved_records),
-            thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}, end_wait_seconds=0),
+            thresholds=Thresholds({(JOB_DOWN.name, "steady"): 0}),
         )
         self.region_state = RegionState(exporter, self.now, self.now)
         self.workload = MadeUpWorkload(self.region_state)

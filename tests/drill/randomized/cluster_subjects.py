@@ -83,8 +83,9 @@ class ClusterSubjects:
             yield self._leader(nothing_answers, _CUT_OFF_PAGES, Spans())
         else:
             # The fall-backs keep the promises of the rules, whatever happens to `serve`.
-            for certain, alert in ((self._leaderless, NO_LEADER), (no_quorum, QUORUM_LOST)):
-                yield self._leader(certain, PROMISES[alert].seconds + record.rules_slower, self._rules_blind)
+            lost_seconds = PROMISES[QUORUM_LOST].of(servers=3, has_serve=False)
+            for certain, seconds in ((self._leaderless, promised(NO_LEADER)), (no_quorum, lost_seconds)):
+                yield self._leader(certain, seconds + record.rules_slower, self._rules_blind)
 
     def _leader(self, certain: Spans, within: float, blind: Spans) -> SubjectTruth:
         return self._subject(LEADER, within=within, certain=certain, possible=self._possibly_leaderless, blind=blind)

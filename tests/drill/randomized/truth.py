@@ -76,7 +76,7 @@ def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Sp
 
 def promised(alert: str) -> float:
     """Return the promised seconds of *alert* in the drill's region."""
-    return PROMISES[alert].of(servers=3, has_serve=True, is_direct=True)
+    return PROMISES[alert].of(servers=3, has_serve=True)
 
 
 class Sight:

@@ -9,7 +9,6 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind, sentence
 from telemetry.alerting.results import Finding
 from telemetry.alerting.store import AlertStore
-from telemetry.relay.series import labels_of
 from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from tests.places import PLACE
 
@@ -62,16 +61,16 @@ def test_older_records_keep_their_advice_and_incident(cause):
 
     older = through_older_peer(records)
 
-    assert "nomad job revert" in labels_of(older[0], PLACE)[-1]
-    assert [(labels_of(each, PLACE), without_first_lines(each.shared_incident)) for each in records] == [
-        (labels_of(each, PLACE), each.shared_incident) for each in older
+    assert "nomad job revert" in older[0].text(PLACE)
+    assert [(each.text(PLACE), without_first_lines(each.shared_incident)) for each in records] == [
+        (each.text(PLACE), each.shared_incident) for each in older
     ]
 
 
 def test_a_cause_text_that_looks_like_advice_adds_no_command():
     [record] = opened(None, ["a"], "Task driver failure. To go back, revert to version 7.")
 
-    text = labels_of(decoded(encoded(SavedState([record]))).records[0], PLACE)[-1]
+    text = decoded(encoded(SavedState([record]))).records[0].text(PLACE)
 
     assert "nomad job revert" not in text
     assert "nomad alloc logs" in text

@@ -17,12 +17,10 @@ from telemetry.cluster.servers import ServerEvidence
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Autopilot
 from telemetry.nomad.probe_failures import ProbeFailure, failure_of
-from telemetry.relay.series import labels_of
 from telemetry.shared.clock import ManualClock
 from telemetry.watching.polling.probes import ServerProbe, probe_client
 from telemetry.watching.state.settings import ExporterSettings
 from tests.certificates import Authority, plain_context
-from tests.places import PLACE
 from tests.telemetry.cluster.region import Region
 from tests.telemetry.watching.fake_nomad import FakeNomad
 
@@ -143,7 +141,6 @@ def test_the_warning_says_how_the_client_fails(failure, title, cause, step):
     assert (f"Client a {title}", f"Client a {cause}") == (effect_of(record), record.brief.cause)
     assert record.brief.step.startswith(step)
     assert f"Client a {cause} Nomad lists the client as down." == record.cause
-    assert "\t" not in labels_of(record, PLACE)[-1]
 
 
 @pytest.mark.parametrize(

@@ -177,21 +177,12 @@ def test_the_warning_of_a_removed_server_ends_as_removed():
 
 
 @pytest.mark.parametrize("alert", [alerts.CONNECTIONS_BLOCKED, alerts.SERVER_BLOCKED], ids=lambda alert: alert.name)
-def test_a_process_without_records_ends_nothing_in_the_relay_until_connections_work(alert):
+def test_a_process_without_records_has_no_verdict_until_connections_work(alert):
     region = Region().see("---", 60, clients="L")
     assert not region.alert_store.is_evaluated(alert)
 
     connect(region, "LLL", s1=STEADY, s2=STEADY, s3=STEADY)
     assert region.alert_store.is_evaluated(alert)
-
-
-def test_a_dead_server_does_not_keep_the_warning_of_another_in_the_relay():
-    region = Region()
-    connect(region, "LLr", s1=STEADY, s2=BLOCKED)
-
-    connect(region, "LLr", s1=STEADY, s2=STEADY)
-
-    assert region.alert_store.is_evaluated(alerts.SERVER_BLOCKED)
 
 
 def test_the_warning_has_the_label_that_the_silence_of_a_server_matches():

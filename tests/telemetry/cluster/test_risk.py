@@ -121,9 +121,7 @@ def test_a_server_that_the_text_names_needs_no_new_record():
 def test_a_death_just_after_the_end_of_the_warning_is_pending_at_once():
     region = s3_down().see("LLL", healthy=3, voters=3).see("LrL", healthy=3, voters=3)
 
-    with region.alert_store.tables() as tables:
-        [state] = (table.states[()] for table in tables if table.alert is AT_RISK)
-    assert isinstance(state, Pending)
+    assert isinstance(region.alert_store._tables[AT_RISK.name].states[()], Pending)
 
 
 def as_in_release_0_6_0(region):

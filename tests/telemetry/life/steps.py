@@ -11,6 +11,7 @@ from compose.lab.local.settings import default_agent_command
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue import Role, client
 from tests.harness.ports import free_ports
+from tests.harness.serving import serve_command
 from tests.telemetry.life.life import Life, Step
 from tests.telemetry.life.worker import Worker
 
@@ -332,16 +333,21 @@ def _leave(life: Life) -> None:
 def _neighbours(life: Life) -> None:
     life.find_leader()
     exporter, discovery = free_ports(2)
-    servers = [
-        word
-        for agent in life.agents
-        if agent.name in life.servers
-        for word in ("-server", f"{agent.name}=127.0.0.1:{agent.http}")
-    ]
+    servers = {agent.name: f"127.0.0.1:{agent.http}" for agent in life.agents if agent.name in life.servers}
     file = life.cluster.settings.directory / "outrider.yaml"
     commands = (
-        ("exporter", *servers, "-listen", f"127.0.0.1:{exporter}", "-poll", "1s"),
-        ("discovery", "serve", "-f", str(file), "--listen", f"127.0.0.1:{discovery}", "--interval", "1s"),
+        serve_command(file.parent, servers, exporter),
+        (
+            *default_agent_command(),
+            "discovery",
+            "serve",
+            "-f",
+            str(file),
+            "--listen",
+            f"127.0.0.1:{discovery}",
+            "--interval",
+            "1s",
+        ),
     )
     with ExitStack() as started:
         for command in commands:
@@ -366,9 +372,9 @@ def _neighbours(life: Life) -> None:
 
 
 @contextmanager
-def _running(*arguments: str) -> Iterator[None]:
+def _running(*command: str) -> Iterator[None]:
     """Let a command of `outrider` run for a while."""
-    process = Popen([*default_agent_command(), *arguments], stdout=DEVNULL, stderr=DEVNULL)
+    process = Popen(command, stdout=DEVNULL, stderr=DEVNULL)
     try:
         yield
     finally:

@@ -20,7 +20,6 @@ from tests.telemetry.recovery.webhook import URL, Request
 
 WITHOUT_RECEIVERS = """\
 cluster: prod
-delivery: direct
 serve: {address: "192.0.2.201:4650"}
 servers:
   - {name: server-1, address: "192.0.2.1:4646"}

@@ -4,8 +4,7 @@ from contextlib import contextmanager
 
 from telemetry.alerting.alerts import BY_NAME
 from tests.telemetry.recovery.network import SOURCES
-from tests.telemetry.recovery.relay import OVERLAP_SECONDS
-from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS, Delivery
+from tests.telemetry.recovery.world import EMPTY, TICK_SECONDS
 
 HEALTHY_SECONDS = 50.0
 """Long enough for a group to count as serving, and for a process without state to finish its warm-up."""
@@ -29,8 +28,8 @@ class Incident:
         self._script = case.script(world.region, world.network, name)
         self.subject = next(self._script)
         self.labels = case.labels(self.subject)
-        if world.delivery is not Delivery.RELAY and BY_NAME[case.alert].subject:
-            self.labels.pop("instance", None)  # Only the relay's series say which process has such an alert.
+        if BY_NAME[case.alert].subject:
+            self.labels.pop("instance", None)  # Both processes share such an alert.
         world.run(HEALTHY_SECONDS)
         self._healthy_state = world.first.saved()
 
@@ -55,10 +54,7 @@ class Incident:
         fine = min(seconds, FINE_SECONDS)
         if seconds > fine:
             world.leap(seconds - fine)
-        if world.delivery is Delivery.RELAY:
-            has_ended = world.run_until(lambda: not self.alerts(), fine + OVERLAP_SECONDS)
-        else:
-            has_ended = world.run_until(lambda: [ending] == self._endings(), fine + TICK_SECONDS)
+        has_ended = world.run_until(lambda: [ending] == self._endings(), fine + TICK_SECONDS)
         assert has_ended, f"the alert has not ended after {seconds} s; the stored endings are {self._endings()}"
         delivery_seconds = RESOLVED_SECONDS if BY_NAME[self.case.alert].is_critical else WARNING_RESOLVED_SECONDS
         assert world.run_until(lambda: not self.alerts(), delivery_seconds), 'no "resolved" arrived'
@@ -165,6 +161,6 @@ class Incident:
         world.run(10)
         world.note("stop the first process")
         world.first.stop()
-        world.run(world.random.choice((5, HEALTHY_SECONDS + OVERLAP_SECONDS)))
+        world.run(world.random.choice((5, HEALTHY_SECONDS + 15)))
         world.note("start the first process")
         world.first.start()

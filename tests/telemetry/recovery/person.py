@@ -22,7 +22,7 @@ class Alert(NamedTuple):
 
     @property
     def identity(self):
-        """Its labels under the names of `outrider_alert`, which the cases use."""
+        """Its labels under the names of `outrider_alert_firing`, which the cases use."""
         labels = dict(self.labels)
         alert = BY_NAME[labels.pop("alertname")]
         for ours, sent in zip(alert.subject, subject_of(alert)[-len(alert.subject) :], strict=False):

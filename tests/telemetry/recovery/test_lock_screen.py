@@ -84,7 +84,7 @@ def as_received(case):
 
 def of_record(case):
     """A worse alert is sent in its place, unless the region has more servers."""
-    with living(f"0 {case.name}", Delivery.RELAY) as world:
+    with living(f"0 {case.name}", Delivery.UNINHIBITED) as world:
         incident = Incident(world, case)
         incident.open()
         [record] = world.records(incident.labels)

@@ -26,7 +26,7 @@ STEADY_SECONDS = 300.0
 EXPIRED = "Expired without a recovery"
 
 every_seed = pytest.mark.parametrize("seed", SEEDS)
-RELAY = pytest.param(Delivery.RELAY, marks=pytest.mark.slow, id="relay")
+UNINHIBITED = pytest.param(Delivery.UNINHIBITED, marks=pytest.mark.slow, id="uninhibited")
 DIRECT_AND_SLOW = pytest.param(Delivery.DIRECT, marks=pytest.mark.slow, id="direct")
 DIRECT, NOTIFY = (pytest.param(each, id=each.value) for each in (Delivery.DIRECT, Delivery.NOTIFY))
 
@@ -36,8 +36,8 @@ def _deliveries(case):
     if BY_NAME[case.alert].is_standalone:
         return [NOTIFY]
     if case.is_inhibited:
-        return [RELAY]
-    return [DIRECT, NOTIFY, RELAY] if BY_NAME[case.alert].is_critical else [DIRECT_AND_SLOW, RELAY]
+        return [UNINHIBITED]
+    return [DIRECT, NOTIFY] if BY_NAME[case.alert].is_critical else [DIRECT_AND_SLOW]
 
 
 RUNS = [
@@ -201,20 +201,6 @@ def test_an_alert_whose_subject_is_gone_expires_and_says_so(what):
         alerts = [alert for message in world.person.received for alert in message.alerts]
         ends = [alert for alert in alerts if not alert.is_firing and alert.identity.issuperset(incident.labels.items())]
         assert [True] == [EXPIRED in alert.text for alert in ends]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("what", EXPIRIES)
-def test_the_relay_says_that_an_alert_has_expired_before_it_ends(what):
-    with living(FIRST, Delivery.RELAY) as world:
-        incident = _almost_expired(world, what)
-
-        with incident.unchanged():
-            assert [False] == [each.cause.startswith(EXPIRED) for each in incident.alerts()]
-            assert world.run_until(lambda: incident.alerts()[0].cause.startswith(EXPIRED), 330), "it did not expire"
-            world.run(280)
-
-        incident.expect_end(Ending.EXPIRED, 30)
 
 
 @pytest.mark.parametrize("script", ["crashes_for_good", "nightly_run_fails", "fails_on_one_client"])

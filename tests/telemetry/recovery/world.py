@@ -10,8 +10,7 @@ from typing import NamedTuple
 from compose.settings.backend import Login
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.catalogue.verdicts import ALERT
-from telemetry.relay.series import labels_of
+from telemetry.catalogue.verdicts import SUBJECTS
 from telemetry.scrape.description import Target
 from telemetry.watching.poller import Poller
 from telemetry.watching.polling.evaluators import ClusterEvaluation
@@ -24,14 +23,12 @@ from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from telemetry.watching.state.series import Expiry
 from telemetry.watching.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from tests.harness.alertmanager_model import Alertmanager
-from tests.places import PLACE
 from tests.telemetry.recovery.chat import Chat
 from tests.telemetry.recovery.delivery import SETTINGS, Direct, Standalone
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.network import CONSUL, Network
 from tests.telemetry.recovery.person import Person, Service
 from tests.telemetry.recovery.region import START, Region
-from tests.telemetry.recovery.relay import Prometheus
 from tests.telemetry.recovery.webhook import Webhook
 
 TICK_SECONDS = 5.0
@@ -60,7 +57,8 @@ class Delivery(Enum):
 
     DIRECT = "direct"
     NOTIFY = "notify"
-    RELAY = "relay"
+    UNINHIBITED = "uninhibited"
+    """Through an Alertmanager without inhibit rules, for an alert that a worse one hides."""
 
 
 class HostClock:
@@ -166,9 +164,6 @@ class Process:
             expiry = Expiry(server.certificate_ends_at + ahead, authority) if is_reached else None
             self.region_state.certified(server.name, expiry)
 
-    def scrape(self):
-        return self.region_state.records(self.clock.wall()) if self.region_state else []
-
 
 class Firing(NamedTuple):
     """An alert that the person knows as open. *identity* has the labels that are not empty."""
@@ -178,20 +173,23 @@ class Firing(NamedTuple):
 
 
 class World:
-    """Steps everything. *watch* is called after each tick. With the relay, the person reads Prometheus."""
+    """Steps everything. *watch* is called after each tick."""
 
     def __init__(self, seed, delivery=Delivery.DIRECT):
         self.random, self.delivery = Random(seed), delivery
         self.region = Region(Random(self.random.random()))
         self.network = Network(self.region)
         self.person, self.service = Person(), Service()
-        self.alertmanager = Alertmanager(SETTINGS.rules, self.region, Chat(self.service, self.person).notify)
+        sections = {"inhibit_rules": []} if delivery is Delivery.UNINHIBITED else {}
+        self.alertmanager = Alertmanager(
+            SETTINGS.rules, self.region, Chat(self.service, self.person).notify, **sections
+        )
         self.webhook = Webhook(self.region, self.service, self.person)
         self.first, self.second = (
             Process(name, self.network, self.random, self._deliver, is_standalone=delivery is Delivery.NOTIFY)
             for name in _ADDRESSES
         )
-        self.prometheus, self.firing = Prometheus(_ADDRESSES), {}
+        self.firing = {}
         self.watch = lambda: None
         self.steps = deque([f"seed {seed}"], maxlen=400)
         Job(self.region, "bystander", namespace="default").submit()
@@ -227,21 +225,18 @@ class World:
         """Return the first process's stored records that have *labels*."""
         wanted = {each for each in labels.items() if each[0] != "instance"}
         stored = decoded(self.first.saved()).records
-        return [each for each in stored if wanted.issubset(zip(ALERT.labels, labels_of(each, PLACE), strict=True))]
+        return [
+            each for each in stored if wanted <= {("alert", each.alert), *zip(SUBJECTS, each.subjects, strict=True)}
+        ]
 
     def _deliver(self, process, file):
-        if self.delivery is Delivery.DIRECT:
+        if self.delivery is not Delivery.NOTIFY:
             return Direct(process, file, self.alertmanager)
-        is_notifying = self.delivery is Delivery.NOTIFY and process is self.first
-        return Standalone(process, file) if is_notifying else None
+        return Standalone(process, file) if process is self.first else None
 
     def _known_to_the_person(self):
-        if self.delivery is not Delivery.RELAY:
-            self.alertmanager.step()
-            return {alert.identity: alert.text for alert in self.person.open_alerts()}
-        for process in (self.first, self.second):
-            self.prometheus.scrape(process.name, process.scrape(), self.region.now)
-        return self.prometheus.evaluate(self.region.now)
+        self.alertmanager.step()
+        return {alert.identity: alert.text for alert in self.person.open_alerts()}
 
     def _tick(self, seconds):
         self.region.advance(seconds)

@@ -1,10 +1,6 @@
-"""The exporter as a whole, its threads and its HTTP, against servers on real sockets."""
+"""The exporter as a whole with its threads, against servers on real sockets."""
 
-import contextlib
-import socket
 import threading
-import urllib.error
-import urllib.request
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -12,8 +8,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from telemetry.catalogue import exporter, find, outrider
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.http_server import CONNECTIONS_MAX
-from telemetry.watching.exporter import Exporter
+from telemetry.watching.exporter import RegionExporter
 from telemetry.watching.state.settings import ExporterSettings
 from tests.harness.waiting import wait_until
 from tests.telemetry.watching.fake_nomad import FakeNomad, csi_plugin, csi_volume
@@ -22,26 +17,15 @@ FOREVER = 60.0
 
 
 class Running:
-    """An exporter in a thread of this process."""
+    """The exporter of one region, with its threads."""
 
     def __init__(self, *servers, clock=None, **options):
-        self.exporter = Exporter(
-            ExporterSettings(servers=tuple(server.target for server in servers), **options),
-            ("127.0.0.1", 0),
-            version="1.2.3",
-            clock=clock,
-        )
-        self._thread = threading.Thread(target=self.exporter.run)
-        self._thread.start()
-
-    def get(self, path, **headers):
-        host, port = self.exporter.address
-        request = urllib.request.Request(f"http://{host}:{port}{path}", headers=headers)
-        with urllib.request.urlopen(request, timeout=10) as answer:
-            return answer.status, answer.read().decode()
+        settings = ExporterSettings(servers=tuple(server.target for server in servers), **options)
+        self.exporter = RegionExporter(settings, clock or SystemClock(), "1.2.3")
+        self.exporter.watch(settings)
 
     def families(self):
-        return list(text_string_to_metric_families(self.get("/metrics")[1]))
+        return list(text_string_to_metric_families(self.exporter.metrics().decode()))
 
     def of(self, metric):
         """Return the values of a metric by its label `server`."""
@@ -54,8 +38,6 @@ class Running:
 
     def close(self):
         self.exporter.stop()
-        self._thread.join(10)
-        assert not self._thread.is_alive()
 
 
 @pytest.fixture
@@ -123,23 +105,15 @@ def test_a_hung_server_does_not_hold_up_the_others(run, servers):
 
 
 def test_the_exporter_answers_before_any_server_has(run, servers):
-    """The first scrape shows the hung servers as unreachable, and invents no value. A wrong path points to /metrics."""
+    """The first scrape shows the hung servers as unreachable, and invents no value."""
     for server in servers:
         server.hangs = True
     running = run(timeout_seconds=30.0)
 
     assert {"s1": 0.0, "s2": 0.0, "s3": 0.0} == running.of(exporter.SERVER_REACHABLE)
     assert {} == running.of(outrider.SERVER_HAS_LEADER)
-    assert (200, "ok\n") == running.get("/livez")
-    with pytest.raises(urllib.error.HTTPError) as caught:
-        running.get("/healthz")
-    assert (503, b"jobs are not watched: starting; wait until `serve` has read the jobs\n") == (
-        caught.value.code,
-        caught.value.read(),
-    )
-    with pytest.raises(urllib.error.HTTPError) as caught:
-        running.get("/v1/metrics")
-    assert (404, b"see /metrics\n") == (caught.value.code, caught.value.read())
+    assert running.exporter.is_alive
+    assert ["jobs are not watched: starting; wait until `serve` has read the jobs"] == running.exporter.problems()
 
 
 def test_other_servers_can_be_watched_without_a_restart(run, servers):
@@ -195,43 +169,12 @@ def test_an_unexpected_error_is_counted_and_the_reader_continues(run, servers, c
     assert "task failed task=server" in caplog.text
 
 
-def test_livez_fails_when_the_readers_have_stopped(run, servers):
+def test_it_is_not_alive_when_the_readers_have_stopped(run, servers):
     """Otherwise the exporter would serve stale series and look healthy."""
     running = run(servers[0])
-    running.exporter.region.stop()
+    running.exporter.stop()
 
-    def health():
-        with contextlib.suppress(urllib.error.HTTPError):
-            return running.get("/livez")[0]
-        return 503
-
-    wait_until(lambda: health() == 503, FOREVER, "it says so")
-
-
-def test_the_oldest_connection_is_closed_at_the_limit(run):
-    """So a scrape still works."""
-    running = run()
-    opened = [socket.create_connection(running.exporter.address, timeout=10) for _ in range(CONNECTIONS_MAX + 1)]
-
-    assert b"" == opened[0].recv(1)
-    wait_until(lambda: _scraped(running), FOREVER, "a scrape works")
-    for connection in opened:
-        connection.close()
-
-
-def _scraped(running):
-    try:
-        return running.get("/metrics")[0] == 200
-    except OSError:
-        return False
-
-
-def test_a_port_in_use_is_an_error(run):
-    """Two exporters cannot listen on one port, and the second does not start."""
-    running = run()
-
-    with pytest.raises(OSError, match="in use"):
-        Exporter(ExporterSettings(servers=(Target(name="a", address="127.0.0.1:9"),)), running.exporter.address)
+    wait_until(lambda: not running.exporter.is_alive, FOREVER, "it says so")
 
 
 @pytest.mark.parametrize(

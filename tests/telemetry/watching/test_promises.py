@@ -9,17 +9,14 @@ from random import Random
 
 import pytest
 
-from telemetry.alerting.alerts import STEADY
+from telemetry.alerting.alerts import JOB_DOWN, STEADY
 from telemetry.alerting.records import FLAPPING
 from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
-from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
 from telemetry.jobs.deployments import versions_as_intended
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.jobs.workload import Workload
-from telemetry.relay.series import RelaySeries
 from telemetry.watching.state.saved_state import SavedState, decoded, encoded
-from tests.places import PLACE
 from tests.telemetry.watching.simulated_group import DEADLINE, NEVER, START, SimulatedGroup, nanoseconds
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
@@ -56,14 +53,14 @@ class Watcher:
     def __init__(self, nomad, has_file=True):
         self.nomad, self.has_file = nomad, has_file
         self.paged = self.outage_seen = self.namespace_seen = None
-        self.records, self.evaluated = {}, 0
+        self.pages = set()
+        """The labels of each open page. Only a complete evaluation ends a page of an earlier process."""
         self.dead_until = self.blind_until = 0
         self.start()
 
     def start(self, saved_state=None):
         saved_state = saved_state or SavedState()
         self.workload = Workload(stored=saved_state.groups, alert_store=AlertStore(saved_state.records))
-        self.relay = RelaySeries(self.workload.alert_store)
         self.visibility, self.compare_at = Visibility(), 0
         self.started = self.nomad.now
 
@@ -97,11 +94,13 @@ class Watcher:
                 self.workload.checked(KEY, due[0], {"web": nomad.check_passes}, now)
             self.visibility.confirm(NAMESPACES, now)
         samples = sorted(self.workload.samples(now, self.visibility), key=lambda sample: sample.value)
-        for metric, value, labels in self.relay.samples(PLACE, now, 75):
-            if labels[0] == "NomadJobDown" and metric is ALERT:
-                self.records[labels] = value
-            elif labels[0] == "NomadJobDown" and metric is ALERT_JUDGED:
-                self.evaluated = value
+        alert_store = self.workload.alert_store
+        if JOB_DOWN.name in alert_store.evaluated(now):
+            self.pages = set()
+        opened = alert_store.open(JOB_DOWN).values()
+        self.pages = self.pages | {
+            (each.subject, each.incident, each.together, each.owner, each.cause) for each in opened
+        }
         return {sample.metric: sample for sample in samples}
 
     def compare(self):
@@ -113,17 +112,12 @@ class Watcher:
             self.workload.versions(key, nomad.versions)
         self.compare_at = nomad.now + 30
 
-    @property
-    def pages(self):
-        """The labels of each record that the rule takes for open."""
-        return {labels for labels, found_at in self.records.items() if found_at >= self.evaluated}
-
     def fires(self, results):
-        """Return whether the rule fires. The rule of release 0.2 must agree."""
-        assert bool(self.pages) == self.fired_in_release(results), f"second {self.nomad.now}"
+        """Return whether a page is open. The series about the job must agree."""
+        assert bool(self.pages) == self.is_paged_by_series(results), f"second {self.nomad.now}"
         return bool(self.pages)
 
-    def fired_in_release(self, results):
+    def is_paged_by_series(self, results):
         if series.PAGED in results:
             self.paged = results[series.PAGED].value > 0
         if series.OUTAGE_SEEN in results:
@@ -340,7 +334,7 @@ def compare_with_restarts(seed):
         if nomad.now % 20 == 0:
             restarted.start(restarted.saved_state())
         assert status(results) == status(restarted.tick()), f"seed {seed}, second {nomad.now}"
-        assert {each[:-2] for each in steady.pages} == {each[:-2] for each in restarted.pages}, f"seed {seed}"
+        assert steady.pages == restarted.pages, f"seed {seed}"
         compared[(status(results) or ("serving",))[0]] += 1
     return compared
 

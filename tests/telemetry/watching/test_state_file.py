@@ -12,7 +12,7 @@ from telemetry.catalogue import workload as series
 from telemetry.jobs.workload import Workload
 from telemetry.watching.poller import Poller
 from telemetry.watching.polling.state_file import StateWriter
-from telemetry.watching.state.saved_state import read_saved_state
+from telemetry.watching.state.saved_state import decoded
 from tests.harness.waiting import wait_until
 from tests.telemetry.watching.fake_nomad import FakeNomad
 from tests.telemetry.watching.simulated_group import NEVER
@@ -40,7 +40,7 @@ def test_the_state_is_written_when_the_exporter_stops(world, tmp_path):
     )
     poller.stop()
 
-    assert [("shop", "backup")] == [each.subject for each in read_saved_state(path).records]
+    assert [("shop", "backup")] == [each.subject for each in decoded(path.read_bytes()).records]
 
 
 @pytest.mark.parametrize(("has_file", "metric"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
@@ -55,7 +55,7 @@ def test_a_check_that_fails_across_two_restarts_pages_only_with_the_state_file(w
     for _ in range(2):
         world.region_state.workload = watcher.workload
         StateWriter(path, world.reading).step()
-        watcher.start(read_saved_state(path) if has_file else None)
+        watcher.start(decoded(path.read_bytes()) if has_file else None)
         watcher.compare()
 
     assert {metric} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
@@ -78,7 +78,7 @@ def test_a_group_whose_allocations_were_collected_pages_only_with_the_state_file
         nomad.want(1)
     nomad.allocations, nomad.events = [], []
     nomad.versions = [replace(each, Stable=False) for each in nomad.versions]
-    watcher.start(read_saved_state(path) if has_file else None)
+    watcher.start(decoded(path.read_bytes()) if has_file else None)
 
     assert is_paged == watcher.fires(stage.after(35))
 
@@ -110,7 +110,7 @@ def test_a_restart_does_not_reset_the_timer_of_a_failing_check(world, tmp_path, 
     for _ in range(2):
         world.region_state.workload = watcher.workload
         StateWriter(path, world.reading).step()
-        watcher.start(read_saved_state(path))
+        watcher.start(decoded(path.read_bytes()))
         watcher.compare()
     nomad.check_passes = passes_again
     stage.after(1)
@@ -130,19 +130,6 @@ def test_the_saved_state_keeps_jobs_that_this_process_has_not_seen():
     assert saved_state.groups == Workload(stored=saved_state.groups).stored()
 
 
-@pytest.mark.parametrize(
-    "content",
-    [b"cluster: production", b'{"version": 3, "passed": []}', b"\xff", b'{"a":' + b"[" * 100_000],
-    ids=range(4),
-)
-def test_a_file_that_is_not_a_state_file_is_refused(tmp_path, content):
-    """The error names it."""
-    (tmp_path / "other").write_bytes(content)
-
-    with pytest.raises(ValueError, match=r"other cannot be read as a state file: .*; move the file aside"):
-        read_saved_state(tmp_path / "other")
-
-
 def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp_path, caplog):
     """Its folder is a file at first."""
     (tmp_path / "folder").touch()
@@ -155,7 +142,7 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
     writer.step()
 
     assert 1 == caplog.text.count("cannot write the state file")
-    assert [("web",)] == [each.passed for each in read_saved_state(tmp_path / "folder/state.json").groups]
+    assert [("web",)] == [each.passed for each in decoded((tmp_path / "folder/state.json").read_bytes()).groups]
 
 
 @pytest.mark.parametrize("fault", ["crash", "check", "collected"])
@@ -195,4 +182,4 @@ def test_an_open_page_keeps_its_labels_across_a_restart_and_a_change_of_meta():
     stage.after(160)
     stage.crash()
     stage.after(35)
-    assert [("2", "", "shop")] == [each[-9:-6] for each in watcher.pages]
+    assert [("2", "", "shop")] == [(incident, together, owner[0]) for _, incident, together, owner, _ in watcher.pages]

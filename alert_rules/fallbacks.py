@@ -1,4 +1,4 @@
-"""The rules for `delivery: direct`. An alert that `outrider serve` sends has a rule only if it has a fall-back.
+"""The rules of the alerts that `outrider serve` decides. Such an alert has a rule only if it has a fall-back.
 
 That rule is the plain one with one `unless`, by which a running `serve` overrules it.
 """
@@ -10,7 +10,7 @@ from alert_rules.model import budget
 from alert_rules.model.budget import Onset
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.model.spec import AlertSpec
-from alert_rules.queries.series import judges_of, subject_of
+from alert_rules.queries.series import judges_of
 from alert_rules.texts.causes import with_cause
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.catalogue.verdicts import ALERT_OVERRULED
@@ -27,16 +27,16 @@ def rule_of(spec: AlertSpec, settings: RuleSettings, hold_seconds: float) -> Ale
     alert, fallback = spec.judged, spec.fallback
     assert alert is not None
     rule = spec.plain_rule(settings, hold_seconds)
-    rule = replace(rule, is_direct=True, description=with_cause(rule.description, lambda otherwise: otherwise))
+    rule = replace(rule, description=with_cause(rule.description, lambda otherwise: otherwise))
     if fallback is None:
-        return replace(rule, has_rule=False)
+        return rule
     context = spec.context(settings)
     overruled = _overruled(alert, spec.severity, settings.times)
     expr = f"({spec.filled(fallback.expr, settings)}) unless on ({', '.join(judges_of(alert))}) {overruled}"
     return replace(
         rule,
         expr=expr,
-        condition=f"{rule.expr} or on ({', '.join(subject_of(alert))}) ({expr})",
+        has_rule=True,
         why=f"{fallback.why} {WHY_OVERRULED}",
         onset=rule.onset if settings.needs_verdicts else fallback.onset,
         fallback_hold_seconds=fallback.for_seconds(hold_seconds, context),
