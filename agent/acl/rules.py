@@ -77,7 +77,7 @@ def _list(field: str = "") -> Rule:
 def _named(block: str, capability: str) -> Rule:
     def shows(who: Principal, _: r.Asked, answer: r.Found[Any]) -> r.Found[Any]:
         seen = [each for each in answer.records if who.rights.may(block, capability, each.name)]
-        return replace(answer, records=seen, names=[each.name for each in seen])
+        return replace(answer, records=seen)
 
     return Rule(lambda who, asked, _: not asked.key or who.rights.may(block, capability, asked.key), shows)
 

@@ -211,20 +211,9 @@ class Quorum:
             "has no vote": own.raft_id not in self.voters,
             "follows another leader": (own.term, own.leader_address) != (newest.term, newest.leader_address),
             "has lost contact with the leader": own.last_contact_seconds > contact_seconds,
-            "has not caught up": server.is_behind or not _is_same_configuration(own.peers, newest.peers),
+            "has not caught up": server.is_behind or set(own.peers) != set(newest.peers),
         }
         return next((text for text, is_true in problems.items() if is_true), "")
-
-
-def _is_same_configuration(first: Sequence[RaftPeer], second: Sequence[RaftPeer]) -> bool:
-    """Compare Raft addresses only if both servers report them. Outrider's agent before 0.4.0 does not."""
-    if any(peer.raft_address for peer in first) and any(peer.raft_address for peer in second):
-        return set(first) == set(second)
-    return _without_raft_addresses(first) == _without_raft_addresses(second)
-
-
-def _without_raft_addresses(peers: Sequence[RaftPeer]) -> set[RaftPeer]:
-    return {peer._replace(raft_address="") for peer in peers}
 
 
 def majority(voters: int) -> int:

@@ -10,6 +10,7 @@ from tests.drill import examples, html, markdown, text
 from tests.drill.command import exit_code
 from tests.drill.grading import Grade
 from tests.drill.scoreboard import Scoreboard, from_json, joined, overall, quantile, spreads, to_json
+from tests.releases.test_stored_delivery import values_in
 
 VOID = {"meta", "br", "wbr"}
 FIELDS = Path("docs/contributing/drill.md")
@@ -89,6 +90,12 @@ def test_the_lines_of_a_fault_say_what_came():
 def test_each_kind_of_run_is_explained(number, words):
     """Silence, lateness, no end, an alert that the build lacks and a fault that cannot be made are said in words."""
     assert words in "\n".join(text.run_lines(examples.runs()[number]))
+
+
+def test_a_scoreboard_of_the_first_release_opens_whole():
+    file = (Path(__file__).parents[1] / "releases/28eb2f2/scoreboard.json").read_bytes()
+
+    assert set(values_in(json.loads(file))) <= set(values_in(json.loads(to_json(from_json(file)))))
 
 
 def test_json_tells_everything():

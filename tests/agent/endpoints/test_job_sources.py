@@ -1,14 +1,11 @@
 """The servers keep the job file of each version."""
 
-from types import SimpleNamespace
-
 import pytest
 from msgspec.structs import replace
 
 from agent.model.command import DeregisterJob, RegisterJob, Upgrade
 from agent.model.records import JobSource
 from agent.rpc import methods as m
-from agent.server.members import STATE_TAG, server_tags
 from agent.state import snapshot
 from tests.agent.endpoints.test_server_endpoints import call, job
 from tests.agent.scheduler.test_process import World
@@ -30,22 +27,11 @@ def test_a_source_lives_as_long_as_its_version():
 
 
 @pytest.mark.slow
-async def test_no_source_is_stored_while_a_server_cannot_read_it(start_server, monkeypatch):
-    """That server could not load a snapshot. The job is accepted all the same, as is one with too large a file."""
+async def test_a_job_with_too_large_a_file_is_accepted_without_it(start_server):
     async with start_server() as server:
-        tags = server_tags(server.peer, "global", "dc1", "1", 2) | {"id": "other"}
-        monkeypatch.setattr(
-            "agent.server.server.others", lambda *_: [SimpleNamespace(peer=SimpleNamespace(server_id="other"))]
-        )
         found = []
-        try:
-            for told, text in ((tags | {STATE_TAG: "3"}, "x"), (tags, "x" * 600_000), (tags, "x")):
-                server.gossip = SimpleNamespace(members=lambda told=told: [SimpleNamespace(tags=told)])
-                answer = await call(
-                    server, m.JOB_REGISTER, m.JobRegisterRequest(job=job(), source=JobSource(source=text))
-                )
-                found.append((len(server.replicated.state.all(JobSource)), "not kept" in answer.warnings))
-        finally:
-            server.gossip = None
+        for text in ("x" * 600_000, "x"):
+            answer = await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job(), source=JobSource(source=text)))
+            found.append((len(server.replicated.state.all(JobSource)), "not kept" in answer.warnings))
 
-        assert [(0, False), (0, True), (1, False)] == found
+        assert [(0, True), (1, False)] == found

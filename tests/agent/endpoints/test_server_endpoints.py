@@ -169,20 +169,6 @@ async def test_a_report_of_a_client_sets_the_modify_time(start_server):
     assert placed.modify_time < reported.modify_time
 
 
-async def test_a_service_moves_when_a_client_of_an_earlier_release_leaves(start_server):
-    """Such a client reports its allocations as complete, and then its node as down."""
-    async with start_server() as server:
-        await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
-        await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job()))
-        [placed] = await until(lambda: list(server.replicated.state.allocs()))
-        await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("2")))
-        ended = msgspec.structs.replace(placed, client_status="complete", job=None)
-        await call(server, m.NODE_UPDATE_ALLOC, m.AllocUpdateRequest(allocs=[ended]))
-        await call(server, m.NODE_UPDATE_STATUS, m.NodeUpdateStatusRequest(node_id=placed.node_id, status="down"))
-
-        await until(lambda: list(server.replicated.state.allocs_by_node(node("2").id)))
-
-
 def _running(alloc):
     return msgspec.structs.replace(alloc, client_status="running", job=None)
 

@@ -17,7 +17,7 @@ def _without_settings(monkeypatch, tmp_path):
 
 
 class MixedRegion(FakeRegion):
-    """Only the servers in *raft_ports* report Raft addresses."""
+    """Each server reports the Raft addresses with its port in *raft_ports*, or with port 1."""
 
     def __init__(self, raft_ports, **third):
         self._raft_ports = raft_ports
@@ -25,9 +25,9 @@ class MixedRegion(FakeRegion):
 
     def bodies(self, own):
         bodies = super().bodies(own)
-        if port := self._raft_ports.get(own.name):
-            addresses = (f"{server.raft_id}={server.name}:{port}" for server in self.servers)
-            bodies["/v1/agent/self"]["stats"]["raft"]["raft_addresses"] = " ".join(addresses)
+        port = self._raft_ports.get(own.name, 1)
+        addresses = (f"{server.raft_id}={server.name}:{port}" for server in self.servers)
+        bodies["/v1/agent/self"]["stats"]["raft"]["raft_addresses"] = " ".join(addresses)
         return bodies
 
 
@@ -45,9 +45,9 @@ class RegionWithoutAclRoutes(FakeRegion):
 
 @pytest.mark.parametrize(
     ("raft_ports", "unlisted", "code"),
-    [({"s1": 1}, (), 0), ({"s3": 1}, (), 0), ({"s1": 1}, ("s2",), 1), ({"s1": 1, "s3": 2}, (), 1)],
+    [({}, (), 0), ({}, ("s2",), 1), ({"s3": 2}, (), 1)],
 )
-def test_raft_addresses_are_compared_only_if_both_servers_report_them(raft_ports, unlisted, code):
+def test_the_servers_must_agree_on_the_raft_addresses(raft_ports, unlisted, code):
     with MixedRegion(raft_ports, unlisted=unlisted) as region:
         assert code == region.run("ok-to-stop", "s2")[0]
 
