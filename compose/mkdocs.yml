@@ -49,7 +49,6 @@ nav:
       - Scraping: operate/scraping.md
       - Other back ends: operate/back-ends.md
       - Python API: operate/python.md
-      - The relay: operate/relay.md
   - Reference:
       - Settings: reference/settings.md
       - Receivers: reference/receivers.md

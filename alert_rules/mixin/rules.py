@@ -1,6 +1,6 @@
 """Assembles the rules of the mixin.
 
-They are the plain rules of direct delivery, without the operands that read Outrider's own metrics. Their ranges and waits
+They are the rules of the suite, without the operands that read Outrider's own metrics. Their ranges and waits
 are those for the slowest scrapes, so one file works at every interval.
 """
 

@@ -3,10 +3,13 @@
 import hashlib
 import re
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 import msgspec
-import re2
 
+from telemetry.shared.go_patterns import go_pattern
+
+_NAME = "__name__"
 _REFERENCE = re.compile(r"\$(?:\{(\w+)\}|(\w+)|(\$))")
 
 
@@ -22,8 +25,19 @@ class RelabelRule(msgspec.Struct, frozen=True, kw_only=True):
     modulus: int = 1
 
 
+def rules_in(entries: Any) -> tuple[RelabelRule, ...]:
+    """Read a list of relabelling rules, which may be null. Raises msgspec.ValidationError."""
+    return msgspec.convert(entries or (), tuple[RelabelRule, ...])
+
+
+def name_after(name: str, rules: Iterable[RelabelRule]) -> str:
+    """Return a metric's *name* after *rules*; empty if they drop it. Rules that read other labels are skipped."""
+    by_name = (rule for rule in rules if rule.source_labels == (_NAME,) and not rule.action.endswith("equal"))
+    return (relabelled({_NAME: name}, by_name) or {}).get(_NAME, "")
+
+
 def relabelled(labels: Mapping[str, str], rules: Iterable[RelabelRule]) -> dict[str, str] | None:
-    """Return *labels* after *rules*, or None if a rule drops them. Raises re2.error."""
+    """Return *labels* after *rules*, or None if a rule drops them. Raises InvalidPattern."""
     result = dict(labels)
     for rule in rules:
         if not _keeps(result, rule):
@@ -37,7 +51,7 @@ def _source(labels: Mapping[str, str], rule: RelabelRule) -> str:
 
 
 def _match(rule: RelabelRule, text: str) -> re.Match[str] | None:
-    found: re.Match[str] | None = re2.fullmatch(f"(?s:{rule.regex or ''})", text)
+    found: re.Match[str] | None = go_pattern(f"(?s:{rule.regex or ''})").fullmatch(text)
     return found
 
 

@@ -10,7 +10,7 @@ import msgspec
 from alert_rules.queries.series import record_labels
 from alert_rules.rule_set import rule_set
 from compose.alertmanager.addresses import reachable_urls
-from compose.alertmanager.relabelling import RelabelRule, relabelled
+from compose.alertmanager.relabelling import RelabelRule, relabelled, rules_in
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.alerting.alerts import WITH_PROMETHEUS
@@ -139,7 +139,7 @@ def sending_in(config: Any, alertmanagers: Sequence[str] = ()) -> Sending:
 
 
 def _rules(section: Mapping[str, Any]) -> tuple[RelabelRule, ...]:
-    return msgspec.convert(section.get("alert_relabel_configs") or (), tuple[RelabelRule, ...])
+    return rules_in(section.get("alert_relabel_configs"))
 
 
 def _has_login(entry: Mapping[str, Any]) -> bool:

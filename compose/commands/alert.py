@@ -113,9 +113,9 @@ alert_group.add_command(runbook_command)
 def test_command(notify: tuple[str, ...], notify_file: Path | None, severity: str, **options: Any) -> None:
     """Send a test notification to your receivers, and wait until they have accepted it.
 
-    With --notify, the command sends it straight to those services. With `delivery: direct`, `outrider serve` sends it
-    to Alertmanager. The exit code is 1 if nobody is notified or a receiver refuses, and 2 if Alertmanager's routes or
-    metrics cannot be read.
+    With --notify, the command sends it straight to those services. Otherwise `outrider serve` sends it to
+    Alertmanager, if the settings have it. The exit code is 1 if nobody is notified or a receiver refuses, and 2 if
+    Alertmanager's routes or metrics cannot be read.
     """
     severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
     with errors_as_sentences(SettingsError):

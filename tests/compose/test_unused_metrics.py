@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from compose.alertmanager.relabelling import name_after, rules_in
 from compose.inspection.check.needed import needed_series
-from compose.inspection.check.relabel import name_after
 from compose.inspection.check.unused import unused_metrics
 from compose.settings.file import parse_settings
 from telemetry.catalogue import CATALOGUE
@@ -64,5 +64,5 @@ def test_the_scrape_jobs_of_agents_drop_them_only_if_the_settings_say_so(more, i
     for config in configs[:2]:
         for name in ("nomad_nomad_broker_wait_time", "nomad_client_task_hook_prestart_elapsed_sum"):
             assert CATALOGUE.find(name)
-            assert is_kept == bool(name_after(name, config["metric_relabel_configs"]))
-        assert name_after("nomad_nomad_broker_wait_time_count", config["metric_relabel_configs"])
+            assert is_kept == bool(name_after(name, rules_in(config["metric_relabel_configs"])))
+        assert name_after("nomad_nomad_broker_wait_time_count", rules_in(config["metric_relabel_configs"]))

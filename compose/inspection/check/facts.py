@@ -15,6 +15,7 @@ from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, 
 from alert_rules.queries.promql import canonical
 from compose.alertmanager.api import Silence
 from compose.alertmanager.notified import Routing
+from compose.alertmanager.relabelling import RelabelRule
 from compose.alertmanager.sending import Sending
 from compose.inspection.check.counters import FailingSender
 from compose.settings.deploy import DeploySettings
@@ -277,7 +278,7 @@ class PrometheusFacts:
     """For each series, the number of targets that supply it to the rules; None if not queried."""
     strays: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """Per metric name, the labels of one series that matches no target. Rules cannot join such series with `up`."""
-    relabelling: Mapping[str, Sequence[Mapping[str, Any]]] = field(default_factory=dict)
+    relabelling: Mapping[str, Sequence[RelabelRule]] = field(default_factory=dict)
     """The metric_relabel_configs of each scrape job."""
     relabelling_error: str = ""
     head_series: int | None = None

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
+import msgspec
 from msgspec import to_builtins
 
 from alert_rules.choices.backend import Kind
@@ -14,6 +15,7 @@ from alert_rules.choices.settings import WATCHDOG
 from compose.alertmanager.addresses import alertmanagers_of
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
+from compose.alertmanager.relabelling import rules_in
 from compose.alertmanager.sending import ask_sending
 from compose.api_access import named
 from compose.inspection.check.arriving import kind_of, listed_targets, targets_of
@@ -278,8 +280,8 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
     """Return each scrape job's metric_relabel_configs, or the error; empty if the back end does not expose them."""
     try:
         jobs = load_values(ask("status/config")["yaml"])["scrape_configs"] or ()
-        return {"relabelling": {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}}
-    except YamlError as error:
+        return {"relabelling": {job["job_name"]: rules_in(job.get("metric_relabel_configs")) for job in jobs}}
+    except (YamlError, msgspec.ValidationError) as error:
         return {"relabelling_error": f"the configuration cannot be read: {error}"}
     except (PrometheusFailure, KeyError, TypeError):
         return {}

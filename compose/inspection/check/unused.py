@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from compose.alertmanager.relabelling import name_after
 from compose.inspection.check.facts import Facts
-from compose.inspection.check.relabel import name_after
 from compose.inspection.check.targets import agents_among
 from compose.settings.file import Settings
 from telemetry.catalogue.broker import RESPONSE_TIME

@@ -201,7 +201,7 @@ def _serve(found: Found, token_file: str) -> Block:
         " `address`. If your browser needs a different address to open the runbooks, also set `url`."
     )
     if found.has_signed_links:
-        comment += " With `signed_links` and direct delivery, every reader of a notification can acknowledge it."
+        comment += " With `signed_links`, every reader of a notification can acknowledge it."
     return Block("serve", {key: value for key, value in keys.items() if value}, comment)
 
 

@@ -1,4 +1,4 @@
-"""The incidents of direct delivery, as a file or a peer has them. Version 2 is written; version 1 is read too."""
+"""The incidents for Alertmanager, as a file or a peer has them. Version 2 is written; version 1 is read too."""
 
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -75,7 +75,7 @@ class RegionFiles:
 
     @property
     def outbox_file(self) -> Path:
-        """The file with the incidents of direct delivery, and their posts."""
+        """The file with the incidents for Alertmanager, and their posts."""
         return self._file("outbox")
 
     @property

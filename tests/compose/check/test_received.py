@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from alert_rules.queries.dialect import SHIPPED_SELECTORS
+from compose.alertmanager.relabelling import rules_in
 from compose.inspection.check.alerts import verdicts
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.checks import CHECKS
@@ -135,7 +136,7 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
 def test_relabelling_is_told_before_its_first_event(facts):
     """Also a series that comes with its first event is known to be dropped; clients' jobs owe none of a server."""
     events = {"source_labels": ["__name__"], "regex": "nomad_nomad_plan_node_.*", "action": "drop"}
-    dropped = with_prometheus(facts, relabelling={"nomad-server": [events], "nomad-client": [events]})
+    dropped = with_prometheus(facts, relabelling=dict.fromkeys(("nomad-server", "nomad-client"), rules_in([events])))
 
     place = f"{URL}, metric_relabel_configs of job nomad-server"
     assert [

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.inspection.check.relabel import name_after
+from compose.alertmanager.relabelling import name_after, rules_in
 
 NAME = ["__name__"]
 
@@ -22,4 +22,4 @@ NAME = ["__name__"]
 )
 def test_a_name_is_followed_as_far_as_the_name_decides(configs, after):
     """What looks at other labels is taken to change nothing."""
-    assert after == name_after("nomad_up", configs)
+    assert after == name_after("nomad_up", rules_in(configs))

@@ -4,7 +4,7 @@ import pytest
 
 from compose.alertmanager.api import Matcher
 from compose.alertmanager.conditions import Condition
-from compose.inspection.check.relabel import name_after
+from compose.alertmanager.relabelling import name_after, rules_in
 from telemetry.shared.go_patterns import InvalidPattern, matches_whole
 
 
@@ -35,4 +35,6 @@ def test_an_invalid_pattern_is_an_error_in_a_route_and_silences_nothing(pattern,
 
 
 def test_a_relabel_rule_in_the_syntax_of_go_drops_its_metric():
-    assert "" == name_after("nomad_up", [{"source_labels": ["__name__"], "regex": r"\Qnomad_\E.*", "action": "drop"}])
+    assert "" == name_after(
+        "nomad_up", rules_in([{"source_labels": ["__name__"], "regex": r"\Qnomad_\E.*", "action": "drop"}])
+    )

@@ -1,4 +1,4 @@
-"""The `Answers` of direct delivery. Thread-safe. No request to Alertmanager holds the lock of the incidents."""
+"""The `Answers` with Alertmanager. Thread-safe. No request to Alertmanager holds the lock of the incidents."""
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
