@@ -163,12 +163,11 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
 
 
 def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Region:
-    if section.has("exporters"):
-        raise section.error(
-            "exporters",
-            "lists separate exporters, which have been removed. Delete this list, and run `outrider serve` in their"
-            ' place, as in "From the relay" in docs/operate/upgrade.md',
-        )
+    section.refuse(
+        "exporters",
+        "lists separate exporters, which have been removed. Delete this list, and run `outrider serve` in their"
+        ' place, as in "From the relay" in docs/operate/upgrade.md',
+    )
     servers = _targets(section, "servers")
     clients = _targets(section, "clients")
     if not servers and not lookups.finds_servers:

@@ -217,6 +217,11 @@ class Section:
                 line, field = key.start_mark.line + 1, f"{field}.{step}"
         return SettingsError(f"{self._file}:{line}: {field} {problem}")
 
+    def refuse(self, name: str, problem: str) -> None:
+        """Raise if the removed setting *name* is given. It does not count as known, so no hint suggests it."""
+        if name in self._lines:
+            raise self.error(name, problem)
+
     def finish(self) -> None:
         """Raise if the section has an unknown key."""
         for name in self._lines:

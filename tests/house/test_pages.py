@@ -56,7 +56,7 @@ def unknown_targets(text, _page):
 
 
 def unknown_commands(text, page):
-    """The changelog also names the commands that are removed."""
+    """The changelog and the upgrade steps also name the commands that are removed."""
     context = click.Context(outrider)
 
     def flags_of(command):
@@ -72,7 +72,7 @@ def unknown_commands(text, page):
         return flags_of(command) >= set(re.findall(r" --?([a-z][\w-]*)", " " + " ".join(words)))
 
     lines = (re.match(r"(?:\S*bin/)?outrider ([a-z].*)", each) for each in code_of(text))
-    removed = tuple(BREAKS) if page == "CHANGELOG.md" else ()
+    removed = tuple(BREAKS) if page in {"CHANGELOG.md", "docs/operate/upgrade.md"} else ()
     return [line[0] for line in lines if line and not line[0].startswith(removed) and not is_known(line[1].split())]
 
 

@@ -43,11 +43,15 @@ class Installation:
         config = yaml.safe_load((folder / "out/prometheus.yml").read_text())
         config["alerting"]["alertmanagers"] = [{"file_sd_configs": [{"files": [str(folder / "found.json")]}]}]
         (folder / "out/prometheus.yml").write_text(yaml.safe_dump(config))
-        self.alertmanager = stack.enter_context(
-            run_alertmanager(find("alertmanager")[-1].path, folder / "out/alertmanager.yml", folder / "alertmanager")
-        )
-        (folder / "found.json").write_text(json.dumps([{"targets": [f"127.0.0.1:{self.alertmanager.port}"]}]))
+        self.alertmanager = self.announce_alertmanager(stack, "first")
         self.nomad.run("db", **RESTARTED)
+
+    def announce_alertmanager(self, stack, name):
+        """Start an Alertmanager, and let Prometheus find only this one."""
+        config = self.folder / "out/alertmanager.yml"
+        started = stack.enter_context(run_alertmanager(find("alertmanager")[-1].path, config, self.folder / name))
+        (self.folder / "found.json").write_text(json.dumps([{"targets": [f"127.0.0.1:{started.port}"]}]))
+        return started
 
     def write_settings(self, **more):
         settings = {
@@ -111,6 +115,26 @@ def test_a_job_pages_through_a_discovered_alertmanager_while_prometheus_is_down(
 
         assert ["firing", "resolved"] == running.received("NomadJobDown")
         assert str(running.unused_port) not in running.metrics()
+
+
+def test_an_alertmanager_that_leaves_the_list_still_gets_the_end_of_its_page(tmp_path):
+    """The two are not clustered, so each sends its own page and its own end."""
+    outrider = default_agent_command()
+    with ExitStack() as stack:
+        running = Installation(stack, tmp_path, outrider, alertmanager_discovery=True)
+        stack.enter_context(running.prometheus())
+        running.serve(outrider)
+        running.wait_until_served("db")
+        running.nomad.fail("db")
+        wait_until(lambda: running.received("NomadJobDown"), 90, "the first Alertmanager pages")
+
+        running.announce_alertmanager(stack, "second")
+        wait_until(lambda: len(running.received("NomadJobDown")) > 1, 90, "the second Alertmanager pages")
+        running.nomad.repair("db")
+        wait_until(lambda: running.received("NomadJobDown").count("resolved") > 1, 150, "both pages end")
+
+        assert ["firing", "firing", "resolved", "resolved"] == running.received("NomadJobDown")
+        wait_until(lambda: running.alertmanager.url not in running.metrics(), 180, "serve lets the first one go")
 
 
 def test_the_rules_of_the_relay_warn_after_an_upgrade_and_keep_their_open_page(tmp_path):

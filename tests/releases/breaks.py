@@ -5,4 +5,10 @@ The newest section of the changelog must have each one in backticks, with its up
 
 BREAKS = [
     "outrider drill",
+    "outrider exporter",
+    "delivery: relay",
+    "exporters.name",
+    "exporters.address",
+    "exporters.datacenter",
+    "outrider_alert",
 ]

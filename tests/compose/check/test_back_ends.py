@@ -214,7 +214,7 @@ def test_configure_finds_the_back_end_and_the_interval(stack, tmp_path, kind):
     (tmp_path / "token").write_text("secret")
     login = "--prometheus-tenant", "team-a", "--prometheus-token-file", str(tmp_path / "token")
 
-    done = configure(tmp_path, "--nomad", nomad, "--prometheus", url, *login)
+    done = configure(tmp_path, "--nomad", nomad, "--prometheus", url, *login, "--external-labels", "none")
 
     assert 0 == done.exit_code, done.output
     settings = load_settings(tmp_path / "outrider.yaml")

@@ -12,6 +12,7 @@ OF_JOBS = {spec.alert for spec in SPECS if spec.judged and "job" in spec.judged.
 OF_THE_EXPORTER = {
     "OutriderHistoryFailing",
     "OutriderJobsSkipped",
+    "OutriderPrometheusUnavailable",
     "OutriderCredentialExpiring",
     "NomadKeyringBroken",
     "NomadConnectionsBlocked",
