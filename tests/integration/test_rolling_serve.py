@@ -24,6 +24,7 @@ ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400), pytest.mark.skipif(not ALERTMANAGERS, reason=ABSENT)]
 SETTINGS = """\
 cluster: demo
+delivery: direct
 group_interval: 2s
 alertmanager: 127.0.0.1:{alertmanager}
 serve: {{address: ["127.0.0.1:{first}", "127.0.0.1:{second}"], history: {{enabled: false}}}}
