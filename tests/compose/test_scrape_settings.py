@@ -233,7 +233,6 @@ def test_the_exporter_has_a_plain_job_of_its_own():
     labels = {"cluster": "demo", "region": "global", "role": "exporter", "instance": "exporter-1"}
     assert {
         "job_name": "outrider-exporter",
-        "params": {"cluster": ["demo"], "region": ["global"]},
         "static_configs": [{"targets": ["127.0.0.1:4650"], "labels": labels}],
     } == config
 
