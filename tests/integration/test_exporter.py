@@ -85,6 +85,7 @@ def test_it_says_what_the_agents_say_and_a_paused_one_costs_only_its_own(agents,
 
     agents[1].pause()
     wait_until(lambda: 0.0 == _of(scrape(), exporter.SERVER_REACHABLE)["second"], 60, "the paused one is missed")
+    wait_until(lambda: "second" not in _of(scrape(), outrider.SERVER_HAS_LEADER), 20, "its last answer expires")
     paused = scrape()
 
     assert {"first": 1.0} == _of(paused, outrider.SERVER_HAS_LEADER)

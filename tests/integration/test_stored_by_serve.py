@@ -14,7 +14,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
 
 from tests.harness.waiting import wait_until
 from tests.releases.stored_by_serve import AGENT_HOST, NAMESPACE, watching
@@ -100,17 +99,12 @@ def test_the_stored_records_keep_their_labels(serve, alert):
         pytest.skip("this release stores no records")
     assert_pages_go_on(serve)
 
-    families = text_string_to_metric_families(serve.watcher.get("/metrics").text)
-    served = [each.labels for family in families for each in family.samples if each.name == "outrider_alert"]
+    def labels(records):
+        return {
+            (each["subject"][1], each.get("incident", ""), each["about"]) for each in records if each["alert"] == alert
+        }
 
-    stored = {
-        (each["subject"][1], each.get("incident", ""), each["about"])
-        for each in state["records"]
-        if each["alert"] == alert
-    }
-    assert stored == {
-        (each["job"], each.get("incident", ""), each["about"]) for each in served if each["alert"] == alert
-    }
+    assert labels(state["records"]) == labels(serve.watcher.get("/state").json()["records"])
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,6 @@ BREAKS = [
     "outrider drill",
     "outrider exporter",
     "delivery: relay",
-    "exporters.name",
-    "exporters.address",
-    "exporters.datacenter",
+    "exporters",
     "outrider_alert",
 ]

@@ -37,6 +37,7 @@ _CLIENT = (
 _SETTINGS = """\
 cluster: production
 servers: [{name: s1, address: "ADDRESS"}]
+alertmanager: 127.0.0.1:UNUSED
 discovery: http
 serve: {history: {logs: true}}
 """
@@ -74,10 +75,10 @@ class Watcher:
 @contextmanager
 def watching(command, nomad, folder):
     """Run `serve` of the `outrider` *command*. It reads the address *nomad*, and stores in *folder*."""
-    (port,) = free_ports(1)
+    port, unused = free_ports(2)
     options = ("--listen", f"127.0.0.1:{port}", "--state-dir", folder / "serve")
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
-        print(_SETTINGS.replace("ADDRESS", nomad), file=file, flush=True)
+        print(_SETTINGS.replace("ADDRESS", nomad).replace("UNUSED", str(unused)), file=file, flush=True)
         process = subprocess.Popen([*command, "serve", "-f", file.name, *options])
         try:
             watcher = Watcher(port)
