@@ -6,6 +6,8 @@ the role, and the `server` of series that name one. A recorded series, or ALERTS
 the rules that would write it are then left out, so that a case is about one rule alone. Times are seconds from the
 first sample; choose them one sample away from a change, for Prometheus 2 and 3 differ on what lies on the edge of a
 window.
+
+A name that begins with "limit:" pins a result that is wrong for the operator, and that plain rules cannot avoid.
 """
 
 from collections.abc import Mapping

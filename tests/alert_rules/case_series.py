@@ -28,13 +28,22 @@ def up(seconds: float, *servers: str) -> dict[str, str]:
     return {f'up{{role="server",instance="{server}"}}': flat(1, seconds) for server in servers or ("s1", "s2", "s3")}
 
 
+def leading(seconds: float, server: str) -> dict[str, str]:
+    """Return the counter that grows only on a leader, and what Outrider's agent or `serve` says of that server."""
+    return {
+        f'nomad_nomad_eval_dequeue_count{{instance="{server}"}}': growing(50, seconds),
+        f'outrider_server_is_leader{{instance="{server}",server="{server}"}}': flat(1, seconds),
+    }
+
+
 def led(seconds: float, server: str = "s1", *servers: str) -> dict[str, str]:
-    """Return servers that answer and say that they have a leader, which is *server*."""
+    """Return servers that answer. *server* is the leader, and the others receive its heartbeats."""
     names = servers or ("s1", "s2", "s3")
+    followers = [name for name in names if name != server]
     return {
         **up(seconds, *names),
-        **{f'outrider_server_has_leader{{instance="{name}",server="{name}"}}': flat(1, seconds) for name in names},
-        f'outrider_server_is_leader{{instance="{server}",server="{server}"}}': flat(1, seconds),
+        **leading(seconds, server),
+        **{f'nomad_raft_rpc_processHeartbeat_count{{instance="{name}"}}': growing(30, seconds) for name in followers},
     }
 
 
@@ -66,15 +75,9 @@ def unexplained(alert: str) -> dict[str, str]:
     return {firing(cause): "_x1" for cause in silenced_by(alert)}
 
 
-NOT_NEW = {"outrider:region_forms": "_x1"}
-"""Makes a region whose servers never have a leader one that had it before the first sample."""
-
 EVENTS = "_x6 2x5 5x5 stale _x1 5x9 stale _x3 5x4 1 2x5 stale"
 """A counter with eleven events. It appears at 30 s, and grows at 60 s. A gap of 10 s changes nothing. After a gap of
 20 s, its value of 5 counts again at 170 s. It resets at 195 s, and grows once more at 200 s."""
-
-EVENTS_IN_FINE_STEPS = "_x6 2x5 5x5 stale 5x10 stale _x2 5x5 1 2x5 stale"
-"""The same; not there for 5 s, which is nothing in steps of a second."""
 
 
 def climbing(*parts: tuple[int, float], start: float = 1_000.0) -> str:

@@ -54,12 +54,19 @@ def window(name, selector, seconds, results, *series, value=1, then=None, **reco
         yield row(f"{name} {share * seconds:g} s ago", result, given(*series, **recorded), course)
 
 
-def fresh(selector, results, *series, value=1, seconds=22, **recorded):
-    """Yield rows for a series that counts until it is stale, or has had no sample for *seconds*."""
-    yield from window(
-        f"last sample of {selector}", selector, seconds, results, *series, value=value, then=GAP, **recorded
-    )
-    yield row(f"{selector} is stale", results[1], given(*series, **recorded), {selector: until(5, value)})
+def server(name="s1", zone="a"):
+    """Return the selector of a server's `up`."""
+    return of("up", name, role="server", datacenter=zone)
+
+
+def client(name="c1", zone="a"):
+    """Return the selector of a client's `up`."""
+    return of("up", name, role="client", datacenter=zone)
+
+
+def rising(ago):
+    """Return the value of a counter that grows all the time."""
+    return 1_000 - ago
 
 
 def table(rule, usual, *rows, seconds=60, labels=None, **options):

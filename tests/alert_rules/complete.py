@@ -53,8 +53,12 @@ def missing(spec):
         yield f"{spec.alert} is inhibited by {cause}, which does not exist: correct `silenced_by` or `same_onset_as`"
 
 
+def _has_rule(spec):
+    return spec.judged is None or spec.fallback is not None
+
+
 def _cases(spec):
-    if spec.special.needs_direct:
+    if not _has_rule(spec):
         return  # It has no rule. tests/telemetry/recovery requires its case.
     kinds = {case.is_firing for case in cases() if case.alert == spec.alert}
     if True not in kinds:
@@ -93,7 +97,7 @@ def _parts(name):
 
 def _on_promtool(name):
     """Run the cases about *name*; for an alert, also its `for`."""
-    if name in BY_NAME and BY_NAME[name].special.needs_direct:
+    if name in BY_NAME and not _has_rule(BY_NAME[name]):
         return
     promtools, absent = find_or_explain("promtool")
     if not promtools:

@@ -18,7 +18,7 @@ from tests.tools import find_or_explain
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 CASES = cases()
 TRIALS = case_trials()
-RULES = rule_set(settings()).alerts
+RULES = rule_set(settings()).alerting_rules
 ALERTS = [rule.alert for rule in RULES if rule.alert != WATCHDOG]
 DEAD = Case(
     alert="NomadClientDown",

@@ -118,7 +118,7 @@ class YieldTrial:
 @cache
 def held_trial() -> YieldTrial:
     """Return the trial of how long each alert is held before it fires, and kept after its condition ended."""
-    rules = [rule for rule in rules_of(settings()).alerts if rule.alert != WATCHDOG]
+    rules = [rule for rule in rules_of(settings()).alerting_rules if rule.alert != WATCHDOG]
     stands = tuple(_held(rule) for rule in rules)
     return YieldTrial("alerts are held and kept, to the evaluation", STEP, stands)
 
@@ -135,8 +135,9 @@ def _with_condition(document: Document) -> Document:
 def _held(rule: AlertRule) -> Stand:
     """Return the stand at which what an evaluation more or less would change is seen."""
     hold = math.ceil(rule.for_seconds / STEP)
+    kept = rule.fallback_keep_seconds if rule.is_judged else rule.keep_firing_seconds
     fires = 2 + hold
-    gone = fires + 4 + math.ceil(rule.keep_firing_seconds / STEP)
+    gone = fires + 4 + math.ceil(kept / STEP)
     steps = {fires - 1: "", fires: "i", gone - 1: "i", gone: ""}
     series = {
         f'{condition_of(rule.alert)}{{cluster="{rule.alert}",instance="i",region="held"}}': f"_x2 1x{hold + 3} stale"

@@ -17,15 +17,16 @@ def _judges(values: str, instance: str = "e1") -> dict[str, str]:
     return {
         f'outrider_jobs_left_out{{instance="{instance}"}}': values,
         f'outrider_alert_judged_seconds{{instance="{instance}",alert="NomadJobDown"}}': values,
+        f'outrider_delivery_failing_seconds{{instance="{instance}",alertmanager="a"}}': values,
     }
 
 
 _OLDER = _SERVERS | _up("1x300") | {'outrider_jobs_left_out{instance="e1"}': "0x300"}
 
 
-def _sees(instance: str) -> dict[str, str]:
-    """Return a process that evaluates its own visibility."""
-    return {f'outrider_alert_judged_seconds{{instance="{instance}",alert="OutriderJobsUnwatched"}}': "1+5x300"}
+def _warns(values: str, instance: str = "e1") -> dict[str, str]:
+    """Return whether a process can report itself that it does not see the jobs."""
+    return {f'outrider_alert_overruled{{instance="{instance}",alert="OutriderJobsUnwatched"}}': values}
 
 
 def _runs(values: str = "1x300", instance: str = "e1") -> dict[str, str]:
@@ -78,66 +79,24 @@ _DOWN = (
 _UNWATCHED = (
     Case(
         alert="OutriderJobsUnwatched",
-        name="the reason changes, with an election in between, beside an exporter that sees",
-        series=_SERVERS
-        | _up("1x300")
-        | _runs(instance="e2")
-        | _sees("e2")
-        | _denied("workload", "0x300", "e2")
-        | _blind("no leader", 12, 60, "e2")
-        | _blind("unreachable", 12, 14)
-        | _blind("no leader", 15, 20)
-        | _blind("denied", 21, 60),
+        name="one of two processes reaches no Alertmanager for four minutes",
+        series=_up("1x300") | _warns("1x11 0x47 1x100") | _up("1x300", "e2") | _warns("1x300", "e2"),
         fires=(fires(125.0, instance="e1", value=1), fires(295.0, instance="e1")),
         silent=(55.0, 115.0, 310.0),
     ),
     Case(
         alert="OutriderJobsUnwatched",
-        name="the fall-back does not overrule the process, but reports its peer",
-        series=_SERVERS
-        | _blind("denied", 12)
-        | _blind("denied", 12, instance="e2")
-        | {'outrider_alert_judged_seconds{instance="e1",alert="OutriderJobsUnwatched"}': "1+5x60"},
-        fires=(fires(125.0, instance="e2"), fires(295.0, instance="e2")),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="dead for 50 s, and then denied",
-        series=_SERVERS | _up("1x11 0x9 1x100") | _blind("denied", 22),
-        fires=(fires(125.0, instance="e1"),),
-        silent=(115.0,),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="only the source is denied at first, as with an older exporter",
-        series=_SERVERS | _up("1x300") | _denied("workload") | _blind("denied", 20),
-        fires=(fires(125.0, instance="e1", value=1),),
-        silent=(115.0,),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="Prometheus has no server among its targets",
-        series=_up("1x300") | _blind("consul", 12) | {'up{role="client",instance="c1"}': "0x300"},
-        fires=(fires(125.0, instance="e1"),),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="the quorum is lost",
-        series=_SERVERS | _up("1x300") | _blind("unreachable", 12, 13) | _blind("no leader", 14) | _denied("nodes"),
+        name="serve is denied, and sends that warning itself",
+        series=_SERVERS | _up("1x300") | _warns("1x300") | _blind("denied", 12),
         silent=(125.0, 295.0),
     ),
     Case(
         alert="OutriderJobsUnwatched",
-        name="no majority of the servers answers Prometheus either",
-        series={'up{role="server",instance="s1"}': "1x11 0x288", 'up{role="server",instance="s2"}': "1x300"}
-        | _up("1x300")
-        | _blind("unreachable", 12),
-        silent=(125.0, 295.0),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="one exporter restarts, and one is dead",
-        series=_SERVERS | _up("1x11 0x3 1x100") | _blind("starting", 16, 21) | _up("1x11 0x100", "e2"),
+        name="one process restarts, and one is dead",
+        series=_up("1x11 0x3 1x100")
+        | _warns("1x11 stale _x3 1x100")
+        | _up("1x11 0x100", "e2")
+        | _warns("1x11 stale", "e2"),
         silent=(115.0, 120.0, 125.0, 295.0),
     ),
 )
@@ -213,14 +172,6 @@ CASES = (
         severity="critical",
         series=_OLDER,
         fires=(fires(905.0),),
-    ),
-    Case(
-        alert="OutriderJobsUnwatched",
-        name="the servers refuse the certificate of serve and of Prometheus",
-        series=dict.fromkeys(_SERVERS, "0x60")
-        | _blind("unreachable", 1)
-        | {'outrider_alert_judged_seconds{instance="e1",alert="NomadQuorumLost"}': "1+5x60"},
-        fires=(fires(70.0),),
     ),
     Case(
         alert="OutriderHistoryFailing",

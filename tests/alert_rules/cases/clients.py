@@ -35,6 +35,7 @@ def _four(active: str, *missed: tuple[int, float], **scrapes: str) -> dict[str, 
 _GONE, _BACK = "1x19 0x140", "1x19 0x119 1x20"
 _TWO_LOST = then((4, 26), (2, 114), (4, 21))
 """Two clients stop at 100 s. The leader misses them at 125 s, and has four again at 700 s."""
+_OVERRULED = 'outrider_alert_overruled{alert="NomadManyClientsDown"}'
 _MANY = {"alert": "NomadManyClientsDown", "severity": "critical"}
 
 
@@ -42,11 +43,9 @@ def _replaced(**later: str) -> dict[str, str]:
     """Return four clients, of which two are replaced at 100 s. `serve` dies at 160 s, and the *later* clients at 250 s."""
     new = {f'up{{role="client",instance="{name}"}}': "_x20 1x140" for name in ("c5", "c6")}
     said = {f'outrider_verdict_client_replaced{{agent="{name}"}}': "_x25 1x6 stale" for name in ("c1", "c2")}
-    said['outrider_alert_judged_seconds{alert="NomadManyClientsDown"}'] = "1+5x31 stale"
+    said[_OVERRULED] = "1x31 stale"
     active = then((4, 20), (6, 6), (4, 30), (4 - len(later), 105))
-    # The drain hides the first loss from the fall-back until `serve` is dead.
-    drain = born('nomad_nomad_client_update_drain_count{instance="s1"}', 800, (2, 1))
-    return _four(active, (25, 2), (55, len(later)), c1=_GONE, c2=_GONE, **later) | new | said | drain
+    return _four(active, (25, 2), (55, len(later)), c1=_GONE, c2=_GONE, **later) | new | said
 
 
 _LATER = "1x49 0x110"
@@ -64,18 +63,32 @@ CASES = (
         series=_replaced(c3=_LATER, c4=_LATER),
         fires=(fires(290.0),),
     ),
-    *(
-        Case(**_MANY, name=name, series=series, fires=(fires(first), fires(690.0)), silent=(115.0, 740.0))
-        for name, series, first in (
-            ("they stay away for ten minutes", _four(_TWO_LOST, (25, 2), c1=_BACK, c2=_BACK), 125.0),
-            ("other clients replace them", _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE), 125.0),
-            ("Nomad loses clients whose scrapes work", _four(_TWO_LOST, (25, 2)), 150.0),
-            (
-                "Prometheus loses their targets",
-                _four(_TWO_LOST, (25, 2), c1="1x19 0x9 stale", c2="1x19 0x9 stale"),
-                125.0,
-            ),
-        )
+    Case(
+        **_MANY,
+        name="they stay away for ten minutes",
+        series=_four(_TWO_LOST, (25, 2), c1=_BACK, c2=_BACK),
+        fires=(fires(125.0), fires(690.0)),
+        silent=(120.0, 740.0),
+    ),
+    Case(
+        **_MANY,
+        name="limit: the page ends when service discovery drops the dead clients",
+        series=_four(_TWO_LOST, (25, 2), c1="1x19 0x9 stale", c2="1x19 0x9 stale"),
+        fires=(fires(125.0), fires(145.0)),
+        silent=(120.0, 170.0, 690.0),
+    ),
+    Case(
+        **_MANY,
+        name="limit: Nomad loses clients whose scrapes work, which only NomadHeartbeatsMissed reports",
+        series=_four(_TWO_LOST, (25, 2)),
+        silent=(160.0, 690.0),
+    ),
+    Case(
+        alert="NomadHeartbeatsMissed",
+        name="Nomad loses half of the clients for ten minutes, and their scrapes work",
+        series=_four(_TWO_LOST, (25, 2)),
+        fires=(fires(175.0, value=2), fires(690.0)),
+        silent=(120.0, 740.0),
     ),
     Case(
         **_MANY,
@@ -83,22 +96,25 @@ CASES = (
         series=_four("4x19 stale", c1=_GONE, c2=_GONE)
         | {
             'up{role="server",instance="s1"}': _GONE,
-            'outrider_server_is_leader{instance="s2"}': "0x20 1x140",
+            'up{role="server",instance="s2"}': flat(1, 800),
+            'nomad_nomad_eval_dequeue_count{instance="s2"}': "_x21 1+50x140",
             'nomad_nomad_heartbeat_active{instance="s2"}': "0x20 4x62 2x80",
         },
-        fires=(fires(120.0), fires(450.0), fires(690.0)),
+        fires=(fires(125.0), fires(450.0), fires(690.0)),
     ),
     *(
-        Case(**_MANY, name=name, series=series, silent=(130.0, 160.0, 400.0, 430.0, 690.0))
+        Case(**_MANY, name=f"limit: {name}", series=series, fires=(fires(125.0), fires(740.0)), silent=(120.0,))
         for name, series in {
-            "a firewall stops the scrapes": _four("4x160", c1=_GONE, c2=_GONE),
-            "one dies, and a firewall hides another": _four("4x25 3x140", (25, 1), c1=_GONE, c2=_GONE),
+            "other clients replace them without a drain": _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE),
+            "a firewall stops the scrapes of healthy clients": _four("4x160", c1=_GONE, c2=_GONE),
             "one dies beside an old dead one": _four("3x25 2x140", (25, 2), c1="0x160", c2=_GONE),
-            "no scrape saw the drain of a scale-in": _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE)
-            | born('nomad_nomad_client_update_drain_count{instance="s1"}', 800, (19, 2)),
-            "serve restarts after it has dismissed the loss": _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE)
-            | {'outrider_alert_judged_seconds{alert="NomadManyClientsDown"}': "1+5x27 stale _x9 191+5x120"},
         }.items()
+    ),
+    Case(
+        **_MANY,
+        name="a firewall stops the scrapes, and serve restarts within 30 s",
+        series=_four("4x160", c1=_GONE, c2=_GONE) | {_OVERRULED: "1x27 stale _x4 1x130"},
+        silent=(130.0, 160.0, 165.0, 170.0, 690.0),
     ),
     Case(
         alert="NomadClientDown",
@@ -121,13 +137,7 @@ CASES = (
             **_last_said("c1", "ineligible"),
             **_last_said("c2", "eligible"),
         },
-        # It is told of later where it is still listed: the discovery has long left it out.
-        fires=(
-            fires(55.0, instance="c2"),
-            fires(290.0, instance="c2"),
-            fires(400.0, instance="c1"),
-            fires(400.0, instance="c2"),
-        ),
+        fires=(fires(55.0, instance="c2"), fires(290.0, instance="c2"), fires(400.0, instance="c2")),
         silent=(15.0,),
     ),
     Case(

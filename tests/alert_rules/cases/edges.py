@@ -3,9 +3,9 @@
 from tests.alert_rules.case import Case, fires, recorded
 from tests.alert_rules.case_series import (
     EVENTS,
-    EVENTS_IN_FINE_STEPS,
     flat,
     growing,
+    leading,
     led,
     rules_group,
     then,
@@ -20,15 +20,15 @@ _MISSED_MEMBER = {
 }
 
 
-def _counted(series: str, name: str, window_seconds: float, events: str = EVENTS) -> Case:
+def _counted(series: str, name: str, window_seconds: float) -> Case:
     """Return a case of a recorded count of events: over one window, and when the first ones have left it."""
     return Case(
         name=f"births, growth and gaps of {series}",
         series={
             # Both lead, for a leader's own count of missed heartbeats is the one that matters.
             **led(window_seconds + 200),
-            'outrider_server_is_leader{instance="s2",server="s2"}': flat(1, window_seconds + 200),
-            f'{series}{{instance="s1"}}': events,
+            **leading(window_seconds + 200, "s2"),
+            f'{series}{{instance="s1"}}': EVENTS,
             f'{series}{{instance="s2"}}': "_x7 1x20 stale",
         },
         recorded=(
@@ -63,7 +63,7 @@ def _told(
 
 BIRTHS = (
     _counted("nomad_raft_transition_leader_lease_timeout", "outrider:lease_losses", 600.0),
-    _counted("nomad_nomad_heartbeat_invalidate_count", "outrider:heartbeats_missed", 300.0, EVENTS_IN_FINE_STEPS),
+    _counted("nomad_nomad_heartbeat_invalidate_count", "outrider:heartbeats_missed", 300.0),
     _told(
         "NomadEvaluationsFailing",
         "nomad_nomad_broker_wait_time_count",
@@ -137,7 +137,7 @@ BIRTHS = (
 
 CLIENTS = (
     Case(
-        name="clients that are there, down, gone and connected, beside a server of the same name",
+        name="clients that are there, down and gone, beside a server of the same name",
         series={
             'up{role="server",instance="c1"}': "0x20 1x130",
             'up{role="server",instance="c2"}': "1x5 0x5 1x140",
@@ -145,10 +145,6 @@ CLIENTS = (
             'up{role="client",instance="c2"}': "0x150",
             'up{role="client",instance="c3"}': "1x150",
             'up{role="client",instance="c4"}': "1x150",
-            'outrider_client_servers_connected{instance="c1",node="c1"}': flat(3, 750),
-            'outrider_client_servers_connected{instance="c2",node="c2"}': flat(3, 750),
-            'outrider_client_servers_connected{instance="c3",node="c3"}': flat(0, 750),
-            'outrider_client_servers_connected{instance="c4",node="c4"}': flat(2, 750),
         },
         recorded=(
             recorded("outrider:clients_targeted", 100.0, 4),
@@ -156,7 +152,6 @@ CLIENTS = (
             recorded("outrider:clients_gone", 100.0, 2),
             recorded("outrider:clients_gone", 500.0, 2),
             recorded("outrider:clients_gone", 700.0, 1),
-            recorded("outrider:clients_connected", 100.0, 2),
             recorded("outrider:servers_gone", 100.0, 1),
             recorded("outrider:servers_gone", 500.0, 1),
             recorded("outrider:servers_gone", 700.0, 0),
@@ -175,13 +170,9 @@ CLIENTS = (
             'up{role="client",instance="c2"}': "1x150",
             'up{role="client",instance="c3"}': "1x150",
             'up{role="client",instance="c4"}': "0x150",
-            'outrider_client_servers_connected{instance="c1",node="c1"}': flat(3, 750),
-            'outrider_client_servers_connected{instance="c2",node="c2"}': flat(3, 750),
-            'outrider_client_servers_connected{instance="c4",node="c4"}': flat(2, 750),
         },
         recorded=(
             recorded("outrider:clients_gone", 100.0, 2),
-            recorded("outrider:clients_connected", 100.0, 1),
             recorded("outrider:client_silent", 100.0, 1, instance="c1"),
             recorded("outrider:client_silent", 100.0, None, instance="c2"),
             recorded("outrider:client_silent", 100.0, 1, instance="c4"),
@@ -271,7 +262,6 @@ CLIENTS = (
             recorded("outrider:clients_targeted", 100.0, 0),
             recorded("outrider:clients_down", 100.0, 0),
             recorded("outrider:clients_gone", 100.0, 0),
-            recorded("outrider:clients_connected", 100.0, 0),
         ),
     ),
 )
@@ -375,7 +365,8 @@ def _shrunk(name: str, voters: float, expected: int, **said: object) -> Case:
     """Return a case of a cluster whose leader counts a majority of *voters* of so many servers *expected*."""
     series = {
         **led(400),
-        "outrider:voters_quorum": flat(voters, 400),
+        "outrider:voters_healthy": flat(voters, 400),
+        "outrider:failure_tolerance": flat(0, 400),
         "outrider:servers_expected": flat(expected, 400),
         "outrider:servers_quorum": flat(expected // 2 + 1, 400),
         **unexplained("NomadClusterShrunk"),
@@ -386,7 +377,6 @@ def _shrunk(name: str, voters: float, expected: int, **said: object) -> Case:
 EMPTY_SIDES = (
     _shrunk("three of which one votes", 1, 3, fires=(fires(150.0),), silent=(40.0,)),
     _shrunk("two of which one votes", 1, 2, silent=(150.0, 300.0)),
-    _shrunk("a majority of none", 0, 3, silent=(150.0, 300.0)),
     _shrunk("all vote", 2, 3, silent=(150.0, 300.0)),
     Case(
         alert="NomadFollowerLagging",

@@ -1,40 +1,25 @@
 """Cases of samples that nothing marked stale, as after a restart of Prometheus, and of series that a filter drops."""
 
 from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import NOT_NEW, flat, unexplained, up
+from tests.alert_rules.case_series import flat, growing, unexplained, up
 
 CONTACTS = "nomad_raft_leader_lastContact_count"
 DEQUEUED = "nomad_nomad_eval_dequeue_count"
 HEARTBEATS = "nomad_raft_rpc_processHeartbeat_count"
 HEALTHY = "nomad_nomad_autopilot_healthy"
-TOLERANCE = "nomad_nomad_autopilot_failure_tolerance"
 S1, S2, S3 = (f'{{instance="s{number}"}}' for number in (1, 2, 3))
 ENDS = "1x12"
-"""The last sample is at 60 s. The window of 22 s has it until 80 s."""
+"""The last sample is at 60 s. Prometheus returns it for five minutes, until 360 s."""
+NO_LEADER = {"alert": "NomadNoLeader", "severity": "critical"}
+WITH_RAFT = up(400) | {"nomad_raft_appliedIndex" + server: flat(7, 400) for server in (S1, S2, S3)}
 
 
-def _ends(name: str, record: str, series: dict[str, str], before: float | None, after: float | None) -> Case:
-    """Return a case in which *record* is *before* while the last sample is current, and *after* from then on."""
-    return Case(name=name, series=series, recorded=(recorded(record, 80.0, before), recorded(record, 85.0, after)))
-
-
-def _no_leader(name: str, series: dict[str, str], *, begins: float | None) -> Case:
-    """Return a case of servers without a sign of a leader, in which the page *begins* at that time or never."""
-    return Case(
-        alert="NomadNoLeader",
-        name=name,
-        severity="critical",
-        series={
-            **up(300),
-            **NOT_NEW,
-            **unexplained("NomadNoLeader"),
-            "outrider:leader_signals": flat(0, 300),
-            "outrider:servers_blind": flat(0, 300),
-        }
-        | series,
-        fires=(fires(begins),) if begins else (),
-        silent=(begins - 5,) if begins else (60.0, 200.0),
-    )
+def _until_the_restart(*servers: str) -> dict[str, str]:
+    """Return *servers* of a healthy region that are no targets after a restart of Prometheus at 60 s."""
+    return {f'up{{role="server",instance="{server}"}}': ENDS for server in servers} | {
+        CONTACTS + S1: "0+20x12",
+        HEARTBEATS + S2: "0+20x12",
+    }
 
 
 OLD_SAMPLES = (
@@ -46,108 +31,65 @@ OLD_SAMPLES = (
         silent=(85.0, 90.0, 120.0, 290.0),
     ),
     Case(
-        alert="NomadTwoLeaders",
-        name="the former Prometheus recorded another leader",
-        severity="critical",
-        series={"outrider:leader" + S1: ENDS, "outrider:leader" + S2: flat(1, 300)},
-        fires=(fires(80.0),),
-        silent=(85.0, 290.0),
-    ),
-    Case(
         alert="NomadServerDown",
-        name="a server that was down is no target any more",
-        series={'up{role="server",instance="s1"}': "0x30", **NOT_NEW, **unexplained("NomadServerDown")},
-        fires=(fires(180.0),),
-        silent=(210.0,),
+        name="limit: a server that was down and is no target any more warns for five more minutes",
+        series={'up{role="server",instance="s1"}': "0x30", **unexplained("NomadServerDown")},
+        fires=(fires(180.0), fires(445.0)),
+        silent=(455.0,),
     ),
     Case(
         alert="NomadClientDown",
-        name="a client that was down is no target any more",
+        name="limit: a client that was down and is no target any more warns for five more minutes",
         series={'up{role="client",instance="c1"}': "0x12", **unexplained("NomadClientDown")},
-        fires=(fires(90.0),),
-        silent=(110.0,),
+        fires=(fires(90.0), fires(355.0)),
+        silent=(365.0,),
     ),
-    *(
-        Case(
-            alert=alert,
-            name=name,
-            severity="critical",
-            series={
-                'up{role="server",instance="s1"}': scrapes,
-                "outrider:region_forms": forms,
-                "outrider:servers_up": flat(answering, 300),
-                "outrider:leader_signals": flat(0, 300),
-                "outrider:servers_blind": flat(0, 300),
-                **unexplained(alert),
-            },
-            fires=(fires(begins),),
-            silent=(begins - 5,),
-        )
-        for alert, answering in (("NomadQuorumLost", 1), ("NomadNoLeader", 3))
-        for name, scrapes, forms, begins in (
-            ("the first scrape is at 60 s, and the third at 70 s", "_x12 1x48", "_x1", 75.0),
-            ("the former Prometheus recorded that the region forms", flat(1, 300), ENDS, 90.0),
-        )
-    ),
-    _ends("a server heard a leader", "outrider:leader_signals", {"outrider:leader_heard" + S1: ENDS}, 1, 0),
-    _ends("a server answered", "outrider:servers_up", {"outrider:server_up" + S1: ENDS}, 1, 0),
-    _ends("a server answered without metrics", "outrider:servers_blind", {"outrider:server_up" + S1: ENDS}, 1, 0),
-    _ends(
-        "a server had metrics", "outrider:servers_blind", {**up(300, "s1"), "nomad_raft_appliedIndex" + S1: ENDS}, 0, 1
-    ),
-    _ends(
-        "an agent had metrics",
-        "outrider:servers_blind",
-        {**up(300, "s1"), "outrider_server_has_leader" + S1: ENDS},
-        0,
-        1,
-    ),
-    _ends("a server said that it leads", "outrider:own_is_leader", {"outrider_server_is_leader" + S1: ENDS}, 1, None),
-    _ends(
-        "a server counted voters", "outrider:own_voters_healthy", {"outrider_raft_voters_healthy" + S1: ENDS}, 1, None
-    ),
-    _ends("a server led", "outrider:leader", {**up(300), "outrider:own_is_leader" + S1: ENDS}, 1, None),
-    _ends("a server had a leader", "outrider:leader_heard", {**up(300), "outrider:own_has_leader" + S1: ENDS}, 1, None),
-    _ends("a client was down", "outrider:client_target_down", {'up{role="client",instance="c1"}': "0x12"}, 0, None),
-    _ends("a client was recorded as down", "outrider:clients_down", {"outrider:client_target_down" + S1: "0x12"}, 1, 0),
-    _ends(
-        "the former leader judged its servers",
-        "outrider:autopilot_healthy",
-        {"outrider:leader" + S1: ENDS, HEALTHY + S1: flat(1, 300)},
-        1,
-        None,
+    Case(
+        **NO_LEADER,
+        name="two of three servers die and leave service discovery while Prometheus restarts",
+        series=WITH_RAFT | _until_the_restart("s1", "s2"),
+        # Their counters leave the range of 30 s, and then the page waits for 20 s.
+        fires=(fires(115.0), fires(390.0)),
+        silent=(60.0,),
     ),
     Case(
         name="the last sample of an election counts once",
         series={"nomad_raft_state_leader" + S1: "_x10 1x2"},
         recorded=(recorded("outrider:elections", 200.0, 1),),
     ),
-    Case(
-        name="a region without a leader does not form again after a gap of six minutes",
-        series={"outrider:leader_signals": "0x40 _x72 0x40"},
-        recorded=(recorded("outrider:region_forms", 570.0, None), recorded("outrider:region_forms", 660.0, None)),
-    ),
 )
 
 DROPPED = (
-    _no_leader("the leader's counters are dropped", {HEALTHY + S1: flat(1, 300)}, begins=None),
-    *(
-        _no_leader(f"the counters are dropped, and {gauge} expires", {gauge + S1: ENDS}, begins=90.0)
-        for gauge in (HEALTHY, TOLERANCE)
+    Case(
+        **NO_LEADER,
+        name="a filter drops every series of Raft",
+        series=up(400) | {HEALTHY + S1: flat(1, 400)},
+        silent=(60.0, 200.0),
     ),
     *(
-        _no_leader(
-            f"the gauges stay, and {sign} stands still", {HEALTHY + S1: flat(1, 300), sign: flat(0, 300)}, begins=15.0
+        Case(
+            **NO_LEADER,
+            name=f"a filter keeps only {kept}",
+            series=WITH_RAFT | {kept: growing(20, 400)},
+            silent=(60.0, 200.0),
         )
-        for sign in (CONTACTS + S1, DEQUEUED + S1, HEARTBEATS + S2, "outrider_server_has_leader" + S1)
+        for kept in (CONTACTS + S1, DEQUEUED + S1, HEARTBEATS + S2)
     ),
     *(
-        _no_leader(
-            f"the gauges stay, and another server has {sign}",
-            {HEALTHY + S1: flat(1, 300), sign + S2: flat(0, 300)},
-            begins=None,
+        Case(
+            **NO_LEADER,
+            name=f"the gauges stay, and {counter} stands still",
+            series=WITH_RAFT | {HEALTHY + S1: flat(1, 400), counter: "0+20x12 240x67"},
+            fires=(fires(85.0),),
+            silent=(80.0,),
         )
-        for sign in (CONTACTS, DEQUEUED)
+        for counter in (CONTACTS + S1, DEQUEUED + S1, HEARTBEATS + S2)
+    ),
+    Case(
+        **NO_LEADER,
+        name="limit: a filter drops all three counters of a healthy region, and keeps the index of Raft",
+        series=WITH_RAFT | {HEALTHY + S1: flat(1, 400)},
+        fires=(fires(60.0), fires(200.0)),
     ),
 )
 

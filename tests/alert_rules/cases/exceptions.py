@@ -6,6 +6,7 @@ _LISTED = of("outrider_verdict_client_down", "e", node_id="n1")
 _STARTING = of("nomad_client_allocations_running", "c1", node_id="n1", node_status="initializing")
 _SERVE, _JOBS = of("up", "e", role="exporter"), of("outrider_jobs_left_out", "e")
 _JUDGED = of("outrider_alert_judged_seconds", "e", alert="NomadJobDown")
+_SENDS = of("outrider_delivery_failing_seconds", "e", alertmanager="a")
 _INODES, _USED = (of(f"nomad_client_host_disk_{name}_percent", "c1", disk="d") for name in ("inodes", "used"))
 _AGE = of("outrider_acl_replication_age_seconds")
 _LEFT, _LIFETIME = (
@@ -40,11 +41,16 @@ CASES = (
     ),
     *table(
         "OutriderBlind",
-        {_SERVE: 1},
+        {_SERVE: 1, _SENDS: 0},
         row("it reads and evaluates the jobs", False, {_JOBS: 0, _JUDGED: 1}),
         row("it does not read the jobs", 1, {_JUDGED: 1}),
         row("it evaluates only other alerts", 1, {_JOBS: 0, _JUDGED.replace("JobDown", "NoLeader"): 1}),
         row("each process does only one of the two", 1, {_JOBS: 0, _JUDGED.replace('"e"', '"f"'): 1}),
+        row(
+            "only another process sends alerts",
+            1,
+            {_JOBS: 0, _JUDGED: 1, _SENDS: None, _SENDS.replace('"e"', '"f"'): 0},
+        ),
         seconds=900,
         interval=60,
         severity="critical",

@@ -18,7 +18,8 @@ def _each(series: str, *values: float) -> dict[str, str]:
 
 
 def _leaders(*servers: str) -> dict[str, str]:
-    return {f'outrider:leader{{instance="{server}"}}': flat(1, 200) for server in servers}
+    names = ("outrider:leader", "outrider_server_is_leader")
+    return {f'{name}{{instance="{server}"}}': flat(1, 200) for server in servers for name in names}
 
 
 OF_THE_LEADER = (
@@ -99,46 +100,13 @@ OUR_OWN = (
         series={
             **up(200, "s1", "s2"),
             **_raft("outrider_raft_last_contact_seconds", 2, 4),
-            **_raft("outrider_raft_voters_healthy", 3, 5),
             'outrider_raft_last_contact_seconds{instance="exporter",server="s1"}': flat(7, 200),
-            'outrider_raft_voters_healthy{instance="exporter",server="s1"}': flat(4, 200),
         },
         recorded=(
             recorded("outrider:own_contact_seconds", 100.0, 7, instance="s1"),
             recorded("outrider:own_contact_seconds", 100.0, 4, instance="s2"),
-            recorded("outrider:own_voters_healthy", 100.0, 4, instance="s1"),
-            recorded("outrider:own_voters_healthy", 100.0, 5, instance="s2"),
             recorded("outrider:own_contact_seconds", 100.0, None, instance="exporter"),
         ),
-    ),
-    Case(
-        name="since when the servers that answer have been without a leader",
-        series={
-            **up(200, "s1", "s2", "s3"),
-            'up{role="server",instance="s4"}': flat(0, 200),
-            **_raft("outrider_server_has_leader", 0, 0, 1, 0),
-            **_raft("outrider_raft_last_contact_seconds", 7, 5, 0.1, 1),
-        },
-        recorded=(recorded("outrider:leaderless_seconds", 100.0, 5),),
-    ),
-    Case(
-        name="since when the others have been without a leader",
-        series={
-            **up(200, "s2", "s3", "s4"),
-            'up{role="server",instance="s1"}': flat(0, 200),
-            **_raft("outrider_server_has_leader", 0, 1, 0, 0),
-            **_raft("outrider_raft_last_contact_seconds", 1, 0.1, 9, 20),
-        },
-        recorded=(recorded("outrider:leaderless_seconds", 100.0, 9),),
-    ),
-    Case(
-        name="nobody is without a leader",
-        series={
-            **up(200, *_SERVERS),
-            **_raft("outrider_server_has_leader", 1, 1, 1, 1),
-            **_raft("outrider_raft_last_contact_seconds", 0.2, 0.1, 0.3, 0.1),
-        },
-        recorded=(recorded("outrider:leaderless_seconds", 100.0, None),),
     ),
 )
 

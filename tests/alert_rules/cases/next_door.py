@@ -184,8 +184,8 @@ OTHERS = (
         "only other servers are Outrider's agent, which reports its log's length",
         {
             'nomad_raft_lastIndex{instance="s1"}': growing(800, 600),
-            'outrider:own_has_leader{instance="s2"}': _ONE,
-            **next_door("outrider:own_has_leader", _ONE, 'instance="s1"'),
+            'outrider_raft_log_entries{instance="s2"}': _ONE,
+            **next_door("outrider_raft_log_entries", _ONE, 'instance="s1"'),
         },
         (500.0,),
         (),

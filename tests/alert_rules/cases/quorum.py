@@ -1,7 +1,7 @@
 """Cases of the alerts about leadership and quorum that the modelled worlds do not reach, and of their edges."""
 
-from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import NOT_NEW, flat, growing, led, then, up
+from tests.alert_rules.case import Case, fires
+from tests.alert_rules.case_series import flat, growing, led, then, up
 
 _LONG = 900.0
 
@@ -32,13 +32,13 @@ _TWO = {
 }
 
 
-def _exported(has_leader: str, is_leader: str = "_x36") -> dict[str, str]:
-    """Return three servers of which none answers from 30 s on, and what an exporter that does says of them."""
+def _unscraped(alert: str, overruled: str) -> dict[str, str]:
+    """Return three servers of which none answers from 30 s on, and whether `serve` overrules *alert*."""
     return {
         **{f'up{{role="server",instance="{name}"}}': then((1, 6), (0, 30)) for name in ("s1", "s2", "s3")},
         **{f'nomad_raft_appliedIndex{{instance="{name}"}}': "9x5 stale" for name in ("s1", "s2", "s3")},
-        **{f'outrider_server_has_leader{{instance="exporter",server="{name}"}}': has_leader for name in ("s1", "s2")},
-        'outrider_server_is_leader{instance="exporter",server="s1"}': is_leader,
+        'nomad_raft_leader_lastContact_count{instance="s1"}': "0+20x5 stale",
+        f'outrider_alert_overruled{{instance="exporter",alert="{alert}"}}': overruled,
     }
 
 
@@ -49,11 +49,11 @@ CASES = (
         severity="critical",
         series={
             **_TWO,
-            # Born at 60 s, which tells that it leads.
+            # It grows from 65 s to 165 s. The page waits for 35 s, and keeps firing for 30 s.
             'nomad_raft_leader_lastContact_count{instance="s2"}': "_x12 0+20x20 420x24",
         },
-        fires=(fires(85.0), fires(160.0)),
-        silent=(60.0, 75.0, 180.0, 290.0),
+        fires=(fires(100.0), fires(195.0)),
+        silent=(60.0, 95.0, 205.0, 290.0),
     ),
     Case(
         alert="NomadTwoLeaders",
@@ -140,7 +140,7 @@ CASES = (
             'up{role="server",instance="s1"}': flat(1, _LONG),
             'nomad_nomad_eval_dequeue_count{instance="s1"}': growing(40, _LONG),
             'nomad_nomad_autopilot_failure_tolerance{instance="s1"}': flat(0, _LONG),
-            'nomad_nomad_autopilot_healthy{instance="s1"}': flat(0, _LONG),
+            'nomad_nomad_autopilot_healthy{instance="s1"}': flat(1, _LONG),
         },
         silent=(300.0, 800.0),
     ),
@@ -190,136 +190,42 @@ CASES = (
         series=up(60, "s1"),
         silent=(20.0, 50.0),
     ),
-    Case(
-        alert="NomadNoLeader",
-        name="our servers say for how long they have had no leader",
-        severity="critical",
-        series={
-            **up(120),
-            **{
-                f'outrider_server_has_leader{{instance="{name}",server="{name}"}}': then((1, 6), (0, 19))
-                for name in ("s1", "s2", "s3")
-            },
-            **{
-                f'outrider_raft_last_contact_seconds{{instance="{name}",server="{name}"}}': "0x5 1 6 11 16 21 26x20"
-                for name in ("s1", "s2", "s3")
-            },
-        },
-        # 4 s without contact are first seen at 35 s, and held for 5 s.
-        fires=(fires(45.0),),
-        silent=(25.0, 35.0),
+    *(
+        Case(
+            alert=alert,
+            name="no server answers Prometheus, and serve sees their leader",
+            severity="critical",
+            series=_unscraped(alert, "1x35"),
+            silent=(45.0, 60.0, 150.0),
+        )
+        for alert in ("NomadQuorumLost", "NomadNoLeader")
     ),
-    Case(
-        alert="NomadNoLeader",
-        name="our servers have had no leader for a moment",
-        severity="critical",
-        series={
-            **up(120),
-            **{
-                f'outrider_server_has_leader{{instance="{name}",server="{name}"}}': then((1, 6), (0, 2), (1, 17))
-                for name in ("s1", "s2", "s3")
-            },
-            **{
-                f'outrider_raft_last_contact_seconds{{instance="{name}",server="{name}"}}': "0x5 1 6 0x20"
-                for name in ("s1", "s2", "s3")
-            },
-        },
-        silent=(30.0, 35.0, 40.0, 60.0),
+    *(
+        Case(
+            alert="NomadQuorumLost",
+            name=f"no server answers Prometheus, and {name}",
+            severity="critical",
+            series=_unscraped("NomadQuorumLost", overruled),
+            fires=(fires(first), fires(150.0)),
+            silent=(25.0, 30.0),
+        )
+        for name, overruled, first in (
+            ("serve does not reach them either", "1x7 0x27", 45.0),
+            ("serve has died with them", "1x5 stale", 45.0),
+            ("the job that scrapes serve was removed, which leaves no staleness marker", "1x5 _x30", 45.0),
+        )
     ),
     Case(
         alert="NomadQuorumLost",
-        name="no server answers, and clients are connected to them",
+        name="limit: no server answers Prometheus, although a client is connected to them",
         severity="critical",
         series={
-            **NOT_NEW,
-            **{f'up{{role="server",instance="{name}"}}': then((1, 6), (0, 30)) for name in ("s1", "s2", "s3")},
+            **_unscraped("NomadQuorumLost", "_x36"),
             'up{role="client",instance="c1"}': flat(1, 180),
             'outrider_client_servers_connected{instance="c1",node="c1"}': flat(1, 180),
         },
-        silent=(60.0, 120.0),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers, and the clients have lost them too",
-        severity="critical",
-        series={
-            **NOT_NEW,
-            **{f'up{{role="server",instance="{name}"}}': then((1, 6), (0, 30)) for name in ("s1", "s2", "s3")},
-            'up{role="client",instance="c1"}': flat(1, 180),
-            'outrider_client_servers_connected{instance="c1",node="c1"}': then((1, 8), (0, 28)),
-        },
-        fires=(fires(50.0), fires(150.0)),
-        silent=(25.0, 35.0),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers, and a client that is gone was connected",
-        severity="critical",
-        series={
-            **NOT_NEW,
-            **{f'up{{role="server",instance="{name}"}}': then((1, 6), (0, 30)) for name in ("s1", "s2", "s3")},
-            'up{role="client",instance="c1"}': then((1, 6), (0, 30)),
-            'outrider_client_servers_connected{instance="c1",node="c1"}': flat(1, 180),
-        },
-        fires=(fires(45.0), fires(150.0)),
-        silent=(25.0,),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers, and an exporter hears of their leader",
-        severity="critical",
-        series=_exported("1x35", "1x35"),
-        silent=(45.0, 60.0, 150.0),
-    ),
-    Case(
-        alert="NomadNoLeader",
-        name="no server answers, and an exporter hears of their leader",
-        severity="critical",
-        series=_exported("1x35", "1x35"),
-        silent=(45.0, 60.0, 150.0),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers, and an exporter does not reach them either",
-        severity="critical",
-        # It says what it heard last for a poll and a scrape more.
-        series=_exported("1x7 stale", "1x7 stale"),
-        fires=(fires(50.0), fires(150.0)),
-        silent=(25.0, 40.0),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers Prometheus, and an exporter hears from them that nobody leads",
-        severity="critical",
-        series=_exported("1x7 0x27", "1x7 0x27"),
-        fires=(fires(50.0), fires(150.0)),
-        silent=(25.0, 40.0),
-    ),
-    Case(
-        alert="NomadQuorumLost",
-        name="no server answers, and the exporter's job was removed just before, which leaves no marker of staleness",
-        severity="critical",
-        series=_exported("1x5 _x30", "1x5 _x30"),
-        # The window of 22 s slides past its last scrape at 25 s.
-        fires=(fires(60.0), fires(150.0)),
-        silent=(25.0, 40.0),
-    ),
-    Case(
-        name="what our agent and an exporter say of one server counts once",
-        series={
-            **led(60),
-            'outrider_server_is_leader{instance="exporter",server="s1"}': flat(0, 60),
-            'outrider_server_has_leader{instance="exporter",server="s2"}': flat(1, 60),
-            'outrider_raft_voters{instance="exporter",server="s1"}': flat(3, 60),
-            'outrider_raft_voters{instance="s1",server="s1"}': flat(2, 60),
-        },
-        recorded=(
-            recorded("outrider:own_is_leader", 30.0, 1, instance="s1"),
-            recorded("outrider:own_is_leader", 30.0, None, instance="exporter"),
-            recorded("outrider:own_has_leader", 30.0, 1, instance="s2"),
-            recorded("outrider:own_voters", 30.0, 3, instance="s1"),
-            recorded("outrider:leader_signals", 30.0, 3),
-        ),
+        fires=(fires(35.0), fires(150.0)),
+        silent=(30.0,),
     ),
 )
 

@@ -44,11 +44,11 @@ SIZES = (
         recorded=(recorded("outrider:servers_up", 10.0, 1), recorded("outrider:servers_blind", 10.0, 0)),
     ),
     Case(
-        name="one of three tells nothing, the one beside says it has a leader",
+        name="one of three exports nothing about Raft",
         series={
             **UP,
             f"nomad_raft_appliedIndex{{{S1}}}": "7x40",
-            f"outrider_server_has_leader{{{S2}}}": "0x40",
+            f"nomad_raft_appliedIndex{{{S2}}}": "7x40",
         },
         recorded=(recorded("outrider:servers_up", 10.0, 3), recorded("outrider:servers_blind", 10.0, 1)),
     ),
@@ -96,14 +96,14 @@ SIGNS_OF_A_LEADER = (
         (LEADER, 110.0, None, "s1"),
     ),
     heard(
-        "who begins to lead is seen at once, and who was not scraped for a while leads no more for that",
+        "a new leader shows in its second scrape, and a former one does not return after failed scrapes",
         {
             f"{CONTACTS}{{{S1}}}": "_x12 1 3 5 7 7x30",
             # What it counted when it led, scraped again after 15 s, and after half a minute.
             f"{CONTACTS}{{{S2}}}": "9x5 stale _x2 9x5 stale _x5 9x20",
         },
-        (LEADER, 55.0, None, "s1"),
-        (LEADER, 60.0, 1, "s1"),
+        (LEADER, 60.0, None, "s1"),
+        (LEADER, 65.0, 1, "s1"),
         (LEADER, 75.0, 1, "s1"),
         (LEADER, 85.0, None, "s1"),
         (HEARD, 60.0, None, "s1"),
@@ -114,78 +114,16 @@ SIGNS_OF_A_LEADER = (
     heard(
         "each server by a sign of its own",
         {
-            'up{role="server",instance="s4"}': "1x40",
             f"{HEARTBEATS}{{{S1}}}": "0+2x40",
             f"{CONTACTS}{{{S2}}}": "0+2x40",
             f"{DEQUEUED}{{{S3}}}": "0+2x40",
-            'outrider_server_has_leader{role="server",instance="s4"}': "1x40",
-            'outrider_server_is_leader{role="server",instance="s4"}': "1x40",
         },
         (HEARD, 60.0, 1, "s1"),
         (HEARD, 60.0, 1, "s2"),
         (HEARD, 60.0, 1, "s3"),
-        (HEARD, 60.0, 1, "s4"),
         (LEADER, 60.0, 1, "s2"),
         (LEADER, 60.0, 1, "s3"),
-        (LEADER, 60.0, 1, "s4"),
-    ),
-    heard(
-        "our agents say who leads",
-        {
-            f"outrider_server_has_leader{{{S1}}}": "1x20 0x20",
-            f"outrider_server_is_leader{{{S1}}}": "1x20 0x20",
-            f"outrider_server_has_leader{{{S2}}}": "1x20 0x20",
-            f"outrider_server_is_leader{{{S2}}}": "0x40",
-        },
-        (HEARD, 60.0, 1, "s1"),
-        (HEARD, 60.0, 1, "s2"),
-        (HEARD, 110.0, None, "s1"),
-        (LEADER, 60.0, 1, "s1"),
-        (LEADER, 60.0, None, "s2"),
-        (LEADER, 110.0, None, "s1"),
-    ),
-    heard(
-        "our agent knows better than its counters",
-        {
-            f"{HEARTBEATS}{{{S1}}}": "0+2x40",
-            f"{CONTACTS}{{{S2}}}": "0+2x40",
-            f"{DEQUEUED}{{{S2}}}": "0+2x40",
-            f"{HEARTBEATS}{{{S3}}}": "0+2x40",
-            f"outrider_server_has_leader{{{S1}}}": "0x40",
-            f"outrider_server_has_leader{{{S2}}}": "0x40",
-            f"outrider_server_is_leader{{{S2}}}": "0x40",
-        },
-        (HEARD, 60.0, None, "s1"),
-        (HEARD, 60.0, None, "s2"),
-        (HEARD, 60.0, 1, "s3"),
-        (LEADER, 60.0, None, "s2"),
-    ),
-    heard(
-        "an exporter speaks of two servers, and of one that it cannot reach its counters do",
-        {
-            f"{HEARTBEATS}{{{S1}}}": "0+2x40",
-            f"{HEARTBEATS}{{{S2}}}": "0+2x40",
-            'outrider_server_has_leader{instance="exporter",server="s2"}': "0x40",
-            'outrider_server_has_leader{instance="exporter",server="s3"}': "1x40",
-            'outrider_server_is_leader{instance="exporter",server="s3"}': "1x40",
-        },
-        (HEARD, 60.0, 1, "s1"),
-        (HEARD, 60.0, None, "s2"),
-        (HEARD, 60.0, 1, "s3"),
-        (LEADER, 60.0, 1, "s3"),
-    ),
-    heard(
-        "an exporter speaks for a server that does not answer Prometheus, and not for one that is no target",
-        {
-            f"up{{{S1}}}": "1x4 0x36",
-            f"up{{{S2}}}": "1x4 0x36",
-            'outrider_server_has_leader{instance="exporter",server="s1"}': "1x40",
-            'outrider_server_has_leader{instance="exporter",server="s2"}': "0x40",
-            'outrider_server_has_leader{instance="exporter",server="s9"}': "1x40",
-        },
-        (HEARD, 60.0, 1, "s1"),
-        (HEARD, 60.0, None, "s2"),
-        (HEARD, 60.0, None, "s9"),
+        (LEADER, 60.0, None, "s1"),
     ),
     heard(
         "a server that is down is heard of no more",
@@ -203,19 +141,14 @@ SIGNS_OF_A_LEADER = (
         (LEADER, 70.0, None, "s1"),
     ),
     Case(
-        name="the signs are counted",
-        series={f"up{{{S1}}}": "1x40", f'{HEARD}{{instance="s1"}}': "1x20", f'{HEARD}{{instance="s2"}}': "1x40"},
-        recorded=(recorded(SIGNALS, 50.0, 2),),
+        name="the leader and its follower are counted",
+        series=UP | {f"{CONTACTS}{{{S1}}}": GROWS_UNTIL_100, f"{HEARTBEATS}{{{S2}}}": GROWS_UNTIL_100},
+        recorded=(recorded(SIGNALS, 50.0, 2), recorded(SIGNALS, 110.0, 0)),
     ),
     Case(
-        name="no sign is none",
-        series={f"up{{{S1}}}": "1x40", f'{HEARD}{{instance="s1"}}': "1x4 stale"},
-        recorded=(recorded(SIGNALS, 10.0, 1),),
-    ),
-    Case(
-        name="without a sign it is 0",
+        name="without a sign it is 0, once a new Prometheus has had 30 s for its first scrapes",
         series={f"up{{{S1}}}": "1x40"},
-        recorded=(recorded(SIGNALS, 50.0, 0),),
+        recorded=(recorded(SIGNALS, 25.0, None), recorded(SIGNALS, 50.0, 0)),
     ),
 )
 
@@ -224,6 +157,8 @@ VOTERS = (
         name="the leader's own count, not a follower's",
         series={
             f'{LEADER}{{instance="s1"}}': "1x20",
+            f"outrider_server_is_leader{{{S1}}}": "1x20",
+            f"outrider_server_is_leader{{{S2}}}": "0x20",
             f"outrider_raft_voters{{{S1}}}": "5x20",
             f"outrider_raft_voters{{{S2}}}": "7x20",
             f"outrider_raft_voters_healthy{{{S1}}}": "4x20",
@@ -237,6 +172,8 @@ VOTERS = (
         series={
             f'{LEADER}{{instance="s1"}}': "1x20",
             f'{LEADER}{{instance="s2"}}': "1x20",
+            f"outrider_server_is_leader{{{S1}}}": "1x20",
+            f"outrider_server_is_leader{{{S2}}}": "1x20",
             f"outrider_raft_voters{{{S1}}}": "3x20",
             f"outrider_raft_voters{{{S2}}}": "5x20",
             f"outrider_raft_voters_healthy{{{S1}}}": "1x20",
@@ -248,6 +185,7 @@ VOTERS = (
         name="no tolerance is below 0",
         series={
             f'{LEADER}{{instance="s1"}}': "1x20",
+            f"outrider_server_is_leader{{{S1}}}": "1x20",
             f"outrider_raft_voters{{{S1}}}": "4x20",
             f"outrider_raft_voters_healthy{{{S1}}}": "1x20",
         },
@@ -274,7 +212,7 @@ VOTERS = (
         recorded=(recorded("outrider:failure_tolerance", 50.0, 0),),
     ),
     Case(
-        name="a follower that writes nothing is no healthy voter, until it catches up",
+        name="limit: a follower that writes nothing counts as healthy while it answers heartbeats",
         # All apply three entries from 30 s on, s3 only at 100 s.
         series={
             **dict.fromkeys((f"up{{{S1}}}", f"up{{{S2}}}", f"up{{{S3}}}"), "1x40"),
@@ -287,26 +225,9 @@ VOTERS = (
             f"nomad_raft_appliedIndex{{{S3}}}": "7x19 10x20",
         },
         recorded=(
-            recorded("outrider:voters_stuck", 45.0, 0),
-            recorded("outrider:voters_stuck", 55.0, 1),
-            recorded("outrider:voters_healthy", 55.0, 2),
-            recorded("outrider:failure_tolerance", 55.0, 0),
-            recorded("outrider:voters_stuck", 100.0, 0),
-            recorded("outrider:voters_healthy", 100.0, 3),
+            recorded("outrider:voters_healthy", 95.0, 3),
+            recorded("outrider:failure_tolerance", 95.0, 1),
         ),
-    ),
-    Case(
-        name="a server that hears no leader, or is behind and moves, is not stuck",
-        series={
-            **dict.fromkeys((f"up{{{S1}}}", f"up{{{S2}}}", f"up{{{S3}}}"), "1x40"),
-            f"{CONTACTS}{{{S1}}}": "0+9x40",
-            f"{HEARTBEATS}{{{S2}}}": "0+9x40",
-            f"{HEARTBEATS}{{{S3}}}": "9x40",
-            f"nomad_raft_appliedIndex{{{S1}}}": "100+9x40",
-            f"nomad_raft_appliedIndex{{{S2}}}": "7+1x40",
-            f"nomad_raft_appliedIndex{{{S3}}}": "7x40",
-        },
-        recorded=(recorded("outrider:voters_stuck", 100.0, 0),),
     ),
     Case(
         name="nobody leads",
@@ -320,66 +241,6 @@ VOTERS = (
     ),
 )
 
-
-def left(name: str, series: dict[str, str], *said: tuple[float, float | None, str]) -> Case:
-    """Return a case about which servers have left at which time."""
-    return Case(
-        name=name,
-        series=series,
-        recorded=tuple(recorded("outrider:server_left", at, value, instance=instance) for at, value, instance in said),
-    )
-
-
-LEFT = (
-    left(
-        "a server leaves and stays away, and the one that died before is not taken for it",
-        {
-            f"up{{{S1}}}": "1x10 0x28",
-            f"up{{{S2}}}": "1x1 0x37",
-            f"up{{{S3}}}": "1x38",
-            f"nomad_serf_member_left{{{S3}}}": "_x14 1x4 stale",
-        },
-        (60.0, None, "s1"),
-        (80.0, 1, "s1"),
-        (80.0, None, "s2"),
-        (80.0, None, "s3"),
-        (180.0, 1, "s1"),
-    ),
-    left(
-        "a server leaves, and is back",
-        {
-            f"up{{{S1}}}": "1x10 0x10 1x20",
-            'up{role="client",instance="s1"}': "0x40",
-            f"up{{{S2}}}": "1x38",
-            'up{role="client",instance="s2"}': "1x10 0x30",
-            f"up{{{S3}}}": "0x38",
-            'up{role="client",instance="s3"}': "1x38",
-            f"nomad_serf_member_left{{{S3}}}": "_x9 1x12 stale",
-        },
-        (45.0, None, "s1"),
-        (60.0, 1, "s1"),
-        (105.0, 1, "s1"),
-        (120.0, None, "s1"),
-        (60.0, None, "s2"),
-        (60.0, None, "s3"),
-    ),
-    left(
-        "a server dies, and nobody has left",
-        {f"up{{{S1}}}": "1x10 0x28", f"up{{{S3}}}": "1x38"},
-        (60.0, None, "s1"),
-        (180.0, None, "s1"),
-    ),
-    left(
-        "a server dies 50 s before another leaves, and one 75 s before",
-        {
-            f"up{{{S1}}}": "1x20 0x28",
-            f"up{{{S2}}}": "1x15 0x36",
-            f"nomad_serf_member_left{{{S3}}}": "_x30 1x1 stale",
-        },
-        (155.0, 1, "s1"),
-        (155.0, None, "s2"),
-    ),
-)
 
 ELECTIONS = (
     Case(
@@ -539,4 +400,4 @@ DISCOVERY = (
     ),
 )
 
-CASES = (*SIZES, *DISCOVERY, *SIGNS_OF_A_LEADER, *VOTERS, *LEFT, *ELECTIONS, *TASKS)
+CASES = (*SIZES, *DISCOVERY, *SIGNS_OF_A_LEADER, *VOTERS, *ELECTIONS, *TASKS)

@@ -54,6 +54,13 @@ CASES = (
     ),
     Case(
         alert="NomadZoneDown",
+        name="a majority of servers goes with it, and Alertmanager inhibits the page with NomadQuorumLost",
+        severity="critical",
+        series=_zones(**_ZONE_A, sb=_DOWN),
+        fires=(fires(80.0, datacenter="a"),),
+    ),
+    Case(
+        alert="NomadZoneDown",
         name="a zone of one server and one client dies",
         severity="critical",
         series={key: values for key, values in _zones(**_ZONE_A).items() if "ca2" not in key},
@@ -66,7 +73,6 @@ CASES = (
             "the zone's server still answers": _zones(ca1=_DOWN, ca2=_DOWN),
             "one of the zone's two servers still answers": _zones(**_ZONE_A)
             | {'up{role="server",instance="sa2",datacenter="a"}': _UP},
-            "a majority of servers goes with it": _zones(**_ZONE_A, sb=_DOWN),
             "the zone restarts within ten seconds": _zones(**dict.fromkeys(_ZONE_A, then((1, 12), (0, 3), (1, 46)))),
             "only the other zones are labelled": {
                 k.replace(',datacenter="a"', ""): v for k, v in _zones(**_ZONE_A).items()

@@ -1,19 +1,14 @@
 """Cases of agents that work, but that Prometheus or the leader does not see."""
 
 from tests.alert_rules.case import Case, fires
-from tests.alert_rules.case_table import given, of, row, since, table, until
-
-
-def _counting(ago):
-    return 1_000 - ago
-
+from tests.alert_rules.case_table import given, of, rising, row, since, table, until
 
 S1, S2, S3 = (of("up", name, role="server") for name in ("s1", "s2", "s3"))
 C1, C2 = (of("up", name, role="client") for name in ("c1", "c2"))
 _TO_S2, _TO_S3 = (of("nomad_raft_replication_heartbeat_count", peer_id=name) for name in ("s2", "s3"))
-_LEADER = {_TO_S2: _counting, _TO_S3: _counting}
+_LEADER = {_TO_S2: rising, _TO_S3: rising}
 _HEARD = {of("outrider:leader_heard", "s2"): 1}
-_JUDGED = of("outrider_alert_judged_seconds", "e", alert="NomadQuorumLost")
+_QUORUM_LOST = of("outrider_verdict_quorum_lost", "e")
 _NO_SERVER = dict.fromkeys((S1, S2, S3), 0)
 _LISTED = of("outrider_verdict_client_down", "e", client="c1")
 _REPLACED = of("outrider_verdict_client_replaced", "e", agent="c1")
@@ -41,11 +36,11 @@ CASES = (
         row("only serve reaches the leader", 1, _seen_by_serve(3), _HEARD, {S1: 0}),
         row("serve has the count of a former leader", None, _seen_by_serve(3, is_leader=0), {S1: 0}),
         row("only a follower is scraped", 1, _HEARD, {S1: 0, S3: 0}),
-        row("nobody reaches the servers", None, _NO_SERVER, {_JUDGED.replace("QuorumLost", "JobDown"): 1}),
-        row("only serve reaches them", 3, _NO_SERVER, {_JUDGED: 1}),
+        row("nobody reaches the servers", None, _NO_SERVER, {of("up", "e", role="exporter"): 1}),
+        row("only serve reaches them", 3, _NO_SERVER, {_QUORUM_LOST: 0}),
         row("only the clients reach them", 3, _NO_SERVER, {of("outrider_client_servers_connected", "c1"): 1}),
         row("the clients have lost them too", None, _NO_SERVER, {of("outrider_client_servers_connected", "c1"): 0}),
-        row("most are dead, and serve sees that", None, {S1: 0, S2: 0, _JUDGED: 1}),
+        row("most are dead, and serve sees that", None, {S1: 0, S2: 0, _QUORUM_LOST: 1}),
         row("no server is a target", 3, dict.fromkeys((S1, S2, S3), until(35))),
     ),
     *table(
