@@ -95,11 +95,13 @@ CLIENT_DOWN = decided(
     special=Special(waits_for_other_groups=False, same_onset_as="NomadManyClientsDown"),
     fallback=Fallback(
         expr=f"""
-        max by (cluster, region, instance, datacenter) (up{{role="client"}} == 0 unless up{{role="server"}})
+        max by (cluster, region, instance, datacenter) (
+          up{{role="client"}} == 0 and present_over_time(up{{role="client"}}[$range]) unless up{{role="server"}}
+        )
         {UNLESS_DRAINED}
         """,
         why="A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a"
-        " server is reported as a server.",
+        " server is reported as a server. The range leaves out a target that was removed while Prometheus restarted.",
         onset=budget.GONE,
         wait=10.0,
         scrapes=3.0,

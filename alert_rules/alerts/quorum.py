@@ -99,10 +99,18 @@ NO_LEADER = decided(
     group=Group.QUORUM,
     special=Special(waits_for_other_groups=False, with_one_server=_ONLY_SERVER_LEADERLESS),
     fallback=Fallback(
-        expr="outrider:leader_signals == 0 and outrider:servers_blind < outrider:servers_expected",
+        expr="""
+        outrider:leader_signals == 0 and outrider:servers_blind < outrider:servers_expected
+        unless on (cluster, region) (
+          nomad_nomad_autopilot_healthy
+          unless on (cluster, region) (
+            nomad_raft_leader_lastContact_count or nomad_nomad_eval_dequeue_count or nomad_raft_rpc_processHeartbeat_count
+          )
+        )
+        """,
         why="No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,"
         " NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing"
-        " reports that.",
+        " reports that. It also reports a filter that drops all three counters, while a leader exports autopilot's gauge.",
         onset=budget.FROZEN,
         wait=lambda context: budget.rounded(context.numbers["patience"]) + _restart_seconds(context),
         scrapes=1.5,

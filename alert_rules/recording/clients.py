@@ -40,7 +40,13 @@ RULES = [
     Recorded(
         recorded.CLIENTS_DOWN,
         Group.CLIENTS,
-        f'count by (cluster, region) (up{{role="client"}} == 0 {UNLESS_DRAINED}) or 0 * outrider:servers_expected',
+        f"""
+        count by (cluster, region) (
+          up{{role="client"}} == 0 and present_over_time(up{{role="client"}}[$range]) {UNLESS_DRAINED}
+        )
+        or 0 * outrider:servers_expected
+        """,
+        why="A restarted Prometheus returns the last sample of a removed target for five minutes. The range leaves it out.",
     ),
     Recorded(
         recorded.CLIENTS_GONE,

@@ -164,11 +164,19 @@ groups:
 
   # No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,
   # NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing
-  # reports that.
+  # reports that. It also reports a filter that drops all three counters, while a leader exports autopilot's gauge.
   - alert: NomadNoLeader
     expr: |-
       outrider:leader_signals == 0
       and outrider:servers_blind < outrider:servers_expected
+      unless on (cluster, region) (
+        nomad_nomad_autopilot_healthy
+        unless on (cluster, region) (
+          nomad_raft_leader_lastContact_count
+          or nomad_nomad_eval_dequeue_count
+          or nomad_raft_rpc_processHeartbeat_count
+        )
+      )
     for: 1m30s
     keep_firing_for: 1m
     labels:
@@ -250,11 +258,16 @@ groups:
       count by (cluster, region) (outrider:client_target_up)
       or 0 * outrider:servers_expected
 
-  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.
+  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count. A
+  # restarted Prometheus returns the last sample of a removed target for five minutes. The range leaves it out.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region) (
         outrider:client_target_up == 0
+        and (
+          present_over_time(up[3m])
+          and present_over_time(outrider:client_target_up[3m])
+        )
         unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
       )
       or 0 * outrider:servers_expected
@@ -332,11 +345,15 @@ groups:
   rules:
 
   # A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a server is
-  # reported as a server.
+  # reported as a server. The range leaves out a target that was removed while Prometheus restarted.
   - alert: NomadClientDown
     expr: |-
       max by (cluster, region, instance, datacenter) (
         outrider:client_target_up == 0
+        and (
+          present_over_time(up[3m])
+          and present_over_time(outrider:client_target_up[3m])
+        )
         unless outrider:server_target_up
       )
       unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1

@@ -135,11 +135,20 @@ groups:
 
   # No server is the leader or hears from one. `for` is longer than a failover. If most servers are down,
   # NomadQuorumLost fires first and inhibits this alert. If all answer without Raft's metrics, NomadMetricsMissing
-  # reports that. The last line keeps the rule silent while `outrider serve` runs, and can report this fault itself.
+  # reports that. It also reports a filter that drops all three counters, while a leader exports autopilot's gauge. The
+  # last line keeps the rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadNoLeader
     expr: |-
       outrider:leader_signals{cluster="demo"} == 0
       and outrider:servers_blind{cluster="demo"} < outrider:servers_expected{cluster="demo"}
+      unless on (cluster, region) (
+        nomad_nomad_autopilot_healthy{cluster="demo"}
+        unless on (cluster, region) (
+          nomad_raft_leader_lastContact_count{cluster="demo"}
+          or nomad_nomad_eval_dequeue_count{cluster="demo"}
+          or nomad_raft_rpc_processHeartbeat_count{cluster="demo"}
+        )
+      )
       unless on (cluster, region) last_over_time(outrider_alert_overruled{cluster="demo", alert="NomadNoLeader"}[10s])
         == 1
     for: 20s
@@ -209,11 +218,13 @@ groups:
       count by (cluster, region) (up{cluster="demo", role="client"})
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.
+  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count. A
+  # restarted Prometheus returns the last sample of a removed target for five minutes. The range leaves it out.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region) (
         up{cluster="demo", role="client"} == 0
+        and present_over_time(up{cluster="demo", role="client"}[30s])
         unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained{cluster="demo"}[7d])
           == 1
       )
@@ -332,12 +343,13 @@ groups:
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
   # A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a server is
-  # reported as a server. The last line keeps the rule silent while `outrider serve` runs, and can report this fault
-  # itself.
+  # reported as a server. The range leaves out a target that was removed while Prometheus restarted. The last line keeps
+  # the rule silent while `outrider serve` runs, and can report this fault itself.
   - alert: NomadClientDown
     expr: |-
       max by (cluster, region, instance, datacenter) (
         up{cluster="demo", role="client"} == 0
+        and present_over_time(up{cluster="demo", role="client"}[30s])
         unless up{cluster="demo", role="server"}
       )
       unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained{cluster="demo"}[7d]) == 1
