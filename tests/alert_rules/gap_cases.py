@@ -26,6 +26,7 @@ FAMILIES = (
     ".*",
 )
 LOST, NO_LEADER, MISSING, AT_RISK = "NomadQuorumLost", "NomadNoLeader", "NomadMetricsMissing", "NomadQuorumAtRisk"
+_LOOKBACK_SECONDS = 300
 _CLIENTS = ("c1", "c2", "c3", "c4")
 
 
@@ -71,7 +72,8 @@ def _healthy(stop: int) -> Iterator[Gap]:
     """Yield worlds that are healthy when Prometheus, which stopped at *stop*, is back."""
     reboot = _led((stop, None), (stop + 4, "s2"), dead={"s1": ((stop, BACK),)})
     yield Gap("nothing happens")
-    yield Gap("discovery takes half a minute", late=30)
+    # After a longer stop, the new Prometheus records nothing until it scrapes, and so keeps the leader that it had.
+    yield Gap("discovery takes half a minute", late=30, allowed=(NO_LEADER,) if BACK - stop == 15 else ())
     yield Gap("the leader restarts", reboot)
     yield Gap("the leader restarts, and the exporter stays away", reboot, dropped="outrider_.*")
     yield Gap("the leader changes", _led((stop, "s2")))
@@ -86,18 +88,25 @@ def _healthy(stop: int) -> Iterator[Gap]:
     yield Gap("clients come back", World(clients=_CLIENTS, dead=dict.fromkeys(_CLIENTS, ((stop - 10, stop),))))
     scaled_in = World(clients=_CLIENTS, dead=dict.fromkeys(_CLIENTS[1:], ((stop - 10, FOREVER),)))
     yield Gap("clients are removed", scaled_in, removed=_CLIENTS[1:])
-    yield Gap("the counters are dropped", dropped=COUNTERS, allowed=(MISSING,))
-    yield Gap("everything is dropped", due={MISSING: 75}, dropped=".*")
-    yield Gap("the servers are no targets", due={MISSING: 75}, removed=("s1", "s2", "s3"))
+    # The last samples of dropped series stay current for five minutes, and look like counters that stand still.
+    is_current = BACK - stop < _LOOKBACK_SECONDS
+    false_page = (NO_LEADER,) if is_current else ()
+    yield Gap("the counters are dropped", dropped=COUNTERS, allowed=(MISSING, *false_page))
+    yield Gap("everything is dropped", due={} if is_current else {MISSING: 75}, allowed=false_page, dropped=".*")
+    yield Gap("the servers are no targets", due={MISSING: 75}, allowed=(LOST, NO_LEADER), removed=("s1", "s2", "s3"))
 
 
 def _broken(stop: int) -> Iterator[Gap]:
     """Yield worlds that must page when Prometheus, which stopped at *stop*, is back."""
+    # Without any current sample, Prometheus counts as new, and the pages give it 30 s for its first scrapes.
+    lost, leaderless = (30, 40) if BACK - stop < _LOOKBACK_SECONDS else (35, 50)
     for when, start in (("before", stop - 60), ("meanwhile", stop), ("for hours", -300)):
         two_dead = dict.fromkeys(("s1", "s2"), ((start, FOREVER),))
-        yield Gap(f"quorum lost {when}", _led((start, None), dead=two_dead), {LOST: 30})
-        yield Gap(f"leader lost {when}", _led((start, None)), {NO_LEADER: 40})
-    yield Gap("leader lost, and the exporter stays away", _led((stop, None)), {NO_LEADER: 40}, dropped="outrider_.*")
+        yield Gap(f"quorum lost {when}", _led((start, None), dead=two_dead), {LOST: lost})
+        yield Gap(f"leader lost {when}", _led((start, None)), {NO_LEADER: leaderless})
+    yield Gap(
+        "leader lost, and the exporter stays away", _led((stop, None)), {NO_LEADER: leaderless}, dropped="outrider_.*"
+    )
     back = dict.fromkeys(("s1", "s2"), ((stop - 60, stop),))
     yield Gap("the servers are back without a leader", _led((stop - 60, None), dead=back), {NO_LEADER: 90}, (LOST,))
 
@@ -112,8 +121,8 @@ def _drops(source: str) -> Iterator[Gap]:
         yield replace(gap, name=f"a fail-over without {dropped}", world=failover, dropped_from=0)
     for dropped in FAMILIES[:3]:
         gap = Gap(f"never any {dropped}", source=source, dropped=dropped, dropped_from=0)
-        yield replace(gap, due={MISSING: 0} if source == "nomad" else {})
+        yield replace(gap, due={MISSING: 0})
         # The gauges of a former leader stay for a minute.
-        within = 100 if source == "nomad" and dropped != FAMILIES[1] else 30
+        within = 100 if dropped != FAMILIES[1] else 30
         lost = _led((BACK, None))
         yield replace(gap, name=f"leader lost, {gap.name}", world=lost, due={NO_LEADER: within}, allowed=(MISSING,))

@@ -23,7 +23,7 @@ from tests.tools import Program, find_or_explain
 
 STEP = 5
 _KEPT_SECONDS = 60
-"""How much of what the first run recorded the second one gets. It gets all of `outrider:leader_signals`."""
+"""How much of what the first run recorded the second one gets."""
 WRITTEN_NOW = "timestamp(ALERTS) == time()"
 _FIRING = (
     f'count by (alertname, region) (ALERTS{{alertstate="firing", severity=~"critical|warning"}} and {WRITTEN_NOW})'
@@ -41,9 +41,7 @@ class Course:
     def problems(self) -> Iterator[str]:
         """Yield each alert that is notified and should not be, fires too late, or resolves too early."""
         gap = self.gap
-        notified = {
-            each for alerts in self.firing.values() for each in alerts if alerts.isdisjoint(BY_NAME[each].silenced_by)
-        }
+        notified = {each for alerts in self.firing.values() for each in alerts if alerts.isdisjoint(_inhibitors(each))}
         for alert in sorted(notified - set(gap.due) - set(gap.allowed)):
             kind = "page" if BY_NAME[alert].severity is Severity.CRITICAL else "warning"
             times = self._times(alert)
@@ -59,6 +57,12 @@ class Course:
 
     def _times(self, alert: str) -> list[int]:
         return [at for at, alerts in self.firing.items() if alert in alerts]
+
+
+def _inhibitors(alert: str) -> set[str]:
+    spec = BY_NAME[alert]
+    better_pages = spec.fallback.inhibited_by if spec.fallback else ()
+    return {*spec.silenced_by, *(page.name for page in better_pages)}
 
 
 def courses(promtool: Program, gaps: Sequence[Gap]) -> list[Course]:
@@ -86,7 +90,6 @@ def recorded_until(promtool: Program, file: Document, series: dict[str, str], st
         for at in range(0, max(stops.values()), STEP)
         if (regions := "|".join(name for name, stop in stops.items() if stop - _KEPT_SECONDS <= at < stop))
     ]
-    questions += [Question("outrider:leader_signals", at) for at in range(0, max(stops.values()), STEP)]
     found: dict[tuple[str, str], dict[float, float]] = defaultdict(dict)
     for question, samples in zip(questions, ask(promtool, [file], series, STEP, questions), strict=True):
         for sample in samples:

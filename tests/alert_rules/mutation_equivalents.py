@@ -26,7 +26,7 @@ from alert_rules.queries.tree import (
     Text,
     walk,
 )
-from telemetry.catalogue.metric import Presence, Role, Unit
+from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import parse_duration
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 
@@ -151,13 +151,13 @@ def _one_in_a_group(change: Change, facts: Facts) -> bool:
     """
     A series that is alone in its group has its value in any aggregation.
 
-    So is what an agent has once when it is grouped by instance, and what fires of one alert without what all of it has.
+    So is what an agent has once when it is grouped by instance.
     """
     node = change.node
     if not isinstance(node, Aggregation) or not change.kind.startswith("aggregation"):
         return False
     assert isinstance(change.new, Aggregation)
-    if not _is_what_fires_of_an_alert(node) and (
+    if (
         node.grouping != "by"
         or "instance" not in node.labels
         or not all(_own_labels(each) <= set(node.labels) for each in walk(node.expr) if isinstance(each, Selector))
@@ -193,62 +193,10 @@ def _as_without(change: Change, facts: Facts) -> bool:
     return is_boolean and _compares_with(change, 1.0, {"==": "<=", "<": "<="})
 
 
-def _only_servers_have_it(change: Change, facts: Facts) -> bool:
-    """A matcher of the role picks nothing from series that only agents of this role export."""
-    node = change.node
-    if not isinstance(node, Selector) or not change.kind.endswith("dropped"):
-        return False
-    number = int(change.kind.split()[1])
-    matcher, entry = node.matchers[number], KNOWN.find(node.name)
-    if matcher.label != "role" or matcher.operator != "=" or entry is None:
-        return False
-    return entry.metric.exporter is {"server": Role.SERVER, "client": Role.CLIENT}.get(matcher.value)
-
-
-def _one_side_at_a_time(change: Change, facts: Facts) -> bool:
-    """Of what gives way to a condition and what is there under it only one can be there."""
-    return change.kind == "swapped" and _gives_way(change.node)
-
-
-def _rule_writes_it(change: Change, facts: Facts) -> bool:
-    """An alert's name, severity and incident are written over what its expression gives; nothing is there twice for it."""
-    node = change.node
-    if not isinstance(node, Aggregation) or not _is_what_fires_of_an_alert(node):
-        return False
-    if not _gives_way(change.root) and not isinstance(change.parent, Negative):
-        return False
-    return change.kind in {"without label alertname", "without label severity", "without label incident"}
-
-
 def _zero_times(change: Change, facts: Facts) -> bool:
     """0 times a number is 0, and 0 divided by one that is not 0 as well."""
     node = change.node
     return isinstance(node, Binary) and node.left == Number(0.0) and change.kind == "arithmetic /"
-
-
-def _time_of_the_scrape(change: Change, facts: Facts) -> bool:
-    """Of a series whose value is the time of its scrape, the last sample is the largest."""
-    node = change.node
-    if not isinstance(node, Call) or node.function != "last_over_time" or not change.kind.startswith("function"):
-        return False
-    return isinstance(node.arguments[0], Selector) and node.arguments[0].name.endswith("_seen_seconds")
-
-
-def _born_above_zero(change: Change, facts: Facts) -> bool:
-    """A counter that its first event brings is above 0 as long as it is there."""
-    node = change.node
-    if change.kind != "without" or change.read or not isinstance(node, Binary) or node.operator != ">":
-        return False
-    entry = KNOWN.find(node.left.name) if isinstance(node.left, Selector) else None
-    if entry is None or node.right != Number(0.0):
-        return False
-    return entry.is_cumulative and entry.metric.present is Presence.AFTER_FIRST_EVENT
-
-
-def _name_is_dropped(change: Change, facts: Facts) -> bool:
-    """`without` ignores the metric name, whether or not it is listed."""
-    node = change.node
-    return isinstance(node, Aggregation) and node.grouping == "without" and change.kind == "without label __name__"
 
 
 def _other_side_has_the_matcher(change: Change, facts: Facts) -> bool:
@@ -328,18 +276,12 @@ def _sides_are_disjoint(change: Change, facts: Facts) -> bool:
 
 REASONS: dict[str, Callable[[Change, Facts], bool]] = {
     "nobody reads the value there": _value_unread,
-    "the last time is the largest": _time_of_the_scrape,
     "all values are 1": _all_are_one,
     "one series in each group": _one_in_a_group,
     "never below 0": _never_negative,
     "0 or 1": _zero_or_one,
     "the same as without the comparison, which is tried": _as_without,
-    "only agents of that role have the series": _only_servers_have_it,
-    "one of the two sides at a time": _one_side_at_a_time,
-    "the alert's own label is written over it": _rule_writes_it,
     "0 times anything is 0": _zero_times,
-    "born above 0": _born_above_zero,
-    "`without` always drops the name": _name_is_dropped,
     "the other side has the matcher": _other_side_has_the_matcher,
     "both sides are the last sample": _both_are_the_last_sample,
     "the label only keeps series apart": _label_only_separates,
@@ -383,22 +325,6 @@ def _source(node: Node, functions: frozenset[str]) -> Selector | None:
         case Binary() if node.operator in COMPARISONS and not node.returns_bool and not node.included:
             return _source(node.left, functions) if not node.matching or node.group == "group_left" else None
     return None
-
-
-def _is_what_fires_of_an_alert(node: Aggregation) -> bool:
-    """Say whether *node* gathers what fires of one alert, without the labels that are the same for all of it."""
-    if node.grouping != "without" or not isinstance(node.expr, Selector) or node.expr.name != "ALERTS":
-        return False
-    return {"alertname", "alertstate"} <= {each.label for each in node.expr.matchers if each.operator == "="}
-
-
-def _gives_way(node: Node) -> bool:
-    """Say whether *node* is `a unless b or c and b`, with the same matching."""
-    if not isinstance(node, Binary) or not isinstance(node.left, Binary) or not isinstance(node.right, Binary):
-        return False
-    operators = (node.left.operator, node.operator, node.right.operator)
-    same = (node.left.right, node.left.labels) == (node.right.right, node.right.labels)
-    return operators == ("unless", "or", "and") and same
 
 
 def _compares_with(change: Change, number: float, pairs: dict[str, str]) -> bool:

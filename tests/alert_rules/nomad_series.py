@@ -44,8 +44,6 @@ class World:
     """Service discovery does not list the server."""
     blind: Spans = ()
     """Scrapes succeed and bring nothing about Raft."""
-    left: tuple[float, ...] = ()
-    """When a member left gracefully."""
     voters: tuple[tuple[float, int], ...] = ()
     own: bool = False
 
@@ -126,30 +124,28 @@ class _Server:
         if leader == self._name:
             if not self._led:
                 self._add("nomad_raft_state_leader", 1, time)
-            if not self._led or world.voters_at(time) != world.voters_at(time - elapsed):
-                self._set("nomad_raft_peers", world.voters_at(time), time)
             for peer in world.servers:
                 if peer != self._name and world.is_live(peer, time):
                     self._add(f"nomad_raft_replication_heartbeat_count to {peer}", 6 * elapsed, time)
             if len(world.servers) > 1:
                 self._add("nomad_raft_leader_lastContact_count", 2.2 * elapsed * (len(world.servers) - 1), time)
             self._add("nomad_nomad_eval_dequeue_count", 10 * elapsed, time)
-            self._set("nomad_nomad_autopilot_failure_tolerance", self._tolerance(time), time)
+            healthy, voters = self._healthy_voters(time), world.voters_at(time)
+            self._set("nomad_nomad_autopilot_failure_tolerance", max(0, healthy - (voters // 2 + 1)), time)
+            self._set("nomad_nomad_autopilot_healthy", float(healthy == voters), time)
         elif leader is not None:
             self._add("nomad_raft_rpc_processHeartbeat_count", 6 * elapsed, time)
         self._led = leader == self._name
-        if any(0 <= time - moment < elapsed for moment in world.left):
-            self._add("nomad_serf_member_left", 1, time)
         for name, (_, updated) in list(self._values.items()):
             if time - updated > EXPIRY_SECONDS:
                 del self._values[name]
 
-    def _tolerance(self, time: float) -> float:
+    def _healthy_voters(self, time: float) -> int:
         """Return what autopilot says, which takes a dead server for healthy until gossip gives it up or it is removed."""
         world, voters = self._world, self._world.voters_at(time)
         moments = (time - STABLE_SECONDS, time - GOSSIP_SECONDS)
         healthy = sum(any(world.is_live(server, moment) for moment in moments) for server in world.servers)
-        return max(0, min(healthy, voters) - (voters // 2 + 1))
+        return min(healthy, voters)
 
     def _scrape(self, time: float) -> dict[str, float]:
         world = self._world

@@ -7,11 +7,13 @@ import pytest
 import yaml
 
 from alert_rules.alertmanager import WATCHDOG, alertmanager_config, receivers_of
-from alert_rules.alerts import inhibitions
+from alert_rules.alerts import BY_NAME, inhibitions
 from alert_rules.choices.raw_settings import FIRST_WITH
 from alert_rules.choices.receivers import OWN_CHANNELS, Existing, options_of
 from alert_rules.choices.settings import Receiver
 from alert_rules.output.yaml_files import to_yaml
+from alert_rules.queries.dialect import INHIBITOR, INHIBITS_AS
+from alert_rules.queries.matchers import one_of
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.receiver_set_ups import CHANNELS, NEWER_CHANNELS, NIGHTS, NONE, SET_UPS, hook, takes
 from tests.tools import find_or_explain
@@ -190,13 +192,16 @@ def test_a_receiver_of_another_alertmanager_is_in_no_whole_file():
 
 
 def test_every_cause_silences_its_consequences_in_its_own_region():
-    """One rule for each cause, which names all that it silences."""
+    """A cause inhibits in each of its forms: as a rule's alert, or through the inhibitor of a running `serve`."""
     rules = alertmanager_config(NONE)["inhibit_rules"]
 
-    for (cause, silenced), rule in zip(inhibitions().items(), rules, strict=True):
-        assert [f'alertname="{cause}"'] == rule["source_matchers"]
-        assert all(name in rule["target_matchers"][0] for name in silenced)
-        assert ["cluster", "region"] == rule["equal"]
+    for cause, silenced in inhibitions().items():
+        of_rule = [f'alertname="{cause}"']
+        of_serve = [f'alertname="{INHIBITOR}"', f'{INHIBITS_AS}="{cause}"']
+        sources = [of_serve, [*of_rule, 'decided_by="prometheus"']] if BY_NAME[cause].judged else [of_rule]
+        for source in sources:
+            targets = [one_of("alertname", silenced)]
+            assert {"source_matchers": source, "target_matchers": targets, "equal": ["cluster", "region"]} in rules
 
 
 @pytest.mark.parametrize("kind", ["pagerduty", "opsgenie", "webhook", "raw", "slack", "email"])

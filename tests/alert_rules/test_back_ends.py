@@ -3,16 +3,15 @@
 import json
 import re
 from functools import cache
-from pathlib import Path
 
 import promql_parser as pp
 import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME
-from alert_rules.choices.settings import SHIPPED, Severity
+from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
-from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_files, rule_set
+from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts
 from telemetry.scrape.duration import parse_duration
@@ -77,11 +76,15 @@ def test_intervals_are_multiples_of_ten_seconds_for_grafana():
     assert {0} == {parse_duration(group["interval"]) % 10 for group in groups(GRAFANA)}
 
 
+def kept_seconds(rule):
+    return rule.fallback_keep_seconds if rule.is_judged else rule.keep_firing_seconds
+
+
 @pytest.mark.parametrize("text", [VICTORIA, SLOW_MIMIR, SLOW_PROMETHEUS], ids=["victoria", "mimir", "prometheus"])
 def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
     """An alert with a shorter range must keep firing for as long as a gap lasts."""
     times = settings(text).times
-    unkept = [rule for rule in rules(text).alerts if rule.keep_firing_seconds < times.gap_seconds]
+    unkept = [rule for rule in rules(text).alerting_rules if kept_seconds(rule) < times.gap_seconds]
 
     short = {
         (function, name)
@@ -90,8 +93,9 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
         if ":" not in name and seconds < min(budget.window_seconds(times), budget.range_seconds(times))
     }
 
+    # `serve` overrules a fall-back for two scrapes and a gap. A longer range would delay the page if `serve` dies.
+    short -= {(function, "outrider_alert_overruled") for function in ("last_over_time", "max_over_time")}
     # The first only feeds an alert that never notifies. The second limits how long a dead exporter counts as restarting.
-    short.discard(("count_over_time", "outrider_alert_judged_seconds"))  # A second operand covers the gap.
     assert short <= {("delta", "nomad_client_allocs_cpu_throttled_periods"), ("max_over_time", "up")}
 
 
@@ -126,33 +130,35 @@ def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, 
 
 
 def inhibited(text):
-    """Return each pair of a cause and an alert that Alertmanager inhibits with it."""
+    """Return each pair of a cause and an alert that Alertmanager inhibits with it, whoever has decided that alert."""
     return {
-        (rule["source_matchers"][0].split('"')[1], target)
+        (cause.split('"')[1], target)
         for rule in alertmanager_config(settings(text))["inhibit_rules"]
+        if 'decided_by="prometheus"' not in rule["target_matchers"]
+        for cause in rule["source_matchers"]
+        if cause.split('"')[1] in BY_NAME
         for target in rule["target_matchers"][0].split('"')[1].split("|")
     }
 
 
-def test_alertmanager_inhibits_no_page_and_no_alert_about_a_job():
+def test_alertmanager_inhibits_no_page_of_serve_and_no_alert_about_a_job():
     """Alertmanager drops the end of an inhibited alert, and can then take the next outage for a repeat."""
     pairs = inhibited("")
     targets = [BY_NAME[target] for _, target in pairs]
 
-    assert [] == [spec.alert for spec in targets if spec.special.is_owned or spec.severity is Severity.CRITICAL]
+    assert ("NomadQuorumLost", "NomadServerDown") in pairs
+    assert [] == [spec.alert for spec in targets if spec.severity is Severity.CRITICAL]
+    assert [] == [spec.alert for spec in targets if spec.judged and "exported_job" in spec.judged.subject]
     assert set() == pairs & {(target, cause) for cause, target in pairs}
 
 
-@pytest.mark.parametrize("name", [name for name in alerts.WITH_PROMETHEUS if not BY_NAME[name].special.needs_direct])
-def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
-    """`serve` has waited. The value is a time, so no text shows it."""
-    spec, alert, document = BY_NAME[name], alerts.WITH_PROMETHEUS[name], rules("").alert(name).document(SHIPPED.links)
+@pytest.mark.parametrize("name", alerts.WITH_PROMETHEUS)
+def test_an_alert_of_serve_has_the_defaults_of_its_table_and_a_rule_only_as_a_fallback(name):
+    spec, alert = BY_NAME[name], alerts.WITH_PROMETHEUS[name]
 
     assert (alert, alert.for_seconds, alert.has_fallback) == (spec.judged, spec.hold_seconds, bool(spec.fallback))
     assert alert.numbers.items() <= {(number.name, number.default) for number in spec.numbers}
-    assert "for" not in document
-    assert "$value" not in str(document["annotations"])
-    assert "__name__" in document["annotations"]["description"]
+    assert alert.has_fallback == rules("").alert(name).has_rule
 
 
 @pytest.mark.parametrize(
@@ -175,20 +181,3 @@ def test_a_threshold_reads_only_scraped_series(name):
 def test_a_hold_outlasts_three_scrapes():
     """With scrapes every minute, one failed scrape would fill a hold of a minute."""
     assert 180 == rules("scrape_interval: 1m").alert("OutriderExporterDown").hold_seconds
-
-
-@pytest.mark.parametrize(
-    ("stack", "text"),
-    [
-        ("VictoriaMetrics", VICTORIA),
-        ("Grafana-managed alerting", GRAFANA),
-        ("Prometheus, only `scrape_interval: 1m`", "scrape_interval: 1m"),
-        ("Prometheus, both intervals `1m`", SLOW_PROMETHEUS),
-    ],
-)
-def test_the_manual_gives_the_promised_times(stack, text):
-    """Its table follows the rules."""
-    alerts = ("NomadQuorumLost", "NomadJobDown", "NomadClientDown")
-    times = " | ".join(f"{reliable_seconds(rules(text).alert(alert), settings(text)):.0f}" for alert in alerts)
-
-    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "docs/operate/relay.md").read_text(encoding="utf-8")

@@ -5,19 +5,15 @@ import re
 from dataclasses import replace
 
 import pytest
-from telemetry.relay.series import labels_of
 
 from alert_rules.choices.settings import SHIPPED
 from alert_rules.rule_set import rule_set
-from telemetry.alerting.alerts import BY_NAME, JOBS_UNWATCHED
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.store import AlertStore
-from telemetry.alerting.stored import unpacked
 from telemetry.jobs.unwatched import JobCoverage, ReadAccess, evaluate_unwatched
 from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.shared.commands import Place
 from tests.alert_rules.case import Case
-from tests.places import FOR_NOMAD, FOR_OUTRIDER, PLACE
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -26,59 +22,37 @@ GROUP = 'namespace="default",exported_job="web",task_group="g"'
 ALWAYS = "1x20"
 """Samples are a minute apart, and the description is that after 20 minutes."""
 UP = {'up{role="exporter",instance="e"}': ALWAYS}
+LEADERLESS = {"outrider:leader_signals": "0x20", "outrider:servers_blind": "0x20", "outrider:servers_expected": "3x20"}
 DENIED = {'outrider_jobs_blind{instance="e",reason="denied"}': ALWAYS}
 
 
-def recorded(alert, cause, argument="", subject=GROUP):
-    """Return *alert*, and the series of its record from a process that has died."""
-    named = dict(re.findall(r'(?:exported_)?(\w+)="(.*?)"', subject))
-    record = AlertRecord(
-        alert, tuple(named[each] for each in BY_NAME[alert].subject), 1, 1, cause=cause, argument=argument
-    )
-    [record] = unpacked([record])
-    labels = f'alert="{alert}",text={json.dumps(labels_of(record, PLACE)[-1])},{subject}'
-    return alert, {f"outrider_alert{{{labels}}}": "1x10 stale", "outrider:servers_expected": "3x80"}
-
-
 TEXTS = {
-    "the cause and the task": (
-        *recorded("NomadJobDown", "Task shop failed: a / b.", "shop"),
-        f"serving. Task shop failed: a / b. `outrider why {FOR_OUTRIDER} -namespace default web` … -stderr -task shop -namespace default -job web`",
+    "an odd name in a command": (
+        "NomadJobOutOfMemory",
+        {f"outrider:group_oom_kills{{{GROUP.replace('web', 'a;b$(c)/d-1')}}}": ALWAYS},
+        r"`outrider why … -namespace default a\;b\$\(c\)/d-1`",
     ),
-    "a cause cannot make a command": (*recorded("NomadJobDown", "a\n`rm` {{ b }}"), "a??rm? {{ b }}. `outrider why"),
-    "an odd name in a command, and no task": (
-        *recorded("NomadJobDown", "Lost.", subject=GROUP.replace("web", "a;b$(c)/d-1")),
-        rf"`outrider why {FOR_OUTRIDER} -namespace default a\;b\$\(c\)/d-1` … `nomad alloc logs {FOR_NOMAD} -stderr -namespace default -job a\;b\$\(c\)/d-1`",
-    ),
-    "a run that waits": (
-        *recorded("NomadBatchJobNotStarting", "No client.", "web/a;b"),
-        rf"No client. `outrider why … `nomad job status {FOR_NOMAD} -namespace default web/a\;b`",
-    ),
-    "what holds a drain": (
-        *recorded("NomadDrainStuck", "Left: db.", "n1", 'client="c1"'),
-        f"Left: db. `nomad node status {FOR_NOMAD} n1`",
-    ),
-    "the silent servers": (*recorded("NomadQuorumLost", "Silent: s2."), "to them. Silent: s2. Until a majority"),
-    "the fall-back": (
+    "a lost quorum, or a monitoring that is cut off": (
         "NomadQuorumLost",
-        {"outrider:quorum_lost_fallback": ALWAYS},
-        "Either the region is down, or the monitoring is cut off",
+        {"outrider:servers_up": "1x20", "outrider:servers_quorum": "2x20", "outrider:leader_signals": "0x20"},
+        "to them. Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off",
+    ),
+    "a server that may only be unscraped": (
+        "NomadServerDown",
+        {'up{role="server",instance="s1"}': "0x20"},
+        "Prometheus cannot scrape the server.",
+    ),
+    "a drain of an unknown client": (
+        "NomadDrainStuck",
+        {"outrider:nodes_draining": "1x80"},
+        "The drain has taken longer than 1h.",
     ),
     "the step of the test job": (
         "NomadTestJobFailing",
         {'outrider_test_job_failed_step{instance="e"}': "2x20"},
         "`outrider serve`. The scheduler finds no client for the job. Other jobs",
     ),
-    "a denied token": (
-        "OutriderJobsUnwatched",
-        UP | recorded("OutriderJobsUnwatched", "Use policy.hcl. Reason: denied.", subject='instance="e"')[1],
-        "policy.hcl … Reason: denied. If a job goes down",
-    ),
-    "an older serve": (
-        "OutriderJobsUnwatched",
-        {'outrider:jobs_unwatched_by_metrics{instance="e"}': ALWAYS},
-        "Upgrade and restart",
-    ),
+    "a serve that cannot deliver": ("OutriderJobsUnwatched", UP, "Alertmanager"),
     "blind for long": ("OutriderBlind", UP | DENIED, "`outrider check` … 15m"),
 }
 
@@ -86,8 +60,7 @@ TEXTS = {
 def description(promtool, folder, alert, series, places=()):
     """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
     rule = RULES.alert(alert).document(replace(SHIPPED.links, places=places))
-    steps = [each.document() for each in RULES.recording if each.record.name.startswith("outrider:open_")]
-    rules = {"groups": [{"name": "g", "rules": [*steps, rule]}]}
+    rules = {"groups": [{"name": "g", "rules": [rule]}]}
     placed = Case(alert=alert, name="text", series=series, silent=(0.0,)).placed()
     test = {
         "interval": "1m",
@@ -121,7 +94,7 @@ def test_a_rule_directs_its_commands_at_the_region_of_the_alert(tmp_path):
     names = [('a"{{ b }}', "global"), ("demo", "eu"), ("demo", "global")]
     places = [Place(cluster=c, region=r, address=f"http://127.0.0.1:{port}") for port, (c, r) in enumerate(names, 1)]
 
-    text = description(PROMTOOLS[0], tmp_path, "NomadNoLeader", {"outrider:no_leader_fallback": ALWAYS}, places)
+    text = description(PROMTOOLS[0], tmp_path, "NomadNoLeader", LEADERLESS, places)
 
     assert "`outrider why -address http://127.0.0.1:3 -region global -cluster demo`" in text
 

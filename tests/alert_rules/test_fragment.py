@@ -3,6 +3,8 @@
 from dataclasses import replace
 
 from alert_rules.alertmanager.fragment import fragment, mark_of
+from alert_rules.choices.settings import NOBODY
+from alert_rules.queries.dialect import INHIBITOR
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 
@@ -26,7 +28,7 @@ def names_in(part):
 
 def test_one_route_takes_our_alerts_of_our_clusters():
     """It names the alerts and every cluster that a receiver may want, and ends their way."""
-    [route] = fragment(TWO, ALERTS)["routes"]
+    route, _ = fragment(TWO, ALERTS)["routes"]
 
     assert ['alertname=~"NomadQuorumLost|OutriderTest"', 'cluster=~"demo|eu"', USUAL] == route["matchers"]
     assert "continue" not in route
@@ -44,21 +46,24 @@ def test_everything_of_ours_is_known_by_its_name():
         assert all(mark_of(settings) in rule["source_matchers"] for rule in parts["inhibit_rules"])
 
 
-def test_without_receivers_there_is_no_route():
+def test_without_receivers_the_only_route_drops_the_inhibitors_of_serve():
     """The operator's own routes then decide who is told; inhibitions are still of use."""
-    assert ["inhibit_rules", "templates"] == list(fragment(NONE, ALERTS))
+    parts = fragment(NONE, ALERTS)
+
+    assert ["routes", "receivers", "inhibit_rules", "templates"] == list(parts)
+    assert [{"receiver": f"outrider/demo/{NOBODY}", "matchers": [f'alertname="{INHIBITOR}"']}] == parts["routes"]
 
 
 def test_alerts_that_name_no_cluster_are_taken_by_their_name():
     """A matcher on a label that they lack would match none."""
-    [route] = fragment(replace(TWO, label_names={"cluster": ""}), ALERTS)["routes"]
+    route, _ = fragment(replace(TWO, label_names={"cluster": ""}), ALERTS)["routes"]
 
     assert [USUAL] == route["matchers"][1:]
 
 
 def test_an_alert_that_may_name_no_cluster_is_taken_by_its_name():
     """What is about Prometheus itself has a route of its own, with the same receivers."""
-    named, unnamed = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
+    named, unnamed, _ = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
 
     assert ['alertname="OutriderRulesFailing"', USUAL] == unnamed["matchers"]
     assert named["routes"] == unnamed["routes"]

@@ -48,7 +48,7 @@ def test_a_gap_causes_no_false_alert_and_delays_no_page(monkeypatch):
 
 
 def test_a_region_without_quorum_at_first_sight_only_pages(monkeypatch):
-    """The page waits while the region may be forming. In reverse order, warnings are evaluated before the page."""
+    """The page gives a new Prometheus time for its first scrapes. In reverse order, warnings are evaluated before the page."""
     monkeypatch.setenv("OUTRIDER_GROUP_ORDER", "reversed")
     gaps = [gap for gap in all_gaps() if gap.name == "quorum lost for hours" and gap.away == 30]
 
@@ -56,9 +56,14 @@ def test_a_region_without_quorum_at_first_sight_only_pages(monkeypatch):
     assert [] == list(problems(PROMTOOLS[0], gaps))
 
 
+@pytest.mark.xfail(strict=True, reason="NomadNoLeader takes a minute without any scrape for counters that stand still.")
+def test_slow_discovery_after_a_quick_restart_of_prometheus_pages_nobody():
+    assert [] == list(problems(PROMTOOLS[0], [Gap("discovery takes half a minute", away=15, late=30)]))
+
+
 @pytest.mark.parametrize("order", ["", "reversed"])
-def test_only_a_fault_that_had_fired_or_still_lasts_fires_after_a_gap(monkeypatch, order):
-    """For its first scrapes, a restarted Prometheus still has the count of healthy voters from before the gap."""
+def test_only_a_fault_that_still_lasts_fires_after_a_gap(monkeypatch, order):
+    """A restarted Prometheus still has the count of healthy voters from before the gap, and waits for `for` again."""
     monkeypatch.setenv("OUTRIDER_GROUP_ORDER", order)
     names = {
         "an election ends, and the exporter stays away (exporter, away 120 s)",
@@ -67,7 +72,7 @@ def test_only_a_fault_that_had_fired_or_still_lasts_fires_after_a_gap(monkeypatc
     }
     gaps = [gap for gap in all_gaps() if str(gap) in names]
     dead = World(dead={"s3": ((BACK - 120, FOREVER),)})
-    had_fired = Gap("a follower died long before", dead, {AT_RISK: 0}, away=30)
+    had_fired = Gap("a follower died long before", dead, {AT_RISK: 40}, away=30)
 
     assert len(names) == len(gaps)
     assert [] == list(problems(PROMTOOLS[0], [*gaps, had_fired]))

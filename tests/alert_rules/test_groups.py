@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from alert_rules.alerts import SPECS
-from alert_rules.choices.settings import Choice, Delivery, ExpectedRegion, Severity
+from alert_rules.choices.settings import Choice, ExpectedRegion, Severity
 from alert_rules.model.groups import RULES_MAX, Group
 from alert_rules.model.rule_types import RuleError
 from alert_rules.output.yaml_files import rules_yaml
@@ -24,9 +24,8 @@ from tests.alert_rules.timeline import settings
 SERVERS = "servers: [{name: s1, address: 's:1'}, {name: s2, address: 's:2'}, {name: s3, address: 's:3'}]"
 DISCOVERED = parse_settings(f"cluster: c\ndiscovery: http\nserve: {{}}\n{SERVERS}").rules
 SET_UPS = {
-    "plain": settings(),
+    "without serve": settings(),
     "with discovery": DISCOVERED,
-    "direct": replace(DISCOVERED, delivery=Delivery.DIRECT),
     "servers that are clients, and only pages": replace(
         DISCOVERED,
         selectors=SELECTORS_WITH_BOTH,
@@ -41,13 +40,10 @@ GROUPS_MAX = 35
 MAY_BE_LATE = frozenset(
     f"outrider:{name}"
     for name in (
-        *("servers_expected", "servers_quorum", "clients_before", "clients_many"),  # known before the fault
-        *("quorum_lost_disproved_seconds", "no_leader_disproved_seconds", "servers_and_exporter_gone"),  # wait anyway
+        *("servers_expected", "servers_quorum"),  # known before the fault
         *("certificate_left_seconds", "certificate_lifetime_seconds"),  # recorded once a minute, a day ahead
     )
 )
-OF_SERVERS = frozenset({"outrider:leader", "outrider:server_up", "outrider:servers_up"})
-"""The page about clients reads from these which server counts the heartbeats."""
 each_set_up = pytest.mark.parametrize("chosen", SET_UPS.values(), ids=SET_UPS)
 
 
@@ -78,17 +74,13 @@ def test_a_page_reads_its_fault_from_its_own_group(chosen):
     """Whatever the offsets of the groups are, a page sees the values of its own evaluation."""
     file = rule_files(chosen)[NOMAD_FILE]
     graph = RuleGraph(rules_in(file), MAY_BE_LATE)
-    of_clients = RuleGraph(rules_in(file), MAY_BE_LATE | OF_SERVERS)
     group_of = {name_of(rule): group["name"] for group in file["groups"] for rule in group["rules"]}
     pages = [spec.alert for spec in SPECS if spec.severity is Severity.CRITICAL and spec.alert in group_of]
 
     across = {
         (page, name)
         for page in pages
-        for name in (
-            of_clients.ancestors({page}) - OF_SERVERS if page == "NomadManyClientsDown" else graph.ancestors({page})
-        )
-        - MAY_BE_LATE
+        for name in graph.ancestors({page}) - MAY_BE_LATE
         if group_of[name] != group_of[page]
     }
 

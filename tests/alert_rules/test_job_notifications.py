@@ -9,7 +9,7 @@ import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
-from telemetry.alerting.records import EXPIRED, FLAPPING
+from telemetry.alerting.records import EXPIRED
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
     TELEGRAM_CHARACTERS_MAX,
@@ -43,12 +43,12 @@ def job_routes(settings):
 
 
 def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page():
-    """An incident has one update in five minutes."""
+    """`serve` paces the updates of an incident, so its route has the short interval of pages."""
     shared, warnings, single = job_routes(replace(NONE, receivers=(hook("ops"),)))
     only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
     assert ["about", "cluster", "region", "incident", "after_late"] == shared["group_by"]
-    assert "5m" == shared["group_interval"]
+    assert "13s" == shared["group_interval"]
     assert ["alertname", "cluster", "region"] == warnings["group_by"]
     assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about", "after_late"] == single["group_by"]
     assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
@@ -99,12 +99,6 @@ def test_an_alert_about_servers_has_its_own_title(text):
     assert "WARNING: Server <s1> is down, and 1 more (NomadServerDown in demo/global)" == text("title", two)
     assert "Server &lt;s1&gt; is down" in text("html", two)
     assert "NomadQuorumLost" == alert_in_title(Message(1, "operators", lost, ""))
-
-
-def test_the_title_of_a_relapse_says_that_the_job_is_flapping(text):
-    data = notification(job("shop", cause=FLAPPING)) | {"GroupLabels": {"exported_job": "shop"}}
-
-    assert "CRITICAL: NomadJobDown prod/shop is flapping in demo/global" == text("title", data)
 
 
 @pytest.mark.parametrize(
@@ -174,28 +168,30 @@ def test_a_list_names_each_job_once_and_offers_no_silence(text, name):
     assert "ilence" not in filled
 
 
-def incident(*alerts, affected="prod/blog, prod/moved"):
+def incident(*alerts):
+    """Return a shared incident as `serve` sends it after a proxy has refused its full text."""
     for each in alerts:
-        each["annotations"] |= {"affected_jobs": affected, "incident_url": "http://serve/incident?incident=1f"}
+        each["annotations"] = {"summary": each["annotations"]["summary"]}
     return notification(*alerts) | {"groupLabels": {"about": "Zone b is down: 2 jobs", "incident": "1f"}}
 
 
 @pytest.mark.parametrize("name", BODIES[:-1])
-def test_an_incident_begins_with_its_cause_names_every_job_and_calls_none_back(text, name):
-    """Its first link is its page, and its end has the duration."""
-    zone = alert(labels={"alertname": "NomadZoneDown"}, summary="Zone b does not answer.")
+def test_an_incident_without_its_full_text_has_a_summary_and_names_what_still_fires(text, name):
+    zone = alert(
+        labels={"alertname": "NomadZoneDown", "instance": "", "datacenter": "b"}, summary="Zone b does not answer."
+    )
 
-    firing = text(name, incident(job("blog"), job("blog", "db"), job("shop", status="resolved"), zone))
+    firing = text(name, incident(zone, job("blog"), job("shop", status="resolved")))
     ended = text(name, incident(job("shop", status="resolved")))
 
-    assert re.search(
-        r"(?s)not answer.*Affected.*prod/blog, prod/moved, prod/shop.*down\b[^\n]*prod/blog(</p>)?\n", firing
-    )
-    assert "Over" not in firing + ended
-    assert ["http://serve"] * 2 == [re.search(r"https?://\w+", each)[0] for each in (firing, ended)]
-    assert all(re.search(r"incident=1f&(amp;)?fired=\d{10}\b", each) for each in (firing, ended))
-    assert (name != "ntfy") == ("%7Bincident%3D%221f%22%7D" in firing), "ntfy has no link to a silence"
-    assert re.search(r"Lasted.* UTC \(\d\w*s\)", ended)
+    assert re.search(r"(?s)Zone b does not answer.*Affected.*\bb, prod/blog(</p>)?(\n|$)", firing)
+    assert "prod/shop" not in firing
+    assert "has ended" in ended
+    assert "Affected" not in ended
+
+
+def test_the_title_of_an_incident_without_its_full_text_is_its_label(text):
+    assert "CRITICAL: Zone b is down: 2 jobs (demo/global)" == text("title", incident(job("blog"), job("shop")))
 
 
 @pytest.mark.parametrize("letters", ["job", "<&" * 100, "ü*" * 9])
@@ -206,7 +202,7 @@ def test_a_large_incident_fits_the_smallest_receivers(text, name, letters):
 
     filled = text(name, incident(*jobs))
 
-    assert (True, 3) == (len(filled) < TELEGRAM_CHARACTERS_MAX, filled.count("and more"))
+    assert (True, 1) == (len(filled) < TELEGRAM_CHARACTERS_MAX, filled.count("and more"))
 
 
 @pytest.mark.parametrize("name", ["markdown", "telegram"])

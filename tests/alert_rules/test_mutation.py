@@ -113,35 +113,13 @@ def test_holds_and_labels_are_made_wrong():
         ("count(up == 1)", "all values are 1", "count(up == 0)"),
         ("max by (instance) (up)", "one series in each group", "max by (cluster) (up)"),
         ("scrape_duration_seconds == 0", "never below 0", "scrape_duration_seconds - up == 0"),
-        (
-            'max without (alertname, alertstate) (ALERTS{alertname="A", alertstate="firing"})',
-            "one series in each group",
-            'max without (alertstate) (ALERTS{alertstate="firing"})',
-        ),
-        (
-            "nomad_raft_peers unless on (cluster) ALERTS or scrape_duration_seconds and on (cluster) ALERTS",
-            "one of the two sides at a time",
-            "nomad_raft_peers unless on (cluster) ALERTS or scrape_duration_seconds and on (region) ALERTS",
-        ),
-        (
-            'up unless up or max without (alertname, alertstate) (ALERTS{alertname="A", alertstate="firing"}) and up',
-            "the alert's own label is written over it",
-            'max without (alertname, alertstate) (ALERTS{alertname="A", alertstate="firing"}) and up',
-        ),
         ("up == 1", "0 or 1", "scrape_duration_seconds == 1"),
         (
             "scrape_duration_seconds > 0",
             "the same as without the comparison, which is tried",
             "scrape_duration_seconds > 1",
         ),
-        ('nomad_raft_peers{role="server"}', "only agents of that role have the series", 'up{role="server"}'),
         ("0 * up", "0 times anything is 0", "3 * up"),
-        (
-            "last_over_time(outrider_namespace_seen_seconds[1h])",
-            "the last time is the largest",
-            "last_over_time(outrider_job_paged_seconds[1h])",
-        ),
-        ("up and nomad_serf_member_left > 0", "born above 0", "up and scrape_samples_scraped > 0"),
         (
             'max by (a) (label_replace(max by (job) (up), "a", "$1", "job", "(.+)"))',
             "a label is only renamed",
@@ -152,7 +130,6 @@ def test_holds_and_labels_are_made_wrong():
             "the sides share no series",
             'label_replace(up, "job", "a", "", "") or 2 * up',
         ),
-        ("max without (__name__) (up)", "`without` always drops the name", "max by (__name__) (up)"),
         (
             'up{job="a"} and idelta(up{job="a"}[1m]) > 0',
             "the other side has the matcher",

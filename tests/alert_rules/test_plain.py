@@ -1,4 +1,4 @@
-"""What makes the rules plain, for direct delivery and for the mixin."""
+"""What makes the rules plain, in the rule file and in the mixin."""
 
 import json
 import re
@@ -40,7 +40,7 @@ def rules(file):
     if file == "mixin":
         content, _ = mixin.mixin_file(SHIPPED)
     else:
-        text = f"cluster: c\ndelivery: direct\nserve: {{}}\n{SERVERS}\n{BACK_ENDS[file]}"
+        text = f"cluster: c\nserve: {{}}\n{SERVERS}\n{BACK_ENDS[file]}"
         content = rule_files(parse_settings(text).rules)[NOMAD_FILE]
     return {name_of(rule): rule for rule in rules_in(content)}
 
@@ -89,7 +89,7 @@ def test_ranges_are_round(file):
 def test_no_expression_asks_whether_another_alert_fires(file):
     read = set().union(*map(inputs, rules(file).values()))
 
-    assert set() == read & {"ALERTS", "outrider_alert", "outrider_alert_firing"}
+    assert set() == read & {"ALERTS", "outrider_alert_firing"}
 
 
 @pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.fallback], ids=lambda spec: spec.alert)
@@ -102,16 +102,8 @@ def test_a_fallback_is_the_plain_rule_and_one_unless(spec):
     assert set(labels_of(spec.judged)) == resolve(str(whole)).shape.labels
 
 
-def test_the_warnings_on_metrics_are_the_same_with_the_relay():
-    direct = rule_set(SHIPPED)
-    on_metrics = [rule for rule in rule_set(SHIPPED).alerts if not rule.is_judged and "serve" not in rule.summary]
-
-    assert {"OutriderBlind"} == {rule.alert for rule in on_metrics if rule.expr != direct.alert(rule.alert).expr}
-
-
-@pytest.mark.parametrize("settings", [SHIPPED], ids=["relay", "direct"])
-def test_the_series_of_released_dashboards_are_recorded(settings):
-    recorded = {rule.record.name for rule in rule_set(settings).recording}
+def test_the_series_of_released_dashboards_are_recorded():
+    recorded = {rule.record.name for rule in rule_set(SHIPPED).recording}
 
     assert {f"outrider:{name}" for name in OF_RELEASED_DASHBOARDS.split()} <= recorded
 

@@ -84,7 +84,13 @@ STORIES = {
         outage(dead=away("s1", "s2", "s3", start=WORSE)), {NO_LEADER: FAULT, LOST: WORSE}
     ),
     "only the scrapes of two servers fail": Story(led(unseen=away("s2", "s3", end=FAULT + 100))),
-    "one of five dies": Story(led(servers=FIVE, dead=away("s5")), {DOWN: FAULT}),
+    "one of five dies, and is removed": Story(
+        led(servers=FIVE, dead=away("s5"), voters=((FAULT + 44, 4), (REPAIR + 15, 5))), {DOWN: FAULT}
+    ),
+    # When it is back, NomadServerDown stops inhibiting before autopilot calls the server healthy.
+    "one of five dies, and autopilot keeps it": Story(
+        led(servers=FIVE, dead=away("s5")), {DOWN: FAULT}, allowed=("NomadServerUnhealthy",)
+    ),
     "two of five die, and are removed": Story(
         led(servers=FIVE, dead=away("s4", "s5"), voters=((FAULT + 66, 3), (REPAIR, 5))),
         {"NomadClusterShrunk": FAULT + 66},

@@ -5,44 +5,41 @@ from functools import cache
 
 import pytest
 
+from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.choices.settings import ExpectedRegion
-from alert_rules.rule_set import rule_files
-from telemetry.alerting.alerts import WITH_PROMETHEUS
-from tests.alert_rules.asking import Question, ask, rules_in
+from alert_rules.fallbacks import fallback_seconds
+from alert_rules.rule_set import reliable_seconds, rule_files, rule_set
+from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.dispatching import first_notifications
 from tests.alert_rules.nomad_series import REGION, World
 from tests.alert_rules.test_back_ends import VICTORIA, settings
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-STEP, FAULT, GAP, END = 5, 60, 100, 420
+STEP, FAULT, GAP, END = 5, 200, 300, 720
 EVERY = 10
 MOMENTS = range(0, END + 1, EVERY)
+HEALTHY = World(seconds=END)
 LED_NO_MORE = World(seconds=END, leaders=((-600.0, "s1"), (FAULT, None)))
-PAGES = ("NomadQuorumLost", "NomadJobDown")
-CAUSES = ("Task app failed: exit code 1.", "Its client was lost.")
-GROUP = 'namespace="default",exported_job="web",task_group="g"'
+LOST, NO_LEADER, SERVE_DOWN = "NomadQuorumLost", "NomadNoLeader", "OutriderExporterDown"
+SETTINGS = settings(VICTORIA)
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
 
 
-def of_serve(name, value, labels="", since=0):
-    """Return a series of `serve` that begins at *since*; *value* gives it at each time."""
+def of_serve(name, value, labels=""):
+    """Return a series of `serve`; *value* gives it at each time."""
     selector = f'{name}{{cluster="demo",region="{REGION}",role="exporter",instance="serve",{labels}}}'
-    return {selector: [value(at) if at >= since else None for at in range(0, END + 1, STEP)]}
+    return {selector: [value(at) for at in range(0, END + 1, STEP)]}
 
 
-def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1):  # noqa: B008, it is frozen
-    found = world.input_series() | of_serve("up", lambda _: 1) | of_serve("outrider_jobs_left_out", lambda _: 0)
-    for name in WITH_PROMETHEUS:
-        found |= of_serve("outrider_alert_judged_seconds", float, f'alert="{name}"')
-    lost = of_serve("outrider_alert", lambda at: min(at, led_at - 1), 'alert="NomadQuorumLost"', lost_at)
-    return found | of_serve("outrider_verdict_unknown", lambda _: 0) | silent(lost, led_at + 75)
-
-
-def job_down(cause=CAUSES[0], since=FAULT, until=END + 1):
-    return of_serve(
-        "outrider_alert", lambda at: min(at, until - 1), f'alert="NomadJobDown",{GROUP},text="{cause}"', since
-    )
+def with_serve(world, lost_at=END + 1):
+    """Return the series of *world* and of a `serve`, which stops overruling the page about the quorum at *lost_at*."""
+    found = world.input_series() | of_serve("up", lambda _: 1)
+    for spec in SPECS:
+        if spec.fallback:
+            found |= of_serve("outrider_alert_overruled", lambda _: 1, f'alert="{spec.alert}"')
+    return found | of_serve("outrider_alert_overruled", lambda at: int(at < lost_at), f'alert="{LOST}"')
 
 
 def silent(series, start, end=END + 1, only=("",)):
@@ -66,93 +63,76 @@ def failing(series, start, *targets):
     }
 
 
+def promised(alert):
+    """Return by when *alert* fires for a fault at `FAULT`."""
+    rule = rule_set(SETTINGS).alert(alert)
+    seconds = fallback_seconds(BY_NAME[alert], rule, SETTINGS) if rule.is_judged else reliable_seconds(rule, SETTINGS)
+    return FAULT + seconds
+
+
+MAJORITY = ('"s2"', '"s3"')
+UNTIL_NO_SAMPLE_IS_CURRENT = 300
+DEAD_CLIENTS = replace(HEALTHY, dead=dict.fromkeys(HEALTHY.clients, ((FAULT, 2 * END),)))
 HISTORIES = {
-    "healthy-gap": (silent(cluster(), GAP, GAP + 120), {}),
+    "healthy-gap": (silent(with_serve(HEALTHY), GAP, GAP + 120), {}),
+    "healthy-gap-without-serve": (silent(HEALTHY.input_series(), GAP, GAP + 120), {}),
+    "the-shard-of-serve-stalls": (silent(with_serve(HEALTHY), GAP, GAP + 120, only=('"serve"',)), {}),
     "quorum-lost-gap": (
-        silent(silent(cluster(LED_NO_MORE, FAULT + 10), FAULT, only=('"s2"', '"s3"')), GAP, GAP + 120),
-        {"NomadQuorumLost": FAULT + 10},
+        silent(failing(with_serve(LED_NO_MORE, FAULT + 10), FAULT, *MAJORITY), GAP, GAP + 120),
+        {LOST: promised(LOST)},
     ),
-    "job-down-gap": (silent(cluster() | job_down(), GAP, GAP + 120), {"NomadJobDown": FAULT}),
-    "one-shard-stalls": (cluster() | silent(job_down(), GAP, GAP + 120), {"NomadJobDown": FAULT}),
-    "job-down-serve-dies": (
-        silent(cluster() | job_down(), GAP, only=('"serve"',)),
-        {"NomadJobDown": FAULT, "OutriderExporterDown": GAP + 210},
+    "quorum-lost-gap-without-serve": (
+        silent(failing(LED_NO_MORE.input_series(), FAULT, *MAJORITY), GAP, GAP + 120),
+        {LOST: promised(LOST)},
+    ),
+    "leader-lost-gap-without-serve": (
+        silent(LED_NO_MORE.input_series(), GAP, GAP + 120),
+        {NO_LEADER: promised(NO_LEADER)},
+    ),
+    "clients-dead-gap-without-serve": (
+        silent(DEAD_CLIENTS.input_series(), GAP, GAP + 120),
+        {"NomadManyClientsDown": promised("NomadManyClientsDown")},
     ),
     "serve-fails-its-scrapes-before-the-outage": (
-        failing(failing(cluster(LED_NO_MORE), FAULT - 20, '"serve"'), FAULT, '"s2"', '"s3"'),
-        {"NomadQuorumLost": FAULT + 20, "OutriderExporterDown": FAULT + 70, "NomadServerDown": END},
+        failing(failing(with_serve(LED_NO_MORE), FAULT - 20, '"serve"'), FAULT, *MAJORITY),
+        {LOST: promised(LOST), SERVE_DOWN: promised(SERVE_DOWN)},
     ),
-    "serve-dies-with-the-majority": (
-        silent(cluster(LED_NO_MORE), FAULT, only=('"serve"', '"s2"', '"s3"')),
-        {"NomadQuorumLost": FAULT + 310, "OutriderExporterDown": FAULT + 210},
+    # The dead servers count as up while their last samples are current, so the other page comes first.
+    "serve-and-the-scrapers-die-with-the-majority": (
+        silent(with_serve(LED_NO_MORE), FAULT, only=('"serve"', *MAJORITY)),
+        {NO_LEADER: promised(NO_LEADER), LOST: FAULT + UNTIL_NO_SAMPLE_IS_CURRENT + 2 * EVERY, SERVE_DOWN: FAULT + 210},
     ),
 }
-"""The samples, and every alert that fires with the time by which it does."""
-
-ENDING = {
-    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 12 + 10),
-    "job-purged": (cluster() | silent(job_down(until=GAP), GAP + 75), "NomadJobDown", GAP + 12),
-}
-"""The samples, a page that begins at the fault, and when it ends. One with a fall-back is kept for 10 s."""
-
-DETAILED = {"job-with-causes": cluster() | silent(job_down(), GAP) | job_down(CAUSES[1], GAP)}
+"""The samples, and every alert that notifies with the time by which it fires."""
 
 
 @cache
 def answers():
-    """Return the firing alerts and the results of the pages' expressions. One Prometheus has each history as a region."""
-    histories = {name: each[0] for name, each in (HISTORIES | ENDING).items()} | DETAILED
-    regions = tuple(ExpectedRegion(name=name, expected_servers=3) for name in histories)
+    """Return the firing alerts at each moment. One Prometheus has each history as a region."""
+    regions = tuple(ExpectedRegion(name=name, expected_servers=3) for name in HISTORIES)
     series = {
         selector.replace(f'region="{REGION}"', f'region="{name}"'): " ".join(
             {None: "_", "stale": "stale"}.get(sample) or f"{sample:.15g}" for sample in samples
         )
-        for name, history in histories.items()
+        for name, (history, _) in HISTORIES.items()
         for selector, samples in history.items()
     }
-    files = list(rule_files(replace(settings(VICTORIA), regions=regions)).values())
-    pages = " or ".join(f"({rule['expr']})" for rule in rules_in(files[0]) if rule.get("alert") in PAGES)
-    asked = ('ALERTS{alertstate="firing", severity=~"critical|warning"}', pages)
-    found = ask(PROMTOOLS[0], files, series, STEP, [Question(expr, at) for at in MOMENTS for expr in asked], EVERY)
-    return dict(zip(MOMENTS, found[::2], strict=True)), dict(zip(MOMENTS, found[1::2], strict=True))
-
-
-def of_region(samples, name):
-    """Return the time and the labels of each sample of a history."""
-    return [(at, each.labels) for at, found in samples.items() for each in found if each.labels["region"] == name]
-
-
-def firing(name):
-    """Return when each alert fires in a history."""
-    found = {}
-    for at, labels in of_region(answers()[0], name):
-        found.setdefault(labels["alertname"], []).append(at)
-    return found
+    files = list(rule_files(replace(SETTINGS, regions=regions)).values())
+    questions = [Question('ALERTS{alertstate="firing", severity=~"critical|warning"}', at) for at in MOMENTS]
+    return dict(zip(MOMENTS, ask(PROMTOOLS[0], files, series, STEP, questions, EVERY), strict=True))
 
 
 @pytest.mark.parametrize("name", HISTORIES)
 def test_missing_samples_start_no_false_alert_and_resolve_none(name):
-    """Each alert fires in time and stays to the end, and no other one fires."""
-    due, fired = HISTORIES[name][1], firing(name)
+    """Each alert fires in time and stays to the end, and no other one notifies."""
+    _, due = HISTORIES[name]
+    course = {
+        at: frozenset(each.labels["alertname"] for each in samples if each.labels["region"] == name)
+        for at, samples in answers().items()
+    }
 
-    assert sorted(due) == sorted(fired)
-    for alert, times in fired.items():
-        assert times[0] <= due[alert]
-        assert list(range(times[0], END + 1, EVERY)) == sorted(set(times))
-
-
-@pytest.mark.parametrize("name", ENDING)
-def test_a_page_ends_when_the_exporter_reports_the_end(name):
-    """The time of an ended record stands still, which tells it from samples that are held up."""
-    _, alert, end = ENDING[name]
-
-    assert {alert: list(range(FAULT, end, EVERY))} == firing(name)
-
-
-@pytest.mark.parametrize(("name", "before", "after"), [("job-with-causes", *CAUSES)])
-def test_a_page_gets_the_newest_detail_and_stays_the_same_alert(name, before, after):
-    """With other labels it would be a new alert, and the old one "resolved"."""
-    alerts, results = (of_region(each, name) for each in answers())
-
-    assert [(at, alerts[0][1]) for at in MOMENTS if at >= FAULT] == alerts
-    assert [before if at < GAP else after for at, _ in alerts] == [labels["__name__"] for _, labels in results]
+    assert sorted(due) == sorted(first_notifications(course, SETTINGS))
+    for alert, latest in due.items():
+        times = [at for at, alerts in course.items() if alert in alerts]
+        assert times[0] <= latest, alert
+        assert list(range(times[0], END + 1, EVERY)) == times, alert

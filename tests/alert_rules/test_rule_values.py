@@ -8,7 +8,7 @@ import pytest
 from alert_rules.alertmanager.routes import EQUAL_LABELS
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
-from alert_rules.choices.settings import Delivery, ExpectedRegion, Links, RuleSettings, Severity, Times
+from alert_rules.choices.settings import SHIPPED, ExpectedRegion, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.budget import PROMISE_SECONDS_MAX
 from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
@@ -16,7 +16,6 @@ from alert_rules.queries import series as recorded
 from alert_rules.rule_set import computed_seconds, rule_files, rule_set
 from telemetry.catalogue.metric import Unit
 
-SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
 
@@ -56,11 +55,6 @@ def test_a_recording_rule_yields_what_its_entry_says():
         RecordingRule(record=recorded.SERVERS_UP, expr="count(up)")
 
 
-def said(rule, text):
-    """Return what a rule says where the owner of a job chose nothing."""
-    return text.partition("{{ else }}")[2].removesuffix("{{ end }}") if rule.is_owned else text
-
-
 @pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: rule.alert)
 def test_every_alert_says_what_an_operator_needs(rule):
     """An alert has a summary with its labels, a runbook page and a dashboard."""
@@ -70,9 +64,9 @@ def test_every_alert_says_what_an_operator_needs(rule):
 
     annotations = document["annotations"]
     assert "$labels.instance" in annotations["summary"] or "$labels.cluster" in annotations["summary"]
-    assert f"https://runbooks.example/{rule.alert}.md" == said(rule, annotations["runbook_url"])
+    assert f"https://runbooks.example/{rule.alert}.md" == annotations["runbook_url"]
     assert "https://grafana.example/d/x" == annotations["dashboard"]
-    assert rule.severity.value == said(rule, document["labels"]["severity"])
+    assert rule.severity.value == document["labels"]["severity"]
 
 
 @pytest.mark.parametrize(
@@ -91,7 +85,7 @@ def test_the_holds_are_the_same_at_the_intervals_of_the_proof():
     proof = Times(
         scrape_interval_seconds=1, evaluation_interval_seconds=1, group_wait_seconds=1, group_interval_seconds=2
     )
-    fast = rule_set(RuleSettings(cluster="demo", regions=SHIPPED.regions, times=proof))
+    fast = rule_set(replace(SHIPPED, times=proof))
 
     assert [rule.hold_seconds for rule in ALERTS] == [rule.hold_seconds for rule in fast.alerts]
 
@@ -106,9 +100,12 @@ def test_an_alert_and_its_causes_have_the_labels_that_must_be_equal(spec):
 @pytest.mark.parametrize("interval", [1.0, 5.0, 15.0])
 @pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.silenced_by], ids=lambda spec: spec.alert)
 def test_a_consequence_is_held_until_its_cause_can_have_come(spec, interval):
-    """A consequence is notified no sooner than its cause fires at the latest; what both wait for cancels out."""
+    """A consequence is notified no sooner than its cause fires at the latest; what both wait for cancels out.
+
+    test_fallbacks.py has the warnings of `serve`.
+    """
     times = Times(scrape_interval_seconds=interval, evaluation_interval_seconds=interval)
-    rules = rule_set(RuleSettings(cluster="demo", regions=SHIPPED.regions, times=times))
+    rules = rule_set(replace(SHIPPED, times=times, has_serve=False))
 
     for cause in map(rules.alert, spec.silenced_by if spec.special.waits_for_inhibitors or interval <= 5 else ()):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
@@ -148,19 +145,16 @@ def test_each_region_has_its_own_expected_size():
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-@pytest.mark.parametrize(("has_serve", "is_direct"), [(False, False), (True, False), (True, True)])
-def test_the_default_settings_keep_the_promised_times(has_serve, is_direct, servers):
+@pytest.mark.parametrize("has_serve", [False, True])
+def test_the_default_settings_keep_the_promised_times(has_serve, servers):
     promises = {spec.alert: spec.promise for spec in (*SPECS, DEAD_MANS_SWITCH)}
-    alerts = set(promises)
     settings = replace(SHIPPED, regions=(ExpectedRegion(name="global", expected_servers=servers),), has_serve=has_serve)
-    if is_direct:
-        settings = replace(settings, delivery=Delivery.DIRECT)
-    else:
-        alerts -= {spec.alert for spec in SPECS if spec.special.needs_direct}
-    computed = {name: computed_seconds(rule_set(settings).alert(name), settings.times) for name in alerts}
+    rules = rule_set(settings)
+    alerts = rules.alerts if has_serve else rules.alerting_rules
+    computed = {rule.alert: computed_seconds(rule, settings.times) for rule in alerts}
 
     assert {} == {
         name: seconds
         for name, seconds in computed.items()
-        if seconds > promises[name].of(servers=servers, has_serve=has_serve, is_direct=is_direct)
+        if seconds > promises[name].of(servers=servers, has_serve=has_serve)
     }

@@ -1,5 +1,7 @@
 """Alerts before an operator's settings: numbers, holds, and giving way to causes."""
 
+from dataclasses import replace
+
 import pytest
 
 from alert_rules.alerts import SPECS
@@ -14,12 +16,12 @@ from telemetry.catalogue.metric import Unit
 BY_NAME = {spec.alert: spec for spec in SPECS}
 
 
-def expressions(rules):
-    return [rule.expr for rule in (*rules.recording, *rules.alerts)]
+def conditions(rules):
+    return [*(rule.expr for rule in rules.recording), *((rule.expr, rule.for_seconds) for rule in rules.alerts)]
 
 
 def chosen(alert, **choice):
-    return rule_set(RuleSettings(cluster="demo", regions=SHIPPED.regions, choices={alert: Choice(**choice)}))
+    return rule_set(replace(SHIPPED, choices={alert: Choice(**choice)}))
 
 
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
@@ -29,18 +31,19 @@ def test_every_default_is_allowed(spec):
         assert number.least <= number.default <= number.most
 
 
-@pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
-def test_every_number_of_an_alert_reaches_its_rule(spec):
-    """Another value of any number gives other expressions, unless only `serve` applies it."""
-    served = spec.judged.numbers if spec.judged and not spec.fallback else {}
-    shipped = expressions(rule_set(SHIPPED))
-    for number in spec.numbers:
-        other = number.default * 0.5 if number.default * 0.5 >= number.least else min(number.default * 1.5, number.most)
-        other = other or min(1.0, number.most)
-        assert other != number.default, number.name
-        assert number.name in served or shipped != expressions(chosen(spec.alert, numbers={number.name: other})), (
-            number.name
-        )
+def test_every_number_of_an_alert_reaches_its_rule_or_serve():
+    """`memory` of NomadJobDown changes nothing, but settings files may have it."""
+    shipped, unused = conditions(rule_set(SHIPPED)), set()
+    for spec in SPECS:
+        served = spec.judged.numbers if spec.judged else {}
+        for number in (number for number in spec.numbers if number.name not in served):
+            half = number.default * 0.5
+            other = (half if half >= number.least else min(number.default * 1.5, number.most)) or min(1.0, number.most)
+            assert other != number.default, number.name
+            if shipped == conditions(chosen(spec.alert, numbers={number.name: other})):
+                unused.add((spec.alert, number.name))
+
+    assert {("NomadJobDown", "memory")} == unused
 
 
 def test_a_number_out_of_range_is_refused_with_its_range():
@@ -94,7 +97,7 @@ def test_windows_are_settings():
 
     expressions = {rule.record.name: rule.expr for rule in rules.recording}
     assert "[2m]" in expressions["outrider:commit_milliseconds"]
-    assert "[4m:1s]" in expressions["outrider:heartbeats_missed"]
+    assert "[4m:5s]" in expressions["outrider:heartbeats_missed"]
     assert "[20m:5s]" in expressions["outrider:elections"]
     assert "20m" in rules.alert("NomadLeaderFlapping").description
 
@@ -113,7 +116,7 @@ def test_the_defaults_are_settings_that_change_nothing():
     pasted = parse_settings(f"cluster: demo\nservers:\n{servers}{defaults_yaml(plain.rules)}")
 
     assert rule_set(plain.rules) == rule_set(pasted.rules)
-    assert len(pasted.rules.choices) == len([spec for spec in SPECS if not spec.special.needs_direct])
+    assert len(pasted.rules.choices) == len(SPECS)
 
 
 def test_the_page_of_alerts_names_every_number():

@@ -25,7 +25,7 @@ def course(**spans):
         ({"NomadQuorumLost": (165.0, 250.0)}, None),
         ({}, "heard of []"),
         ({"NomadQuorumLost": (165.0, 250.0), "NomadClientDown": (300.0, 310.0)}, "heard of ['NomadClientDown', "),
-        ({"NomadQuorumLost": (230.0, 350.0)}, "heard of NomadQuorumLost after 80 s, promised within 27 s"),
+        ({"NomadQuorumLost": (230.0, 350.0)}, "heard of NomadQuorumLost after 80 s, promised within 26 s"),
         ({"NomadQuorumLost": (140.0, 350.0)}, "heard of NomadQuorumLost after -10 s"),
     ],
 )

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Severity, Times
+from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
 from alert_rules.rule_set import rule_files
-from tests.alert_rules.asking import Question, ask, rules_in
+from tests.alert_rules.asking import Question, ask
 from tests.alert_rules.dispatching import first_notifications
 from tests.alert_rules.nomad_series import CLUSTER, REGION, Samples, values_text
 from tests.tools import Program
@@ -76,10 +76,3 @@ def evaluate(
         for moment, samples in zip(moments, answers, strict=True)
     }
     return Timeline(firing, rules.times)
-
-
-def severity_of(alert: str, rules: RuleSettings) -> Severity:
-    """Return the severity of *alert*, as its rule file says it."""
-    [(_, content)] = rule_files(rules).items()
-    [word] = [rule["labels"]["severity"] for rule in rules_in(content) if rule.get("alert") == alert]
-    return Severity(word)

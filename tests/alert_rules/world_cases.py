@@ -3,11 +3,12 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from tests.alert_rules.nomad_series import World
+from tests.alert_rules.nomad_series import GOSSIP_SECONDS, World
 
 FAULT = 150.0
 FOREVER = 1e9
 BEFORE = (-600.0, "s1")
+NOMAD, OUTRIDER = "nomad", "outrider"
 FIVE = ("s1", "s2", "s3", "s4", "s5")
 
 Spans = tuple[tuple[float, float], ...]
@@ -18,12 +19,14 @@ class WorldCase:
     """One fault, and what a receiver must hear of it: alert names, in the order of the alphabet.
 
     *later* says how many seconds after FAULT the condition of an alert comes about, where it is not at once.
+    *agents* lists those on whose series this holds. Only Outrider's agent exports the number of voters.
     """
 
     name: str
     world: World
     notified: tuple[str, ...] = ()
     later: Mapping[str, float] = field(default_factory=dict)
+    agents: tuple[str, ...] = (NOMAD, OUTRIDER)
 
     @property
     def expected(self) -> int:
@@ -44,6 +47,25 @@ def gone(*servers: str, start: float = 0.0, end: float = FOREVER) -> dict[str, S
     """Return when each of *servers* is away, in seconds after the fault."""
     return dict.fromkeys(servers, ((FAULT + start, FAULT + end),))
 
+
+_TWO_KEPT = (
+    "two of five dead, which autopilot does not remove",
+    World(seconds=420, servers=FIVE, dead=gone("s4", "s5")),
+)
+_TWO_REMOVED = (
+    "two of five dead, then removed by autopilot",
+    World(seconds=420, servers=FIVE, dead=gone("s4", "s5"), voters=((FAULT + 66, 3),)),
+)
+_PRUNED = (
+    "five pruned to three voters, then a third lost",
+    World(
+        servers=FIVE,
+        seconds=700,
+        dead={**gone("s5"), **gone("s4", start=50), **gone("s3", start=250)},
+        voters=((FAULT + 44, 4), (FAULT + 94, 3)),
+    ),
+)
+_SHRUNK_AT_RISK = ("NomadClusterShrunk", "NomadQuorumAtRisk")
 
 WORLDS = (
     WorldCase("healthy", World(seconds=300)),
@@ -73,7 +95,7 @@ WORLDS = (
     ),
     WorldCase(
         "one of three leaves",
-        World(dead=gone("s3", start=4), left=(FAULT + 2,), voters=((FAULT + 2, 2),)),
+        World(dead=gone("s3", start=4), voters=((FAULT + 2, 2),)),
         ("NomadQuorumAtRisk",),
     ),
     WorldCase(
@@ -107,11 +129,17 @@ WORLDS = (
         ("NomadQuorumLost",),
     ),
     WorldCase("servers cut from each other", World(leaders=leaders((0, None), (100, "s2"))), ("NomadNoLeader",)),
-    WorldCase("no target at all", World(untargeted=((FAULT, FOREVER),)), ("NomadMetricsMissing",)),
-    WorldCase("two servers not scraped", World(unseen=gone("s2", "s3")), ("NomadMetricsMissing",)),
-    WorldCase("leader and a follower not scraped", World(unseen=gone("s1", "s3")), ("NomadMetricsMissing",)),
+    WorldCase("limit: no target at all", World(untargeted=((FAULT, FOREVER),)), ("NomadQuorumLost",)),
+    WorldCase("two servers not scraped for 100 s", World(unseen=gone("s2", "s3", end=100)), ("NomadMetricsMissing",)),
     WorldCase(
-        "one follower not scraped, then scraped again", World(unseen=gone("s3", end=150)), ("NomadMetricsMissing",)
+        "limit: a follower that is not scraped for 150 s counts as dead",
+        World(unseen=gone("s3", end=150)),
+        ("NomadMetricsMissing", "NomadServerDown"),
+    ),
+    WorldCase(
+        "limit: the leader and a follower are not scraped, and count as dead",
+        World(unseen=gone("s1", "s3")),
+        ("NomadMetricsMissing", "NomadQuorumAtRisk"),
     ),
     WorldCase("nothing about Raft in the scrapes", World(blind=((FAULT, FOREVER),)), ("NomadMetricsMissing",)),
     WorldCase("client dead", World(dead=gone("c1", end=120)), ("NomadClientDown",)),
@@ -120,31 +148,23 @@ WORLDS = (
         "one of five dead", World(servers=FIVE, dead=gone("s5"), voters=((FAULT + 44, 4),)), ("NomadServerDown",)
     ),
     WorldCase(
-        "one of five leaves", World(servers=FIVE, dead=gone("s5", start=4), left=(FAULT + 2,), voters=((FAULT + 2, 4),))
+        "limit: one of five leaves gracefully, and stays a target",
+        World(servers=FIVE, dead=gone("s5", start=4), voters=((FAULT + 2, 4),)),
+        ("NomadServerDown",),
+        {"NomadServerDown": 4.0},
     ),
+    WorldCase(*_TWO_KEPT, ("NomadQuorumAtRisk",), {"NomadQuorumAtRisk": GOSSIP_SECONDS}, (NOMAD,)),
+    WorldCase(*_TWO_KEPT, ("NomadQuorumAtRisk",), agents=(OUTRIDER,)),
+    WorldCase(*_TWO_REMOVED, ("NomadClusterShrunk",), {"NomadClusterShrunk": 66.0}, (NOMAD,)),
+    WorldCase(*_TWO_REMOVED, _SHRUNK_AT_RISK, {"NomadClusterShrunk": 66.0}, (OUTRIDER,)),
+    WorldCase(*_PRUNED, _SHRUNK_AT_RISK, {"NomadClusterShrunk": 94.0, "NomadQuorumAtRisk": 250.0}, (NOMAD,)),
+    # Three of four voters tolerate no failure, from the second death until that server is removed.
+    # The first dead server is reported between the end of that warning and the start of NomadClusterShrunk.
     WorldCase(
-        "two of five dead, which autopilot does not remove",
-        World(seconds=420, servers=FIVE, dead=gone("s4", "s5")),
-        ("NomadQuorumAtRisk",),
-        {"NomadQuorumAtRisk": 75.0},
-    ),
-    WorldCase(
-        "two of five dead, then removed by autopilot",
-        World(seconds=420, servers=FIVE, dead=gone("s4", "s5"), voters=((FAULT + 66, 3),)),
-        ("NomadClusterShrunk",),
-        {"NomadClusterShrunk": 66.0},
-    ),
-    WorldCase(
-        "five pruned to three voters, then a third lost",
-        World(
-            servers=FIVE,
-            seconds=700,
-            dead={**gone("s5"), **gone("s4", start=50), **gone("s3", start=250)},
-            voters=((FAULT + 44, 4), (FAULT + 94, 3)),
-        ),
-        # The first one is down for long before the second is removed; with that one the quorum is not at risk.
-        ("NomadClusterShrunk", "NomadQuorumAtRisk", "NomadServerDown"),
-        {"NomadClusterShrunk": 94.0, "NomadQuorumAtRisk": 250.0},
+        *_PRUNED,
+        (*_SHRUNK_AT_RISK, "NomadServerDown"),
+        {"NomadClusterShrunk": 94.0, "NomadQuorumAtRisk": 50.0},
+        (OUTRIDER,),
     ),
     WorldCase(
         "three of five dead",

@@ -13,11 +13,8 @@ from tests.alert_rules.mutation_graph import Document, RuleGraph
 from tests.alert_rules.nomad_series import CLUSTER, REGION, World, values_text
 from tests.alert_rules.timeline import SHIPPED, Timeline, settings
 from tests.alert_rules.trial import rule_graph, rules_of
-from tests.alert_rules.world_cases import WORLDS, WorldCase
+from tests.alert_rules.world_cases import NOMAD, OUTRIDER, WORLDS, WorldCase
 from tests.tools import Program
-
-LEAVING_SECONDS = 5.0
-"""How long after it has left a server's process ends."""
 
 _COLUMNS = 10
 _SMALL = 2
@@ -33,10 +30,9 @@ def wrong(case: WorldCase, course: Timeline, times: Times = SHIPPED) -> str | No
     if tuple(sorted(heard)) != case.notified:
         return f"heard of {sorted(heard)}, not of {list(case.notified)}"
     rules = rules_of(settings(case.expected, times))
-    lag = LEAVING_SECONDS if case.world.left else 0.0
     for alert, time in heard.items():
         after, promised = time - case.onset(alert), rules.alert(alert).promised_seconds(times)
-        if not 0 < after <= promised + lag:
+        if not 0 < after <= promised:
             return f"heard of {alert} after {after:g} s, promised within {promised:g} s"
     end = max(course.firing)
     for alert in heard:
@@ -58,7 +54,7 @@ class WorldPart:
     @property
     def name(self) -> str:
         """What the part is called."""
-        return f"{self.case.name} ({'outrider' if self.own else 'nomad'})"
+        return f"{self.case.name} ({OUTRIDER if self.own else NOMAD})"
 
     def series(self, step: float) -> Iterator[tuple[str, str]]:
         """Yield selectors and values, in promtool's notation, *step* seconds apart."""
@@ -184,7 +180,7 @@ def world_trials(promtool: Program, worlds: Sequence[WorldCase] = WORLDS, times:
     """Return trials of *worlds*, on a real Nomad's series and on our agent's: those of a kind in each."""
     trials: list[WorldTrial] = []
     for name in dict.fromkeys(map(_kind, worlds)):
-        alike = [(case, own) for case in worlds if _kind(case) == name for own in (False, True)]
+        alike = [(case, agent == OUTRIDER) for case in worlds if _kind(case) == name for agent in case.agents]
         # Neighbours of the list, which are alike, stand in rows and columns with others.
         parts = [
             WorldPart(case, own, Place(f"c{number // _COLUMNS}", f"r{number % _COLUMNS}"))

@@ -39,10 +39,18 @@ OLD_SAMPLES = (
     ),
     Case(
         alert="NomadClientDown",
-        name="limit: a client that was down and is no target any more warns for five more minutes",
+        name="a client that was down is no target any more, and its last sample leaves the range of 30 s",
         series={'up{role="client",instance="c1"}': "0x12", **unexplained("NomadClientDown")},
-        fires=(fires(90.0), fires(355.0)),
-        silent=(365.0,),
+        fires=(fires(85.0),),
+        silent=(95.0, 355.0),
+    ),
+    Case(
+        alert="NomadManyClientsDown",
+        name="two dead clients are no targets any more, and their last samples leave the range of 30 s",
+        series={f'up{{role="client",instance="{name}"}}': "1x10 0x1" for name in ("c1", "c2")},
+        severity="critical",
+        fires=(fires(80.0),),
+        silent=(110.0, 355.0),
     ),
     Case(
         **NO_LEADER,
@@ -87,9 +95,10 @@ DROPPED = (
     ),
     Case(
         **NO_LEADER,
-        name="limit: a filter drops all three counters of a healthy region, and keeps the index of Raft",
-        series=WITH_RAFT | {HEALTHY + S1: flat(1, 400)},
-        fires=(fires(60.0), fires(200.0)),
+        name="a filter drops all three counters, and the gauge of the leader expires at 200 s",
+        series=WITH_RAFT | {HEALTHY + S1: "1x39 stale"},
+        fires=(fires(220.0), fires(390.0)),
+        silent=(60.0, 215.0),
     ),
 )
 

@@ -12,6 +12,14 @@ def _killed(allocation: str, more: str = "") -> str:
 CASES = (
     Case(
         alert="NomadJobOutOfMemory",
+        name="one kill is remembered for an hour",
+        interval=60.0,
+        series={_killed("a"): "_x2 1 stale"},
+        fires=(fires(300.0, exported_job="web", task_group="g"), fires(3_600.0)),
+        silent=(60.0, 3_900.0),
+    ),
+    Case(
+        alert="NomadJobOutOfMemory",
         name="without an exporter, clients tell of it for a minute",
         interval=60.0,
         series={

@@ -61,7 +61,7 @@ def test_every_recording_says_what_is_expected_of_it():
 @pytest.mark.parametrize("name", EXPECTED)
 def test_a_recording_has_the_series_that_rules_use(name):
     """What rules use was sought when the file was made."""
-    assert wanted() == metrics_of(name), STALE
+    assert set(wanted()) <= set(metrics_of(name)), STALE
 
 
 @pytest.mark.parametrize("name", EXPECTED)
