@@ -28,7 +28,7 @@ WRITTEN_NOW = "timestamp(ALERTS) == time()"
 _FIRING = (
     f'count by (alertname, region) (ALERTS{{alertstate="firing", severity=~"critical|warning"}} and {WRITTEN_NOW})'
 )
-_BATCH = 150
+_BATCH = 100
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ needs_promtool = pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 
 def firing(instance="c1", cluster="demo", region="global", severity="warning"):
     labels = {"alertname": "NomadClientDown", "cluster": cluster, "region": region, "severity": severity}
-    return Sample(labels | {"instance": instance}, 1.0)
+    return Sample(labels | {"instance": instance, "decided_by": "prometheus"}, 1.0)
 
 
 def tier(trial):

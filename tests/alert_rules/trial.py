@@ -13,9 +13,10 @@ from importlib import import_module
 from pathlib import Path
 from typing import Protocol
 
+from alert_rules.alerts import BY_NAME
 from alert_rules.choices.backend import Backend
 from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
-from alert_rules.queries.dialect import Dialect
+from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
 from tests.alert_rules.asking import Question, Sample
 from tests.alert_rules.case import FIRST, Case, Fires, Place, Recorded
@@ -211,7 +212,11 @@ class CaseTrial:
             alert = names.get(part.case.alert, part.case.alert)
             left = [sample.labels for sample in samples if sample.labels.get("alertname") == alert and part.has(sample)]
             for fires in (each for each in part.case.fires if each.at == at):
-                wanted = {"severity": part.case.severity, **part.place.moved(fires.labels)}
+                wanted = {
+                    "severity": part.case.severity,
+                    DECIDED_BY: _decider(part.case.alert),
+                    **part.place.moved(fires.labels),
+                }
                 match = next((labels for labels in left if _has(labels, wanted)), None)
                 if match is None:
                     yield part.case, f"wants {wanted}, fires: {left}"
@@ -219,6 +224,11 @@ class CaseTrial:
                     left.remove(match)
             if left:
                 yield part.case, f"wants no more, fires: {left}"
+
+
+def _decider(alert: str) -> str:
+    """Return the label by which Alertmanager tells a fall-back from the alert of `serve`. Other alerts have none."""
+    return BY_PROMETHEUS if alert in BY_NAME and BY_NAME[alert].fallback else ""
 
 
 def _has(labels: Mapping[str, str], wanted: Mapping[str, str]) -> bool:

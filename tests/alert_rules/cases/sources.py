@@ -93,7 +93,27 @@ CASES = (
                 of("outrider:leader_heard"): until(60, then=GAP),
             },
         ),
+        *(
+            row(
+                f"it has failed {name} scrapes after a minute, beside a client that answers",
+                result,
+                {
+                    server(): lambda ago, first=first: 0 if ago <= first else GAP if ago < 60 else 1,
+                    client(): 1,
+                    _ANSWERED: None,
+                    of("outrider:leader_heard"): until(60, then=GAP),
+                },
+            )
+            for name, first, result in (("two", 5, 1), ("three", 10, 0))
+        ),
         seconds=120,
+    ),
+    *table(
+        "outrider:server_vanished",
+        {server(): 1, server("s2"): 1},
+        *window("the third server was a target", server("s3"), 86_400, (1, None)),
+        seconds=129_600,
+        interval=4_320,
     ),
     *table(
         "outrider:voters_healthy",
@@ -158,6 +178,13 @@ CASES = (
             },
         ),
         seconds=1_000,
+    ),
+    *table(
+        "outrider:clients_down",
+        {client(): 0},
+        *window("it was drained", of("outrider:client_stopped_drained", "c1"), 7 * 86_400, (0, 1)),
+        seconds=10 * 86_400,
+        interval=43_200,
     ),
     *table(
         "outrider:evaluations_blocked",

@@ -1,7 +1,7 @@
 """Cases of agents that work, but that Prometheus or the leader does not see."""
 
 from tests.alert_rules.case import Case, fires
-from tests.alert_rules.case_table import given, of, rising, row, since, table, until
+from tests.alert_rules.case_table import GAP, given, of, rising, row, since, table, until
 
 S1, S2, S3 = (of("up", name, role="server") for name in ("s1", "s2", "s3"))
 C1, C2 = (of("up", name, role="client") for name in ("c1", "c2"))
@@ -42,6 +42,43 @@ CASES = (
         row("the clients have lost them too", None, _NO_SERVER, {of("outrider_client_servers_connected", "c1"): 0}),
         row("most are dead, and serve sees that", None, {S1: 0, S2: 0, _QUORUM_LOST: 1}),
         row("no server is a target", 3, dict.fromkeys((S1, S2, S3), until(35))),
+        row("only a client is a target", 3, dict.fromkeys((S1, S2, S3), until(35)), {C1: 1}),
+        row("the servers were targets lately", None, dict.fromkeys((S1, S2, S3), until(25))),
+        row("one was a target lately", 0, _LEADER, {S3: until(25)}),
+        row("one has just failed a scrape", 1, _LEADER, {S3: until(5, then=0)}),
+        row("a follower of five is scraped", 2, _HEARD, {S1: 0, S3: 0}, servers_expected=5),
+        row(
+            "a client answers, and is connected",
+            3,
+            _NO_SERVER,
+            {C1: 1, of("outrider_client_servers_connected", "c1"): 1},
+        ),
+        row(
+            "a former leader counts more",
+            0,
+            _seen_by_serve(3),
+            {of("outrider_raft_voters_healthy", "e", server="s2"): 5},
+        ),
+        row(
+            "two leaders count voters",
+            0,
+            _seen_by_serve(3),
+            {of("outrider_raft_voters_healthy", "s2"): 2, of("outrider_server_is_leader", "s2"): 1},
+        ),
+        row(
+            "two leaders send heartbeats",
+            0,
+            _LEADER,
+            {of("nomad_raft_replication_heartbeat_count", "s2", peer_id="s3"): rising},
+        ),
+        row(
+            "the counter of a removed server is stale",
+            0,
+            _LEADER,
+            {S3: 0, _TO_S3: lambda ago: rising(ago) if ago else None},
+        ),
+        row("its last sample is recent", 1, _LEADER, {S3: 0, _TO_S3: lambda ago: rising(ago) if ago >= 20 else GAP}),
+        row("its last sample is old", 0, _LEADER, {S3: 0, _TO_S3: lambda ago: rising(ago) if ago >= 35 else GAP}),
     ),
     *table(
         "outrider:clients_unscraped",
@@ -60,6 +97,14 @@ CASES = (
         {C1: since(10, 0, before=1), C2: 1, _DRAINED.replace("c1", "c2"): 0},
         row("it has just stopped", 0),
         row("it was ineligible before", 1, {_DRAINED: until(15, 0)}),
+        row("it stopped 20 s ago", 0, {C1: since(20, 0, before=1)}),
+        row("it was ineligible a while before", 0, {_DRAINED: until(45, 0)}),
+        row("it was ineligible, and stopped long ago", None, {_DRAINED: 0, C1: since(45, 0, before=1)}),
+        row(
+            "only the server of its name has stopped",
+            None,
+            {C1: 1, _DRAINED: 0, of("up", "c1", role="server"): since(10, 0, before=1)},
+        ),
         row("it stopped long ago", None, {C1: since(45, 0, before=1)}),
         row("serve has just found its replacement", 1, {C1: 0, _REPLACED: since(25)}),
         row("serve found that long ago", None, {C1: 0, _REPLACED: since(35)}),
