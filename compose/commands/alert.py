@@ -151,7 +151,7 @@ def _test_alertmanager(
     confirmation = Confirmation([] if no_wait else alertmanagers.singly())
     try:
         trial = AlertTestRequest(cluster=rules.cluster, severity=severity, labels=further)
-        if not alertmanager and (reached := send_through_serve(settings, trial)):
+        if settings.serve and not alertmanager and (reached := send_through_serve(settings, trial)):
             say(f"`outrider serve` sent {TEST_ALERT} with severity {severity} to Alertmanager at {', '.join(reached)}.")
         else:
             send_test(alertmanagers, rules, severity, further, clock)

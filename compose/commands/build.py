@@ -87,7 +87,9 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "--dry-run", is_flag=True, help="With --apply or --undo: show the effect, and leave your files unchanged."
 )
 @click.option(
-    "--no-verify", is_flag=True, help="With --apply: do not verify that targets are scraped and rules loaded."
+    "--no-verify",
+    is_flag=True,
+    help="With --apply: do not verify that targets are scraped, rules are loaded, and `outrider serve` can replace the rules of the relay.",
 )
 @click.option(
     "--replace",
@@ -342,7 +344,8 @@ def _progress(merged: Merged, *, is_loaded: bool) -> str:
     if is_loaded:
         return "merged and reloaded"
     with suppress(OSError):
-        if merged.theirs.read_bytes() == merged.text.encode():
+        beside = ((merged.theirs.parent / name).read_bytes() == text.encode() for name, text in merged.beside.items())
+        if merged.theirs.read_bytes() == merged.text.encode() and all(beside):
             return f"merged, but {merged.program} may not have loaded the new file"
     return "not changed"
 

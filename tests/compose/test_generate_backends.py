@@ -75,11 +75,11 @@ def test_a_choice_for_an_alert_that_the_back_end_lacks_is_reported(alert):
     assert warning.startswith(f"`rules.{alert}` has no effect")
 
 
-def test_the_note_gives_the_promise_with_the_delay():
-    """NomadJobDown takes 46 s on Prometheus, and vmalert adds 30 s and one evaluation."""
+def test_the_note_gives_the_promise():
+    """`serve` sends the page, so the delay of vmalert adds nothing."""
     note, _ = form_notes(parse_settings(SERVERS + "backend: victoriametrics").rules)
 
-    assert "NomadJobDown within 95 s" in note
+    assert "NomadJobDown within 50 s" in note
 
 
 @pytest.mark.parametrize("kind", ["victoriametrics", "mimir"])

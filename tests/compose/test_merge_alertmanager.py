@@ -87,7 +87,7 @@ def amtool(request):
     return request.param
 
 
-OUR_ROUTES = 6
+OUR_ROUTES = 7
 """A new alert adds one."""
 
 

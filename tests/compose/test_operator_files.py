@@ -144,7 +144,7 @@ def test_a_token_in_place_of_its_file_is_not_repeated():
     """Neither from the option nor from the settings."""
     Path("outrider.yaml").write_text(SETTINGS + f"scrape: {{token_file: {SECRET}}}\n")
 
-    for command in (f"exporter --token-file {SECRET}", "exporter -f outrider.yaml"):
+    for command in (f"serve --token-file {SECRET}", "serve -f outrider.yaml"):
         output = run(command).output
         assert (True, False) == ("<a token, not a path>" in output, SECRET in output)
 

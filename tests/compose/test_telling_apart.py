@@ -231,6 +231,10 @@ def test_one_label_that_tells_them_apart_is_enough(text, labels):
     assert parse_settings(f"{text}labels: {labels}\n")
 
 
+LOST = ["NomadQuorumLost", "NomadNoLeader", "NomadQuorumAtRisk"]
+"""Alertmanager sends only the first, which inhibits the others."""
+
+
 def firing(promtool, folder, text, series, moments):
     """Check with promtool which alerts fire at each of *moments*, in seconds; *series* has values by series."""
     rules = folder / "nomad.yml"
@@ -279,7 +283,7 @@ def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
     """All agents are scraped by one job: nothing fires while all is well, and two dead servers are no lost clients."""
     series = world('env="c1", job="nomad"', {"b": 60, "a": None, "c": 60}, ("w1", "w2"))
 
-    firing(PROMTOOLS[-1], tmp_path, APART + ONE_JOB, series, {290: [], 420: ["NomadQuorumLost"]})
+    firing(PROMTOOLS[-1], tmp_path, APART + ONE_JOB, series, {290: [], 420: LOST})
 
 
 @pytest.mark.slow
@@ -287,7 +291,7 @@ def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
 def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
     """
     With one of three the quorum is at risk, with two it is lost. Both inhibit NomadServerDown. That their clients are
-    gone too is the same fault.
+    gone too is the same fault, so the lost quorum inhibits that alert as well.
     """
     labels = 'cluster="home", region="global", role="server-client"'
     series = world(labels, {"n1": 100, "n2": 60, "n3": None}, ())
@@ -297,5 +301,9 @@ def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
         tmp_path,
         BOTH,
         series,
-        {290: [], 490: ["NomadQuorumAtRisk", "NomadServerDown"], 680: ["NomadQuorumLost", "NomadServerDown"]},
+        {
+            290: [],
+            490: ["NomadQuorumAtRisk", "NomadServerDown"],
+            680: [*LOST, "NomadManyClientsDown", "NomadServerDown"],
+        },
     )

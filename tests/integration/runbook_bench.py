@@ -363,7 +363,7 @@ class Bench:
         held = (rule.alert for rule in rule_set(settings).alerts if rule.is_hold_in_expr)
         settings = replace(settings, choices={**settings.choices, **dict.fromkeys(held, Choice(hold_seconds=0.0))})
         return {
-            rule.alert: settings.dialect.expression(plain(rule.condition or rule.expr))
+            rule.alert: settings.dialect.expression(plain(rule.expr))
             + f' or {ALERT_PENDING.name}{{alert="{rule.alert}"}}'
             for rule in rule_set(settings).alerts
         }

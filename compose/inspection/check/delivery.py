@@ -65,8 +65,8 @@ DELIVERY_CHECKS = (
         name="alert-relabelling",
         what="Prometheus's `alert_relabel_configs` should change no label that the alerts of `outrider serve` have.",
         why="These alerts do not pass Prometheus, so routes and silences that rely on the change miss them.",
-        remedy="Set such a label in outrider.yaml, under `alert_labels`, `rules.ALERT.labels` or `jobs`. Or route on"
-        " the labels that the alerts have.",
+        remedy="Let your routes also match the labels that the alerts have. You can set an additional label in"
+        " outrider.yaml, under `alert_labels` or `rules.ALERT.labels`, but not one of Outrider's, such as `severity`.",
         subjects=_first_prometheus,
         look=_relabelling,
     ),

@@ -328,7 +328,7 @@ def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 Weight.ERROR,
                 place,
                 "the loaded rules were built for the relay, which has been removed",
-                why="They take `outrider serve` for blind, and do not resolve their open alerts.",
+                why="They cannot read the alerts of this `outrider serve`. So they warn, and never resolve their open alerts.",
                 remedy='Follow "From the relay" in docs/operate/upgrade.md.',
             )
         for other in {_label(info, "version") for info in each.of(exporter.INFO)} - {facts.version, ""}:

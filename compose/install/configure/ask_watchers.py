@@ -19,6 +19,7 @@ from compose.inspection.check.facts import ScrapeTarget
 from compose.install.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
 from compose.install.configure.scraping import Fleet, scraping_of, selector
 from compose.settings.backend import Login
+from compose.settings.login_advice import login_remedy
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
@@ -27,6 +28,7 @@ from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
 from telemetry.shared.clock import SystemClock
 
+_LOGIN_OPTIONS = "give a valid --alertmanager-username and --alertmanager-password-file, or --alertmanager-token-file"
 _WATCHERS = ("prometheus", "alertmanager")
 _MIMIR_PREFIX = "/prometheus"
 _TIMEOUT_SECONDS = 10.0
@@ -141,7 +143,8 @@ def ask_alertmanager(
     try:
         routing = read_routing(Alertmanagers([url], credentials).status())
     except AlertmanagerError as error:
-        raise ConfigureError(f"--alertmanager {url}: {error}") from None
+        problem = str(error).replace(login_remedy("alertmanager_login"), _LOGIN_OPTIONS)
+        raise ConfigureError(f"--alertmanager {url}: {problem}") from None
     except YamlError as error:
         raise ConfigureError(f"--alertmanager {url}: Alertmanager's configuration cannot be read: {error}") from None
     except ValueError:

@@ -85,8 +85,9 @@ def test_a_login_is_asked_for_and_remembered(programs, tmp_path):
     prometheus = programs.prometheus("alertmanagers: [{authorization: {type: Bearer}}]", alertmanager)
     (tmp_path / "token").write_text("sesame\n")
 
-    asked = programs.configure("--prometheus", prometheus)
-    assert (1, True) == (asked.exit_code, "--alertmanager-token-file" in asked.output)
+    for given in ((), ("--alertmanager", alertmanager)):
+        asked = programs.configure("--prometheus", prometheus, *given)
+        assert (1, True) == (asked.exit_code, "--alertmanager-token-file" in asked.output)
     assert not (tmp_path / "outrider.yaml").exists()
 
     login = ("--alertmanager-token-file", str(tmp_path / "token"))
