@@ -89,12 +89,17 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
         caused = Matcher(CAUSED_BY, f"{alternatives([name])}|", is_regex=True)
         matchers = (Matcher("alertname", AT_RISK), caused, *_of_region(settings, found))
         silences.append((f"the risk to the quorum of {found.name}", matchers))
-        risk = _silenced_risk(found, name)
+        risk = _silenced_risk(settings.rules, found, name)
     return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(NEVER_SILENCED)))))
 
 
-def _silenced_risk(region: Region, name: str) -> str:
+def _silenced_risk(rules: RuleSettings, region: Region, name: str) -> str:
     """Return what `--with-risk` covers. Only a warning that `serve` posts says which server is to blame."""
+    if not rules.has_serve:
+        return (
+            f"{AT_RISK} of region {region.name} is silenced too, whichever server is down, because Prometheus does not"
+            f" label it with the server. Run `outrider ok-to-stop` before you stop {name}. A lost quorum still pages."
+        )
     return (
         f"{AT_RISK} of region {region.name} is silenced too, unless it names another server than {name}. While `serve`"
         " is down, Prometheus sends this warning, and it is silenced for every server. A lost quorum still pages."

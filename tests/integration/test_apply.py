@@ -120,7 +120,8 @@ def test_both_load_the_merge_and_check_notices_later_settings(running, server):
     assert [file] == list(folder.glob("*outrider*"))
     assert {"suppressed"} == {each["status"]["state"] for each in api.alerts()}
     CliRunner().invoke(build_command, ["-f", str(file), "-o", str(folder / "out"), merges[1], "--apply"])
-    assert [] == api.silences()
+    # The silence of the inhibitors hides no message, and expires by itself.
+    assert [["OutriderInhibitor"]] == [[each.value for each in silence.matchers] for silence in api.silences()]
 
 
 def test_a_file_that_prometheus_refuses_is_taken_back(running):
