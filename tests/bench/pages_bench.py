@@ -111,6 +111,7 @@ def main() -> None:
         address, _ = addresses.get(timeout=120)
         (folder / "outrider.yaml").write_text(
             f'cluster: c\nservers: [{{name: s1, address: "{address}"}}]\nserve: {{address: "127.0.0.1:{port}"}}'
+            "\nalertmanager: 127.0.0.1:1"
         )
         command = [*default_agent_command(), "serve", "--state-dir", str(folder), "--log-level", "WARNING"]
         process = stack.enter_context(subprocess.Popen(command, cwd=folder))

@@ -134,7 +134,7 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         stack.callback(cluster.terminate)
         nomad, consul = addresses.get(timeout=60)
         file = folder / "outrider.yaml"
-        lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
+        lines = ["cluster: bench", "alertmanager: 127.0.0.1:1", f'servers: [{{name: s1, address: "{nomad}"}}]']
         lines += sized([], ["jobs: [{down_after: 1s}]"])
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         process, port = stack.enter_context(serving(commit, folder, "-f", file))

@@ -104,10 +104,13 @@ def test_the_silenced_risk_is_only_that_of_the_silenced_server(caused_by, is_cov
     assert is_covered == bool(covered(plan, labels_of("NomadQuorumAtRisk", "warning", caused_by=caused_by)))
 
 
-def test_the_notes_say_whose_risk_is_silenced():
-    notes = plan_agent(parse_settings(THREE), "server-2", Where(), with_risk=True).notes
+@pytest.mark.parametrize(
+    ("more", "said"), [("serve: {}", "unless it names another server than server-2"), ("", "whichever server is down")]
+)
+def test_the_notes_say_whose_risk_is_silenced(more, said):
+    notes = plan_agent(parse_settings(THREE + more), "server-2", Where(), with_risk=True).notes
 
-    assert "unless it names another server than server-2" in " ".join(notes)
+    assert said in " ".join(notes)
 
 
 NO_LABELS = 'labels: {cluster: "", region: ""}\n'

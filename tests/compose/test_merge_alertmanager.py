@@ -219,10 +219,8 @@ def test_without_the_label_of_a_cluster_nothing_passes_on_to_the_operator():
     two = yaml.safe_load(merged(merged(THEIRS, unlabelled), replace(unlabelled, cluster="eu")))["route"]["routes"]
 
     assert [False] * OUR_ROUTES == ["continue" in route for route in one[:OUR_ROUTES]]
-    # After them, each installation has a route that drops the inhibitors.
-    assert [True] * OUR_ROUTES + [False] * (OUR_ROUTES + 2) == [
-        "continue" in each for each in two[: 2 * OUR_ROUTES + 2]
-    ]
+    count = OUR_ROUTES + 1  # The last route of each installation drops the inhibitors.
+    assert [True] * count + [False] * count == ["continue" in route for route in two[: 2 * count]]
 
 
 def test_what_is_shared_by_an_anchor_stays_shared():

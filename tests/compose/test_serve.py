@@ -331,6 +331,7 @@ def test_the_command_of_the_systemd_unit_starts_reloads_and_stops(tmp_path):
     with RecordedNomad([], [stub(1)]) as nomad, log.open("wb") as out:
         regions = [{"name": name, "servers": [{"name": "s1", "address": nomad.address}]} for name in ("east", "west")]
         settings = {"cluster": "c", "regions": regions[:1], "serve": {"token_file": "/absent"}}
+        settings["alertmanager"] = "127.0.0.1:1"
         file.write_text(yaml.safe_dump(settings))
         (tmp_path / "token-file").write_text("the-token")
         line = re.findall(

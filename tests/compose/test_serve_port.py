@@ -53,7 +53,9 @@ TOO_LARGE = {
 def file(tmp_path, nomad):  # noqa: F811
     (tmp_path / "password").write_bytes(b"\xef\xbb\xbfs3cret\r\n")
     servers = f'servers: [{{name: s1, address: "{nomad.target.address}"}}]'
-    (tmp_path / "o.yaml").write_text(f"cluster: c\n{servers}\nserve:\n  password_file: {tmp_path}/password\n")
+    (tmp_path / "o.yaml").write_text(
+        f"cluster: c\nalertmanager: 127.0.0.1:1\n{servers}\nserve:\n  password_file: {tmp_path}/password\n"
+    )
     return tmp_path / "o.yaml"
 
 
