@@ -16,7 +16,6 @@ from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import JOBS, Also
 from telemetry.alerting import alerts
-from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.alerts.warnings import GENERAL
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
@@ -62,16 +61,6 @@ DOWN = decided(
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
     promise=Promise(50),
     hold_why="`serve` already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
-    numbers=(
-        Number(
-            name="memory",
-            default=RETENTION_SECONDS,
-            unit=Unit.SECONDS,
-            least=600.0,
-            is_window=True,
-            why="How long the alert keeps firing while no `serve` sees the job, plus ten minutes. OutriderBlind pages long before that.",
-        ),
-    ),
     summary=group_summary("is down"),
     description=f"The group stopped serving. {CAUSE}",
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),

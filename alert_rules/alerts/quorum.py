@@ -218,18 +218,6 @@ AT_RISK = decided(
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s. With more than three"
     " voters, `serve` waits 10 s less, so that the alert fires before autopilot removes the dead servers.",
     keep_firing_seconds=KEPT_SECONDS,
-    numbers=(
-        Number(
-            name="removal",
-            default=alerts.AT_RISK.numbers["removal"],
-            unit=Unit.SECONDS,
-            least=0.0,
-            most=600.0,
-            is_window=True,
-            why="Applies without `serve`, to more than three servers. Gossip declares a dead server failed after 37 to 66 s,"
-            " and then autopilot removes it.",
-        ),
-    ),
     title="Quorum at risk",
     # The fall-back also fires without a quorum, and can precede the page. So no text may say that the quorum holds.
     summary="Nomad cluster $cluster has too few healthy servers in region $region.",

@@ -75,9 +75,12 @@ take five minutes.
    hid the last "resolved". It affects a job that fails again within two minutes, and an outage of the
    cluster whose start `serve` did not see. Alertmanager sends no end of a silenced alert, and holds that of an inhibited one.
    A receiver that fails for over 35 s can miss an update of an acknowledged incident.
-9. **Without `serve`,** jobs, the keyring and new connections are not watched. A client that is replaced without a drain meanwhile counts as lost.
-   For 6 minutes after an election, so does a client that Prometheus cannot scrape. On other stacks, a quorum loss of less than a minute can go unreported.
+9. **Without `serve`,** jobs, the keyring and new connections are not watched, and a failed scrape counts as a dead agent.
+   So a client that is replaced without a drain counts as lost, and so does one that Prometheus cannot scrape.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
+   Clients that Nomad has lost while their scrapes work do not page: NomadHeartbeatsMissed warns.
+   If service discovery drops dead clients, their page resolves. A restart of Prometheus begins each wait again.
+   On other stacks, a quorum loss of less than a minute can go unreported.
    All this also applies while `serve` runs but reaches no Alertmanager.
 10. **An outage delays the warnings about its group,** even if it is too short to page. Their times count from when the group
     has served again for 30 s. So if a group's only task runs out of memory and restarts after 15 s, NomadJobOutOfMemory

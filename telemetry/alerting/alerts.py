@@ -47,7 +47,6 @@ AT_RISK = _of_servers(
     "NomadQuorumAtRisk",
     titles=Titles("Quorum at risk", "The quorum is no longer at risk"),
     for_seconds=40.0,
-    numbers={"removal": 75.0},
     fewest_servers=3,
 )
 SHRUNK = _of_servers(

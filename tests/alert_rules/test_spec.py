@@ -32,7 +32,6 @@ def test_every_default_is_allowed(spec):
 
 
 def test_every_number_of_an_alert_reaches_its_rule_or_serve():
-    """`memory` of NomadJobDown changes nothing, but settings files may have it."""
     shipped, unused = conditions(rule_set(SHIPPED)), set()
     for spec in SPECS:
         served = spec.judged.numbers if spec.judged else {}
@@ -43,7 +42,7 @@ def test_every_number_of_an_alert_reaches_its_rule_or_serve():
             if shipped == conditions(chosen(spec.alert, numbers={number.name: other})):
                 unused.add((spec.alert, number.name))
 
-    assert {("NomadJobDown", "memory")} == unused
+    assert set() == unused
 
 
 def test_a_number_out_of_range_is_refused_with_its_range():

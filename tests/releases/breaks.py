@@ -9,4 +9,6 @@ BREAKS = [
     "delivery: relay",
     "exporters",
     "outrider_alert",
+    "rules.NomadJobDown.memory",
+    "rules.NomadQuorumAtRisk.removal",
 ]

@@ -231,7 +231,6 @@ CASES = (
 
 NUMBERS = {
     "NomadNoLeader": {"contact": 4.0, "patience": 12.0},
-    "NomadQuorumAtRisk": {"removal": 75.0},
     "NomadServerCountUnwise": {"most": 7.0},
 }
 """The numbers of the alerts for which these cases are written, so that they hold at any default."""

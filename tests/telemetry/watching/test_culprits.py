@@ -107,9 +107,7 @@ def test_a_named_root_is_always_upstream_and_broke_first(seed):
         assert named in roots(name), (needs, failures)
 
 
-def test_jobs_that_fail_again_page_at_once_and_cancel_the_unsent_resolved():
-    """Alertmanager would otherwise send that "resolved" after the new page, while the jobs are down."""
-
+def test_jobs_that_fail_again_page_at_once_in_a_new_incident():
     def incidents(again):
         region = Region({"a": "", "b": "", "c": ""})
         [first] = {each.incident for each in region.until(140, dict.fromkeys("abc", 100)).values()}
@@ -122,7 +120,7 @@ def test_jobs_that_fail_again_page_at_once_and_cancel_the_unsent_resolved():
         assert all(pages["a"].shared_incident.names(("default", name)) for name in "abc")
         return [each.incident == first for each in pages.values()]
 
-    assert ([False, True, False], [False] * 3) == (incidents(250), incidents(450))
+    assert [False] * 3 == incidents(250) == incidents(450)
 
 
 @pytest.mark.parametrize(("first", "is_flapping"), [("da", True), ("abc", False)])
