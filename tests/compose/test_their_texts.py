@@ -32,7 +32,7 @@ receivers:
   pagerduty_configs: [{routing_key: k, description: "mine {{ .CommonLabels.alertname }}"}]
   opsgenie_configs: [{api_key: k}]
 """
-OURS = "CRITICAL: NomadJobDown default/shop in demo/global: Version 3 has never worked"
+OURS = "CRITICAL: shop is down"
 
 
 def merged(folder, more=""):
@@ -56,6 +56,7 @@ def test_the_step_gives_our_texts_and_keeps_theirs(tmp_path):
     lines = list(preview(*merged(tmp_path, "outrider_texts: true"), tmp_path / "out"))
 
     assert f"  title: {OURS}" == lines[1]
+    assert "Version 3 has never worked." in lines[3]
     assert lines[2].startswith("  title_link: http://127.0.0.1:4650/incident?")
     assert {"  description: mine NomadJobDown", "  message: their message"} < set(lines)
     assert (2, False) == (sum("your own text" in each for each in lines), "outrider_texts" in lines[-1])

@@ -102,7 +102,7 @@ def preview(settings: Settings, merged: Merged, out: Path) -> Iterator[str]:
                     yield f"  Warnings ring as emergencies here. To make them quiet, add `priority: '{PUSHOVER_PRIORITY}'`"
     if can_improve and not settings.outrider_texts:
         yield (
-            "note: for titles that name the cause, and a link to the incident, add `outrider_texts: true` to outrider.yaml"
+            "note: for messages that name the cause, and a link to the incident, add `outrider_texts: true` to outrider.yaml"
             " and run this command again. Your own alerts keep their texts"
         )
 
@@ -122,6 +122,9 @@ def _example(settings: Settings, receiver: str) -> dict[str, object]:
     annotations = {
         "summary": "Group web of Nomad job shop is down.",
         "description": "The group stopped serving. Cause: Version 3 has never worked. `outrider why shop` shows the likely cause.",
+        "effect": "shop is down",
+        "cause": "Version 3 has never worked.",
+        "command": "outrider why shop",
         "incident_url": rules.links.serve_url
         and f"{rules.links.serve_url}/incident?alert=NomadJobDown&exported_job=shop",
     }

@@ -268,7 +268,7 @@ def live_through(seed):
             assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
             opened, ended = None, now
         assert not fires or page == watcher.pages, f"the page changed its labels: {place}"
-        is_flapping = fires and any(label.startswith(FLAPPING) for labels in page for label in labels)
+        is_flapping = fires and any(cause.startswith(FLAPPING) for *_, cause in page)
         assert not is_flapping or opened - ended < 2 * STEADY["steady"] + 40, f"no relapse: {place}"
         patience = 70 + STEADY["steady"] * is_flapping
         assert not (fires and min(truth.streak, now - truth.blind) > patience), f"page does not end: {place}"
