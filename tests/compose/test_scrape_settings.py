@@ -231,6 +231,7 @@ def test_the_exporter_has_a_plain_job_of_its_own():
     config = job(LISTED, "outrider-exporter")
 
     labels = {"cluster": "demo", "region": "global", "role": "exporter", "instance": "exporter-1"}
+    labels |= {"__param_cluster": "demo", "__param_region": "global"}
     assert {
         "job_name": "outrider-exporter",
         "static_configs": [{"targets": ["127.0.0.1:4650"], "labels": labels}],
