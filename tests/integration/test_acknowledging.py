@@ -168,6 +168,9 @@ def test_two_taps_stop_the_repeats_until_the_end_or_the_death_of_serve(program, 
         wait_until(lambda: len(running.api.silences()) == 1, 10, "only the silence of shop is left")
         assert running.states("shop") == ["CRITICAL"]
 
+        # The first Alertmanager can send the e-mail before the second one has the end.
+        for api in running.api.singly():
+            wait_until(lambda api=api: len(api.alerts_named("NomadJobDown")) == 1, 10, "only shop's alert is left")
         for serve in running.serves:
             serve.kill()
         wait_until(lambda: len(running.mails("shop")) > 1, VALID_SECONDS + 30, "the repeats resume")
