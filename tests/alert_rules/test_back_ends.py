@@ -130,7 +130,7 @@ def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, 
 
 
 def inhibited(text):
-    """Return each pair of a cause and an alert that Alertmanager inhibits with it, whoever has decided that alert."""
+    """Return the pairs of an alert and one that it inhibits. Leave out the rules that inhibit only a fall-back."""
     return {
         (cause.split('"')[1], target)
         for rule in alertmanager_config(settings(text))["inhibit_rules"]
