@@ -12,7 +12,6 @@ from compose.alertmanager.api import PostedAlert
 from tests.alert_rules.nomad_series import CLUSTER, REGION
 from tests.harness.alertmanager_model import Alertmanager
 
-_START = datetime.fromtimestamp(0, UTC)
 _NEVER = datetime(9000, 1, 1, tzinfo=UTC)
 
 
@@ -38,13 +37,16 @@ def first_notifications(firing, rules, **sections):
     clock = _Clock()
     alertmanager = Alertmanager(_watchful(rules), clock, receive, **sections)
     before = frozenset()
+    fired_at = {}
     for at, names in sorted(firing.items()):
         while alertmanager.due_at < at:
             clock.now = alertmanager.due_at
             alertmanager.step()
         clock.now = at
-        began = [_alert(name, rules, _NEVER) for name in sorted(names - before)]
-        ended = [_alert(name, rules, datetime.fromtimestamp(at, UTC)) for name in sorted(before - names)]
+        now = datetime.fromtimestamp(at, UTC)
+        fired_at |= dict.fromkeys(names - before, now)
+        began = [_alert(name, rules, now, _NEVER) for name in sorted(names - before)]
+        ended = [_alert(name, rules, fired_at[name], now) for name in sorted(before - names)]
         alertmanager.post_alerts([*began, *ended])
         alertmanager.step()
         before = names
@@ -62,8 +64,8 @@ def _watchful(rules):
     return replace(rules, receivers=(receiver,), times=times)
 
 
-def _alert(name, rules, ends_at):
+def _alert(name, rules, starts_at, ends_at):
     labels = {"alertname": name, "cluster": CLUSTER, "region": REGION, "severity": BY_NAME[name].severity.value}
     if BY_NAME[name].fallback:
         labels[DECIDED_BY] = BY_PROMETHEUS
-    return PostedAlert(labels=labels, annotations={}, starts_at=_START, ends_at=ends_at)
+    return PostedAlert(labels=labels, annotations={}, starts_at=starts_at, ends_at=ends_at)

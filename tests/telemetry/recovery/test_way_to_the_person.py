@@ -130,8 +130,8 @@ def test_inhibitors_are_not_sent_to_an_alertmanager_without_their_route(world):
 
     lose_quorum(world)
 
-    assert {"NomadQuorumLost"} <= {alert.labels["alertname"] for alert in world.alertmanager.alerts_named("")}
-    assert not any("inhibits_as" in alert.labels for alert in world.alertmanager.alerts_named(""))
+    assert {"NomadQuorumLost"} <= {alert.labels["alertname"] for alert in world.alertmanager.alerts_named(".+")}
+    assert not any("inhibits_as" in alert.labels for alert in world.alertmanager.alerts_named(".+"))
 
 
 # An absent Alertmanager.
@@ -159,7 +159,7 @@ def test_an_outage_that_ends_while_alertmanager_is_away_arrives_late(world, rest
 def test_a_page_that_alertmanager_accepts_and_loses_arrives_late(world):
     job = serving(world)
     job.passes = never
-    assert world.run_until(lambda: world.alertmanager.alerts_named(""), 60)
+    assert world.run_until(lambda: world.alertmanager.alerts_named(".+"), 60)
     world.alertmanager.stop()
     job.passes = always
     world.run(300)
