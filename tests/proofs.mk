@@ -47,6 +47,10 @@ stories: MINUTES := 10
 stories: $(TESTS) ## Seeded stories of a busy cluster, judged by what a person receives. SEED=7 MINUTES=10; MINUTES=0 runs one seed.
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES)
 
+alertmanager-model: $(TESTS) tools newer-tools ## Seeded scripts on the model of Alertmanager and on the real 0.25 and 0.33: both send the same. SEED=7 SEEDS=300
+	@OUTRIDER_PROMETHEUS_DIR=$$PWD/.outrider/stacks/usr/bin OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_MODEL_SEEDS=$(SEEDS) \
+		$(BIN)/pytest -rs tests/harness/alertmanager_comparison -k "not planted" $(ARGS)
+
 month: DAYS := 30
 month: $(TESTS) ## A simulated region lives for a month, and one runs 100,000 jobs: no record is stuck, and state and memory level off. SEED=7 DAYS=10
 	@$(BIN)/python -m tests.telemetry.recovery.month --seed $(SEED) --days $(DAYS)
