@@ -16,7 +16,7 @@ from tests.harness.alertmanager_comparison.script import (
     Script,
     Setup,
 )
-from tests.harness.alertmanager_comparison.simulated import SimulatedStage, simulate
+from tests.harness.alertmanager_comparison.simulated import SimulatedStage, play
 from tests.harness.alertmanager_model import VERSIONS
 
 _SHARING = (
@@ -57,12 +57,14 @@ def draw(version, seed):
 
 def _depends_on_timing(script):
     """Return whether it matters which comes first, if housekeeping or a repeat falls into the second of another event."""
-    transcripts = [
-        simulate(script, repeat_seconds=REPEAT_SECONDS + shift, late_seconds=late_seconds)
+    stages = [
+        play(script, repeat_seconds=REPEAT_SECONDS + shift, late_seconds=late_seconds)
         for shift in (-0.25, 0.25)
         for late_seconds in (0, 0.01)
     ]
-    return any(transcript != transcripts[0] for transcript in transcripts)
+    # A flush that moves can meet an action, even if the model sends the same.
+    results = [(stage.transcript.lines(), stage.flush_seconds) for stage in stages]
+    return any(result != results[0] for result in results)
 
 
 class _Author:
@@ -85,8 +87,8 @@ class _Author:
         steps = []
         for second in range(SECONDS):
             self._second = second
-            has_flushed = self._stage.begin(second)
-            actions = self._actions(has_flushed)
+            self._stage.begin(second)
+            actions = self._actions(has_flushed=second in self._stage.flush_seconds)
             self._stage.perform(actions)
             steps.append(actions)
         return Script(self._setup, steps)

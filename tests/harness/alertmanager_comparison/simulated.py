@@ -16,6 +16,7 @@ class SimulatedStage:
     def __init__(self, setup, repeat_seconds=REPEAT_SECONDS, late_seconds=0.0):
         self._second = 0
         self._accepts = True
+        self.flush_seconds = set()
         self.transcript = Transcript(datetime.fromtimestamp(ORIGIN, UTC))
         timing = Timing(
             sweep_seconds=Timing().sweep_seconds + late_seconds,
@@ -49,11 +50,12 @@ class SimulatedStage:
         self._accepts = True
 
     def begin(self, second):
-        """Run the timers of *second*, and return whether a group has flushed."""
+        """Run the timers of *second*, and add it to `flush_seconds` if a group flushes."""
         self._second = second
         flushes_before = self.api.flush_count
         self.api.step()
-        return self.api.flush_count > flushes_before
+        if self.api.flush_count > flushes_before:
+            self.flush_seconds.add(second)
 
     def perform(self, actions):
         for action in actions:
@@ -71,10 +73,15 @@ class SimulatedStage:
         return self._accepts
 
 
-def simulate(script, **timing):
-    """Return the lines of the model's transcript."""
+def play(script, **timing):
+    """Return the stage at the end of *script*."""
     stage = SimulatedStage(script.setup, **timing)
     for second, actions in enumerate(script.steps):
         stage.begin(second)
         stage.perform(actions)
-    return stage.transcript.lines()
+    return stage
+
+
+def simulate(script):
+    """Return the lines of the model's transcript."""
+    return play(script).transcript.lines()
