@@ -1,5 +1,7 @@
 """Allocations and deployments of the simulated region. Source of the bodies: tests/golden/events."""
 
+from functools import partial
+
 EVENTS_KEPT = 10
 CRASH_SECONDS = 2.0
 RESTART_SECONDS = 1.0
@@ -22,6 +24,7 @@ class Allocation:
         self.id, self.version, self.is_canary = job.region.uuid(), job.body["Version"], is_canary
         self.has_check = job.has_check
         self._unreported = ""
+        self._reports, self._arrived_report = 0, 0
         self.tasks = {
             name: {"State": "pending", "Failed": False, "Restarts": 0, "StartedAt": None, "FinishedAt": None}
             for name in job.tasks
@@ -217,9 +220,27 @@ class Allocation:
     def _report(self, status=""):
         status = status or ("running" if any(each["State"] == "running" for each in self.tasks.values()) else "pending")
         self._unreported = "" if self.client.is_reporting else status
-        if self.client.is_reporting:
-            states = {name: dict(state) for name, state in self.tasks.items()}
-            self.write(ClientStatus=status, ClientDescription=_DESCRIPTIONS[status], TaskStates=states)
+        if not self.client.is_reporting:
+            return
+        self._reports += 1
+        states = {name: dict(state) for name, state in self.tasks.items()}
+        if self.client.report_seconds:
+            self.region.after(self.client.report_seconds, partial(self._arrive_late, self._reports, status, states))
+        else:
+            self._arrive(self._reports, status, states)
+
+    def _arrive_late(self, number, status, states):
+        is_gone = self.id not in self.region.allocations or self.body["ClientStatus"] == "lost"
+        if is_gone or number < self._arrived_report:
+            return
+        if self.region.leader is None:
+            self.region.after(RESTART_SECONDS, partial(self._arrive_late, number, status, states))
+        else:
+            self._arrive(number, status, states)
+
+    def _arrive(self, number, status, states):
+        self._arrived_report = number
+        self.write(ClientStatus=status, ClientDescription=_DESCRIPTIONS[status], TaskStates=states)
 
 
 class Deployment:

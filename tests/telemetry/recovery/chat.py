@@ -1,23 +1,31 @@
 """The receiver of the simulated Alertmanager. It prints the title, the cause and the lists as `message.tmpl` does."""
 
+from tests.telemetry.recovery.installations import TEAM
 from tests.telemetry.recovery.person import LATE, Alert, Message, Mood
 
 
 class Chat:
-    """Passes notifications to *person*, unless *service* is in a bad mood."""
+    """Passes notifications to the *operators* or the *team*, unless *service* is in a bad mood."""
 
-    def __init__(self, service, person):
-        self._service, self._person = service, person
+    def __init__(self, service, operators, team):
+        self._service, self._operators, self._team = service, operators, team
 
     def notify(self, flush):
         firing = [_alert(alert, is_firing=True) for alert in flush.firing]
         alerts = (*firing, *(_alert(alert, is_firing=False) for alert in flush.resolved))
         if self._service.mood_for(alerts) is not Mood.ACCEPTS:
             return False
-        is_past = bool(firing) and all(LATE in alert.text for alert in firing)
-        text = text_of(flush.firing, flush.resolved)
-        link = (flush.firing or flush.resolved)[0].annotations.get("incident_url", "")
-        self._person.receive(Message(at=flush.at, key=flush.key, alerts=alerts, is_past=is_past, text=text, link=link))
+        message = Message(
+            at=flush.at,
+            key=flush.key,
+            alerts=alerts,
+            is_past=bool(firing) and all(LATE in alert.text for alert in firing),
+            text=text_of(flush.firing, flush.resolved),
+            link=(flush.firing or flush.resolved)[0].annotations.get("incident_url", ""),
+            written_at=min(flush.posted_at[alert.labels] for alert in alerts),
+        )
+        person = self._team if flush.receiver == TEAM else self._operators
+        person.receive(message)
         return True
 
 
@@ -26,6 +34,8 @@ def text_of(firing, resolved):
     shown = firing or resolved
     lead = max(shown, key=lambda alert: _rank(alert, is_firing=bool(firing)))
     fields = lead.annotations
+    if not fields.get("effect"):
+        return f"{'CRITICAL' if firing else 'RESOLVED'}: {fields['summary']}\nAlert: {lead.labels['alertname']}"
     others = [] if fields.get("leads") else [alert for alert in shown if alert is not lead]
     cause = ": ".join(filter(None, (fields.get("example"), fields.get("cause"))))
     more = f", and {len(others)} more" if others else ""
@@ -85,4 +95,4 @@ def _list(label, names):
 
 def _alert(alert, *, is_firing):
     text = " ".join(alert.annotations.get(name, "") for name in ("summary", "description"))
-    return Alert(frozenset(alert.labels.items()), is_firing, text)
+    return Alert(frozenset(alert.labels.items()), is_firing, text, frozenset(alert.annotations.items()))

@@ -9,25 +9,12 @@ from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
 from compose.serve.incidents.table import IncidentTable
-from compose.serve.messages.writer import Messages
 from compose.serve.notify import stored as notifications
-from compose.serve.notify.apprise_service import AppriseService
 from compose.serve.notify.audience import own_group
 from compose.serve.notify.notifier import Notifier
-from compose.settings.file import parse_settings
 from telemetry.shared.whole_files import NotWritten
-from tests.telemetry.recovery.webhook import URL, Request
+from tests.telemetry.recovery.webhook import Request, WatchedService
 
-WITHOUT_RECEIVERS = """\
-cluster: prod
-serve: {address: "192.0.2.201:4650"}
-servers:
-  - {name: server-1, address: "192.0.2.1:4646"}
-  - {name: server-2, address: "192.0.2.2:4646"}
-  - {name: server-3, address: "192.0.2.3:4646"}
-"""
-SETTINGS = parse_settings(WITHOUT_RECEIVERS + 'receivers: [{name: operators, webhook: {url: "http://192.0.2.210/"}}]')
-MESSAGES = Messages(SETTINGS.rules, "prod", "global", {})
 MESSAGES_PER_TICK = 20
 
 
@@ -46,9 +33,9 @@ class _Route:
 class Direct:
     """Sends the alerts of *process* to *alertmanager*. *file* has the stored incidents."""
 
-    def __init__(self, process, file, alertmanager):
+    def __init__(self, process, file, installation, alertmanager):
         incidents, self._links = stored.decoded_with_links(file) if file else ((), {})
-        self.table = IncidentTable(MESSAGES, incidents, audience.own_group)
+        self.table = IncidentTable(installation.messages, incidents, audience.own_group)
         self.feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         posting = Posting(self.feed, reaches_alertmanager=lambda: not self._sender.failing_seconds, links=self._links)
         posting.links.are_signed = True
@@ -56,7 +43,11 @@ class Direct:
         route = _Route(process, alertmanager)
         self._sender = AlertmanagerSender(posting, "only", route, Statuses(), process.host)
         reader = SilenceReader(process.host, start=lambda read: read())
-        self.answers = AlertmanagerAnswers(posting, SETTINGS, route, reader, str)
+        self.answers = AlertmanagerAnswers(posting, installation.settings, route, reader, str)
+
+    @property
+    def failing_seconds(self):
+        return self._sender.failing_seconds
 
     def step(self):
         self._sender.step()
@@ -67,19 +58,21 @@ class Direct:
     def stop(self):
         pass
 
+    kill = stop
+
 
 class Standalone:
     """Notifies the webhook as `serve --notify` does. *file* is the stored notifications."""
 
-    def __init__(self, process, file):
+    def __init__(self, process, file, installation):
         content = notifications.decoded(file) if file else notifications.StoredNotifications()
         if process.has_stop_mark:
             content.running_at, process.has_stop_mark = 0.0, False
-        self.table = IncidentTable(MESSAGES, content.incidents, own_group)
+        self.table = IncidentTable(installation.messages, content.incidents, own_group)
         feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         self._file, self._region, self._requests = file, process.region, []
         self._process = process
-        self.service = AppriseService(URL, 1, None)
+        self.service = WatchedService()
         self.notifier = Notifier(
             feed, content, self._store, lambda send: self._requests.append(Request(send)), process.name
         )
@@ -99,9 +92,12 @@ class Standalone:
     def saved(self):
         return self._file
 
-    def stop(self):
+    def kill(self):
         for request in self._hanging():
             request.resume(is_killed=True)
+
+    def stop(self):
+        self.kill()
         self._process.has_stop_mark = self.notifier.save()
 
     def _hanging(self):

@@ -16,6 +16,7 @@ class Alert(NamedTuple):
     labels: frozenset[tuple[str, str]]
     is_firing: bool
     text: str
+    annotations: frozenset[tuple[str, str]] = frozenset()
 
     def get(self, label):
         return dict(self.labels).get(label, "")
@@ -41,6 +42,10 @@ class Message:
     """Whether it says that it is about an outage that is over."""
     text: str = ""
     link: str = ""
+    written_at: float = 0.0
+    """When `serve` or Prometheus wrote its oldest part."""
+    is_silent: bool = False
+    """Whether it asks the service not to ring."""
 
     @property
     def is_firing(self):

@@ -53,6 +53,8 @@ class Client:
     """If so, its agent and its tasks still run, although it is not up for the servers."""
     is_reporting: bool = True
     """False while it has no connection to a leader. Nomad then lists its tasks as they were."""
+    report_seconds: float = 0.0
+    """How long its task updates take to reach the servers. Its heartbeats are in time."""
     status: str = "ready"
     status_at: float = 0.0
     last_seen_at: float = 0.0

@@ -5,8 +5,8 @@ import pytest
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.shared.commands import Place
 from tests.telemetry.recovery.cases import CASES
-from tests.telemetry.recovery.delivery import MESSAGES
 from tests.telemetry.recovery.incident import Incident
+from tests.telemetry.recovery.installations import ONE_RECEIVER
 from tests.telemetry.recovery.world import Delivery, living
 
 SHOWN = {
@@ -88,5 +88,5 @@ def of_record(case):
         incident = Incident(world, case)
         incident.open()
         [record] = world.records(incident.labels)
-    message = MESSAGES.message(record, Place(), "serve")
+    message = ONE_RECEIVER.messages.message(record, Place(), "serve")
     return f"WARNING: {message.effect}", message.cause

@@ -2,9 +2,7 @@
 
 import pytest
 
-from compose.serve.messages.writer import Messages
-from compose.settings.file import parse_settings
-from tests.telemetry.recovery import delivery
+from tests.telemetry.recovery.installations import installed
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.test_availability import near, recording
 from tests.telemetry.recovery.world import Delivery, living
@@ -262,10 +260,8 @@ receivers:
 
 
 @pytest.mark.parametrize("receivers", [TEAMS, ""], ids=["our routes", "the operator's routes"])
-def test_no_alert_that_reaches_a_team_names_the_job_of_another(receivers, monkeypatch):
-    settings = parse_settings(delivery.WITHOUT_RECEIVERS + receivers)
-    monkeypatch.setattr(delivery, "MESSAGES", Messages(settings.rules, "prod", "global", {}))
-    with living(0) as world:
+def test_no_alert_that_reaches_a_team_names_the_job_of_another(receivers):
+    with living(0, installation=installed(receivers)) as world:
         jobs = [
             Job(world.region, name, meta={"outrider_team": team}).submit()
             for name, team in (("apple", "red"), ("banana", "yellow"))

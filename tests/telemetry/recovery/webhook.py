@@ -11,10 +11,13 @@ import requests
 from requests.adapters import HTTPAdapter
 
 from compose.serve.incidents.texts import DOWN_AGAIN
+from compose.serve.notify.apprise_service import AppriseService
 from tests.telemetry.recovery.person import Alert, Message, Mood
 
-URL = "json://192.0.2.210/hook"
+_URL = "json://192.0.2.210/hook"
 _HOME = "http://192.0.2.210/"
+_UNANSWERED = {Mood.HANGS, Mood.IS_SLOW, Mood.POINTS_TO_RESULT}
+_sending = threading.local()
 
 
 class _Killed(BaseException):
@@ -64,6 +67,17 @@ class Request:
             self._has_paused.release()
 
 
+class WatchedService(AppriseService):
+    """A webhook's request has no priority, so this tells the webhook whether a phone would ring."""
+
+    def __init__(self):
+        super().__init__(_URL, 1, None)
+
+    def send(self, notification, *, is_short=False):
+        _sending.is_loud = notification.is_loud
+        super().send(notification, is_short=is_short)
+
+
 class Webhook:
     """Answers as the mood of *service* says."""
 
@@ -71,6 +85,8 @@ class Webhook:
         self._clock, self._service, self._person = clock, service, person
         self.attempts = []
         """Every message, whether or not the service has taken it."""
+        self.unanswered = []
+        """The messages of which the sender cannot know whether they have arrived."""
         self._last = {}
         """The last full text of each incident. A short form stands for it, because the person then runs `why`."""
 
@@ -84,10 +100,13 @@ class Webhook:
             return _response(request, 200)
         body = json.loads(request.body)
         is_short = not body["alerts"] and body["key"] in self._last
-        message = replace(self._last[body["key"]], at=self._clock.wall()) if is_short else self._message(body)
+        full = self._last[body["key"]] if is_short else self._message(body)
+        message = replace(full, at=self._clock.wall(), written_at=self._clock.wall(), is_silent=not _sending.is_loud)
         self.attempts.append(message)
         self._last[body["key"]] = message
         mood = self._service.mood_for(message.alerts)
+        if mood in _UNANSWERED:
+            self.unanswered.append(message)
         if mood is Mood.IS_DOWN:
             return _response(request, 503)
         if mood is Mood.FAILS:

@@ -24,7 +24,8 @@ from telemetry.watching.state.series import Expiry
 from telemetry.watching.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
 from tests.harness.alertmanager_model import Alertmanager
 from tests.telemetry.recovery.chat import Chat
-from tests.telemetry.recovery.delivery import SETTINGS, Direct, Standalone
+from tests.telemetry.recovery.delivery import Direct, Standalone
+from tests.telemetry.recovery.installations import ONE_RECEIVER
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.network import CONSUL, Network
 from tests.telemetry.recovery.person import Person, Service
@@ -128,6 +129,15 @@ class Process:
     def stop(self):
         if self.delivery:
             self.delivery.stop()
+        self._end()
+
+    def kill(self):
+        """End without a clean stop, just after the periodic save."""
+        if self.delivery:
+            self.delivery.kill()
+        self._end()
+
+    def _end(self):
         self.save()
         if self.region_state:
             del self._network.peers[self.address]
@@ -175,15 +185,16 @@ class Firing(NamedTuple):
 class World:
     """Steps everything. *watch* is called after each tick."""
 
-    def __init__(self, seed, delivery=Delivery.DIRECT):
-        self.random, self.delivery = Random(seed), delivery
+    def __init__(self, seed, delivery=Delivery.DIRECT, installation=ONE_RECEIVER, **traits):
+        """*traits* are options of the simulated Alertmanager."""
+        self.random, self.delivery, self.installation = Random(seed), delivery, installation
         self.region = Region(Random(self.random.random()))
         self.network = Network(self.region)
-        self.person, self.service = Person(), Service()
-        sections = {"inhibit_rules": []} if delivery is Delivery.UNINHIBITED else {}
-        self.alertmanager = Alertmanager(
-            SETTINGS.rules, self.region, Chat(self.service, self.person).notify, **sections
-        )
+        self.person, self.team, self.service = Person(), Person(), Service()
+        sections = {"inhibit_rules": []} if delivery is Delivery.UNINHIBITED else installation.sections
+        chat = Chat(self.service, self.person, self.team)
+        rules = None if installation.sections else installation.settings.rules
+        self.alertmanager = Alertmanager(rules, self.region, chat.notify, **traits, **sections)
         self.webhook = Webhook(self.region, self.service, self.person)
         self.first, self.second = (
             Process(name, self.network, self.random, self._deliver, is_standalone=delivery is Delivery.NOTIFY)
@@ -231,8 +242,8 @@ class World:
 
     def _deliver(self, process, file):
         if self.delivery is not Delivery.NOTIFY:
-            return Direct(process, file, self.alertmanager)
-        return Standalone(process, file) if process is self.first else None
+            return Direct(process, file, self.installation, self.alertmanager)
+        return Standalone(process, file, self.installation) if process is self.first else None
 
     def _known_to_the_person(self):
         self.alertmanager.step()
@@ -250,9 +261,9 @@ class World:
 
 
 @contextmanager
-def living(seed, delivery=Delivery.DIRECT):
+def living(seed, delivery=Delivery.DIRECT, installation=ONE_RECEIVER):
     """Yield a world whose first process runs. A failure shows the seed and the steps."""
-    world = World(seed, delivery)
+    world = World(seed, delivery, installation)
     with world.network.installed(), world.webhook.installed():
         try:
             world.first.start()
