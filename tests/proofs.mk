@@ -47,6 +47,10 @@ stories: MINUTES := 10
 stories: $(TESTS) ## Seeded stories of a busy cluster, judged by what a person receives. SEED=7 MINUTES=10; MINUTES=0 runs one seed.
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES)
 
+stories-planted: MINUTES := 2
+stories-planted: $(TESTS) ## The stories find each planted fault within two minutes. SEED=7 MINUTES=2 ONLY=no_page_rings
+	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES) --planted $(ONLY)
+
 alertmanager-model: $(TESTS) tools newer-tools ## Seeded scripts on the model of Alertmanager and on the real 0.25 and 0.33: both send the same. SEED=7 SEEDS=300
 	@OUTRIDER_PROMETHEUS_DIR=$$PWD/.outrider/stacks/usr/bin OUTRIDER_FIRST_SEED=$(SEED) OUTRIDER_MODEL_SEEDS=$(SEEDS) \
 		$(BIN)/pytest -rs tests/harness/alertmanager_comparison -k "not planted" $(ARGS)

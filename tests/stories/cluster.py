@@ -10,6 +10,7 @@ from random import Random
 from tests.stories.events import Kind
 from tests.telemetry.recovery.allocations import CRASH_SECONDS
 from tests.telemetry.recovery.drains import Drainer
+from tests.telemetry.recovery.installations import TEAM
 from tests.telemetry.recovery.jobs import Job, always
 from tests.telemetry.recovery.region import ELECTION_SECONDS, ZONES
 
@@ -24,11 +25,13 @@ ON_SPOT = ("encoder", "render", "resizer")
 OTHERS = (*CACHING, "proxy", "web")
 DRAINED = "store"
 WITH_CHECKS = ("db", "api", "gate", "mail", "admin", "web", "render", DRAINED)
+OF_TEAM = ("db", "api", "gate", "admin", "web", "render")
 SPOT_CLIENTS = tuple(f"spot-{number}" for number in range(1, 13))
 RECONNECT_SECONDS = (4.0, 13.0)
 """After an election, a client reports again within this time. It retries every 5 to 10 s."""
 HEARTBEATS_APART_SECONDS = 1.0
 """Nomad marks the clients of one outage one by one."""
+LAG_SECONDS = 60.0
 _TEMPLATE = "Template with change_mode restart re-rendered"
 
 
@@ -51,6 +54,8 @@ class Cluster:
         """The jobs that a person has stopped or purged, or scaled to zero."""
         self.forgotten = set()
         """The jobs that a restored snapshot has lacked."""
+        self.lagging = Counter()
+        """The clients whose task updates are late, or still on their way."""
         self._absences = Counter()
         self._has_snapshot = False
         """While a restore is due, no other job changes, because the simulation could not undo that."""
@@ -75,7 +80,8 @@ class Cluster:
 
     def _service(self, name, **fields):
         provider = "nomad" if name in WITH_CHECKS else ""
-        job = Job(self.region, name, provider=provider, restarts=math.inf, restart_seconds=12.0, **fields)
+        meta = {"outrider_team": TEAM} if name in OF_TEAM else {}
+        job = Job(self.region, name, provider=provider, meta=meta, restarts=math.inf, restart_seconds=12.0, **fields)
         job.crashes = lambda _: self.is_crashing(job)
         job.passes = lambda _: not self.faults[Kind.CHECKS_FAIL, name]
         self.services[name] = job
@@ -101,6 +107,7 @@ class Cluster:
             Kind.RESTORE: self._restore,
             Kind.CLIENTS_DIE: self._lose_clients,
             Kind.CLIENTS_CUT: self._lose_clients,
+            Kind.CLIENT_LAGS: self._lag,
             Kind.SERVER_DIES: self._lose_servers,
             Kind.LEADER_DIES: self._lose_servers,
             Kind.QUORUM_LOST: self._lose_servers,
@@ -144,6 +151,21 @@ class Cluster:
             (region.reconnect_client if is_cut else region.start_client)(client)
         for job in self.services.values():
             self.crash_broken_tasks(job)
+
+    def _lag(self, event):
+        """The lag begins while the task runs, even in a crash loop. The servers then hold a stale "running"."""
+        job = self.services[event.target]
+        gives_up_at = self.region.now + job.restart_seconds + CRASH_SECONDS
+        yield from self._until(lambda: any(each.runs for each in job.live()) or self.region.now > gives_up_at)
+        clients = {each.client for each in job.live() if not self.lagging[each.client]}
+        self.lagging.update(clients)
+        for client in clients:
+            client.report_seconds = LAG_SECONDS
+        yield event.seconds
+        for client in clients:
+            client.report_seconds = 0.0
+        yield LAG_SECONDS
+        self.lagging.subtract(clients)
 
     def _lose_servers(self, event):
         region, random = self.region, Random(event.at)

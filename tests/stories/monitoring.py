@@ -1,54 +1,36 @@
-"""What the events do to `serve`, to Alertmanager and to the service, and how people answer."""
+"""What the events do to `serve`, to Alertmanager and to the service."""
 
 from collections import Counter
-from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from random import Random
 
-from msgspec.structs import replace
-
-from compose.alertmanager.maintenance import Where, plan_agent, plan_job
-from compose.serve.answering.answers import NotAnswered
-from compose.serve.answering.links import query_in
-from compose.serve.answering.silences import SilenceKind, new_silence
 from telemetry.watching.polling.evaluators import ClusterEvaluation
 from telemetry.watching.polling.peers import PeerReader
-from tests.stories.cluster import NAMESPACE
 from tests.stories.events import Kind, Setup
-from tests.telemetry.recovery.delivery import SETTINGS
 from tests.telemetry.recovery.person import Mood
 from tests.telemetry.recovery.world import EMPTY
 
 FIRST_STEP_SECONDS = 3.0
 """After a start, each reader has its first result within this time. The sender does not wait for them."""
 STALL_SECONDS = (2.0, 5.0)
+HANG_SECONDS = 20.0
 CLOCKS_APART_SECONDS = 0.037
-UNDONE = "undone acknowledgement"
-_PERSON = "the operator"
+SERVE_AWAY = (Kind.SERVE_STOPS, Kind.SERVE_CRASHES, Kind.SENDER_HANGS, Kind.STATE_LOST)
+ALERTMANAGER_AWAY = (Kind.ALERTMANAGER_STOPS, Kind.ALERTMANAGER_CRASHES)
 
 
 class Monitoring:
-    """*active* counts the events that are in effect, by kind and target. *answers* has those of people that worked."""
+    """*active* counts the events that are in effect, by kind and target."""
 
     def __init__(self, world, setup):
         self.world = world
         self.processes = {"first": world.first} | ({"second": world.second} if setup is Setup.TWO_SERVES else {})
         world.second.host.ahead_seconds = CLOCKS_APART_SECONDS
         self.active = Counter()
-        self.answers = Counter()
-        self._setup = setup
         self._has_lost_state = set()
         self._let_senders_race()
 
     def actions(self):
-        troubles = {
-            Kind.SERVE_STOPS: self._stop,
-            Kind.STATE_LOST: self._stop,
-            Kind.SERVICE_FAILS: self._annoy_service,
-            Kind.SILENCE_JOB: self._silence,
-            Kind.SILENCE_SERVER: self._silence,
-            Kind.ACKNOWLEDGE: self._acknowledge,
-        }
         switched = (
             Kind.DISK_FULL,
             Kind.CLOCK_WRONG,
@@ -56,9 +38,26 @@ class Monitoring:
             Kind.CUT_FROM_NOMAD,
             Kind.CUT_FROM_ALERTMANAGER,
             Kind.PEERS_SPLIT,
-            Kind.ALERTMANAGER_STOPS,
         )
-        return troubles | dict.fromkeys(switched, self._switch_for_a_while)
+        return {
+            Kind.SERVICE_FAILS: self._annoy_service,
+            Kind.ALERTMANAGER_RELOADS: self._reload_alertmanager,
+            **dict.fromkeys(SERVE_AWAY, self._stop),
+            **dict.fromkeys(ALERTMANAGER_AWAY, self._stop_alertmanager),
+            **dict.fromkeys(switched, self._switch_for_a_while),
+        }
+
+    def incidents(self):
+        """Return the incidents of the running processes."""
+        running = (process for process in self.processes.values() if process.delivery)
+        return [incident for process in running for incident in process.delivery.table.incidents.values()]
+
+    def threads(self):
+        """Yield the steps of each process, from its readers to its sender."""
+        for name, process in self.processes.items():
+            readers = [partial(process.step_reader, reader) for reader in process.readers]
+            sends = process.delivery and not self.active[Kind.SENDER_HANGS, name]
+            yield [*readers, process.delivery.step] if sends else readers
 
     def start(self, process, random, state=None):
         for reader in process.launch(state):
@@ -81,14 +80,31 @@ class Monitoring:
     def _stop(self, event):
         process = self.processes[event.target]
         self.active[event.kind, event.target] += 1
-        process.stop()
+        if event.kind is Kind.SENDER_HANGS:
+            yield HANG_SECONDS
+        (process.kill if event.kind in {Kind.SERVE_CRASHES, Kind.SENDER_HANGS} else process.stop)()
         if event.kind is Kind.STATE_LOST:
             self._has_lost_state.add(process)
         yield event.seconds
         self.active[event.kind, event.target] -= 1
-        if not self.active[Kind.SERVE_STOPS, event.target] and not self.active[Kind.STATE_LOST, event.target]:
+        if not any(self.active[kind, event.target] for kind in SERVE_AWAY):
             self.start(process, Random(event.at), EMPTY if process in self._has_lost_state else None)
             self._has_lost_state.discard(process)
+
+    def _stop_alertmanager(self, event):
+        alertmanager = self.world.alertmanager
+        if alertmanager.is_running:
+            (alertmanager.crash if event.kind is Kind.ALERTMANAGER_CRASHES else alertmanager.stop)()
+        self.active[event.kind, ""] += 1
+        yield event.seconds
+        self.active[event.kind, ""] -= 1
+        if not any(self.active[kind, ""] for kind in ALERTMANAGER_AWAY):
+            alertmanager.start()
+
+    def _reload_alertmanager(self, _):
+        if self.world.alertmanager.is_running:
+            self.world.alertmanager.reload()
+        yield 0.0
 
     def _switch_for_a_while(self, event):
         key = event.kind, event.target
@@ -116,8 +132,6 @@ class Monitoring:
                 process.reaches_alertmanager = not is_on
             case Kind.PEERS_SPLIT:
                 world.network.is_split = is_on
-            case Kind.ALERTMANAGER_STOPS:
-                (world.alertmanager.stop if is_on else world.alertmanager.start)()
 
     def _annoy_service(self, event):
         service = self.world.service
@@ -129,62 +143,3 @@ class Monitoring:
         yield event.seconds
         self.active[event.kind, event.target] -= 1
         service.mood, service.about = Mood.ACCEPTS, ""
-
-    def _silence(self, event):
-        is_added = (
-            self._silence_in_serve(event) if self._setup is Setup.NOTIFY else self._silence_in_alertmanager(event)
-        )
-        if is_added:
-            self.answers[event.kind] += 1
-            self.active[event.kind, event.target] += 1
-            yield event.seconds
-            self.active[event.kind, event.target] -= 1
-
-    def _silence_in_serve(self, event):
-        if self.world.first.delivery is None:
-            return False
-        answers = self.world.first.delivery.notifier.answers
-        if event.kind is Kind.SILENCE_JOB:
-            silence = new_silence(SilenceKind.JOB, (NAMESPACE, event.target), answers.now(), event.seconds, _PERSON)
-        else:
-            silence = new_silence(SilenceKind.AGENT, (event.target,), answers.now(), event.seconds, _PERSON)
-            silence = replace(silence, with_risk=True)
-        with suppress(NotAnswered):  # With a full disk, it applies all the same.
-            answers.add(silence)
-        return True
-
-    def _silence_in_alertmanager(self, event):
-        if not self.world.alertmanager.is_running:
-            return False
-        if event.kind is Kind.SILENCE_JOB:
-            plan = plan_job(SETTINGS, NAMESPACE, event.target, Where())
-        else:
-            plan = plan_agent(SETTINGS, event.target, Where(), with_risk=True)
-        for _, matchers in plan.silences:
-            self.world.alertmanager.silence(matchers, event.seconds)
-        return True
-
-    def _acknowledge(self, event):
-        """If the event has a duration, the person then undoes it."""
-        person = self.world.person
-        links = {message.key: message.link for message in person.received}
-        queries = [query_in(links[key]) for key in sorted(person.open)]
-        process = Random(event.at).choice(list(self.processes.values()))
-        count = self._answer(process, "acknowledge", queries)
-        self.answers[event.kind] += count
-        self.active[event.kind, event.target] += count
-        yield event.seconds
-        if event.seconds:
-            self.active[event.kind, event.target] -= count
-            self.answers[UNDONE] += self._answer(process, "undo_acknowledgement", queries)
-
-    def _answer(self, process, button, queries):
-        """Open each link at *process*, and press *button*. Return how often that has worked."""
-        count = 0
-        for query in queries if process.delivery else ():
-            answers = process.delivery.answers
-            if state := answers.of_link(query):
-                with suppress(NotAnswered):
-                    getattr(answers, button)(state.key, _PERSON)
-                    count += 1
-        return count

@@ -1,10 +1,11 @@
-"""Measures the simulated world after each change. It reads nothing of the product."""
+"""Measures the simulated world after each change. Of the product, it reads only which jobs share an incident."""
 
 from collections import defaultdict
 from enum import Enum, auto
 
-from tests.drill.judge.spans import Spans, union
+from tests.drill.judge.spans import Spans
 from tests.stories.events import Kind
+from tests.stories.people import name_of
 
 
 class Fact(Enum):
@@ -20,6 +21,15 @@ class Fact(Enum):
     ON_DEAD_CLIENT = auto()
     ON_CUT_CLIENT = auto()
     """Nomad lists it as running on such a client."""
+    ON_SLOW_CLIENT = auto()
+    """Its task updates reach the servers late."""
+    JOINED = auto()
+    """It belongs to a shared incident that has been announced."""
+    QUIET = auto()
+    """Its incident has a quiet hour."""
+    QUIET_FROM_START = auto()
+    """It belonged to the incident when a person asked for that hour."""
+    CLIENT_AWAY = auto()
     NO_LEADER = auto()
     NO_QUORUM = auto()
     SERVER_DOWN = auto()
@@ -31,8 +41,8 @@ class Fact(Enum):
 class Observer:
     """Remembers when each fact was true. Its times are seconds of the story."""
 
-    def __init__(self, cluster, monitoring):
-        self._cluster, self._monitoring, self._region = cluster, monitoring, cluster.region
+    def __init__(self, cluster, monitoring, people):
+        self._cluster, self._monitoring, self._people, self._region = cluster, monitoring, people, cluster.region
         self.began = self._region.now
         self._since = {}
         self._spans = defaultdict(list)
@@ -43,7 +53,13 @@ class Observer:
 
     def look(self):
         """Return the facts that have changed."""
-        facts = {*self._of_jobs(), *self._of_agents(), *(+self._monitoring.active)}
+        facts = {
+            *self._of_jobs(),
+            *self._of_agents(),
+            *self._of_incidents(),
+            *+self._monitoring.active,
+            *+self._people.active,
+        }
         changed = facts ^ self._since.keys()
         for fact in changed:
             if fact in facts:
@@ -52,14 +68,20 @@ class Observer:
                 self._spans[fact].append((self._since.pop(fact), self.now))
         return changed
 
-    def when(self, fact, name=None):
-        """Return when *fact* was true of *name*, or of anything."""
-        keys = [key for key in {*self._spans, *self._since} if key[0] is fact and name in {None, key[1]}]
-        ongoing = Spans((self._since[key], self.now) for key in keys if key in self._since)
-        return ongoing | union(Spans(self._spans[key]) for key in keys)
+    def facts(self):
+        """Return when each fact was true of each name."""
+        ongoing = {fact: [(since, self.now)] for fact, since in self._since.items()}
+        return {fact: Spans([*self._spans[fact], *ongoing.get(fact, ())]) for fact in {*self._spans, *ongoing}}
 
-    def names(self, fact):
-        return sorted({name for kind, name in (*self._spans, *self._since) if kind is fact})
+    def _of_incidents(self):
+        for incident in self._monitoring.incidents():
+            names = [name_of(member.record) for member in incident.members.values()]
+            if incident.shared and incident.is_announced:
+                yield from ((Fact.JOINED, name) for name in names)
+            if any(incident.key in keys for keys, _ in self._people.quiet_hours):
+                yield from ((Fact.QUIET, name) for name in names)
+        for _, names in self._people.quiet_hours:
+            yield from ((Fact.QUIET_FROM_START, name) for name in names)
 
     def _of_jobs(self):
         cluster = self._cluster
@@ -82,6 +104,8 @@ class Observer:
             away = [each.client for each in live[job] if not each.client.is_up]
             for client in away:
                 yield Fact.ON_CUT_CLIENT if client.is_cut_off else Fact.ON_DEAD_CLIENT, name
+            if any(cluster.lagging[each.client] for each in live[job]):
+                yield Fact.ON_SLOW_CLIENT, name
             is_broken = cluster.faults[Kind.CHECKS_FAIL, name] or cluster.is_crashing(job)
             if away or is_broken or not live[job]:
                 yield Fact.HAS_FAULT, name
@@ -95,6 +119,7 @@ class Observer:
         if 2 * len(dead) > len(region.servers):
             yield Fact.NO_QUORUM, ""
         away = [client for client in region.clients.values() if not client.is_up]
+        yield from ((Fact.CLIENT_AWAY, client.name) for client in away)
         if len(away) >= 2:
             yield Fact.CLIENTS_AWAY, ""
         if sum(client.status == "down" for client in away) >= 12:

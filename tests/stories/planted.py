@@ -1,12 +1,14 @@
 """Faults that the stories must find. Each function plants one with pytest's `monkeypatch`."""
 
 import math
+from dataclasses import replace
 
 from compose.serve.alertmanager.answering.silencer import AnswerSilencer
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents import news
+from compose.serve.incidents.table import IncidentTable
 from compose.serve.notify import attempt, memory, notifier, schedule
 from compose.serve.notify.schedule import RetrySchedule
 from telemetry.alerting.health import BAD, UNKNOWN, Good
@@ -19,6 +21,33 @@ from telemetry.jobs.visibility import Visibility
 from telemetry.watching import present
 from telemetry.watching.present import Present
 from telemetry.watching.state.peer_views import PeerViews
+
+
+def an_unknown_member_holds_no_end(monkeypatch):
+    monkeypatch.setattr(news, "_holds_the_end", lambda *_: False)
+
+
+def a_record_from_before_a_restart_never_pages(monkeypatch):
+    is_news = IncidentTable._is_news
+
+    def only_own(table, record, view):
+        return record.opened_at >= table.followed_from and is_news(table, record, view)
+
+    monkeypatch.setattr(IncidentTable, "_is_news", only_own)
+
+
+def a_recovered_job_is_blamed(monkeypatch):
+    monkeypatch.setattr(Present, "restated", lambda _, record: record)
+
+
+def no_page_rings(monkeypatch):
+    news_of = news._news
+
+    def silent(*arguments):
+        found = news_of(*arguments)
+        return found and replace(found, is_loud=False)
+
+    monkeypatch.setattr(news, "_news", silent)
 
 
 def one_line_for_all_incidents(monkeypatch):
@@ -164,3 +193,7 @@ def the_follower_never_takes_over(monkeypatch):
 
 def acknowledgements_outlast_the_end(monkeypatch):
     monkeypatch.setattr(AnswerSilencer, "keep", lambda *_, **__: None)
+
+
+FAULTS = {name: plant for name, plant in dict(globals()).items() if getattr(plant, "__module__", "") == __name__}
+del FAULTS["_guess_for_unread_jobs"]

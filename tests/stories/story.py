@@ -1,22 +1,25 @@
 """Plays a plan on the simulated region, with the code of `serve` from its readers to its senders."""
 
-from collections import defaultdict
-from dataclasses import dataclass
+import traceback
+from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
+from pathlib import Path
 from random import Random
 
 from telemetry.watching.polling.peers import PeerReader
-from tests.drill.judge.promises import Judge
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import Truth
 from tests.drill.judge.violations import Breach
 from tests.stories.cluster import DEPENDANTS, Cluster
-from tests.stories.events import Plan, Setup
-from tests.stories.limits import Limits
+from tests.stories.events import FOREVER, Setup
 from tests.stories.monitoring import Monitoring
 from tests.stories.observer import Fact, Observer
-from tests.stories.truth import notification_of, truth_of
+from tests.stories.people import People
+from tests.stories.prometheus import Prometheus
+from tests.stories.record import OPERATORS, Record
+from tests.stories.routes import installation_of
+from tests.stories.verdict import Verdict
+from tests.telemetry.recovery.installations import ONE_RECEIVER, TEAM
 from tests.telemetry.recovery.world import Delivery, World
 
 WARM_SECONDS = 40.0
@@ -25,58 +28,55 @@ LONG_STEP = (2.0, 5.0)
 CHANGE_SECONDS = 2.5
 """The steps are short for this long after a change."""
 WAY_OF_PAGE_SECONDS = 45.0
-SETTLE_SECONDS = (60.0, 900.0)
-"""After the last event, a story goes on for this long: at least, and while a page is open."""
+CALM_SECONDS = (120.0, 1_200.0)
+"""After the last event, a story goes on for this long: at least, and while the judge awaits a message."""
+LOOK_SECONDS = 30.0
+START_DELAY_SECONDS = 5
+"""`--dispatch.start-delay` in compose.yaml."""
+_WITHOUT_SHORT_STEPS = {Fact.SERVES, Fact.CRASHES, Fact.JOINED, Fact.QUIET}
+"""The tasks of a crash loop start and end all the time."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Told:
-    """A story that has been played. *texts* has the time and the text of each of its *messages*."""
+def tell(plan):
+    """Play *plan* and a calm period, and return the verdict.
 
-    plan: Plan
-    observer: Observer
-    limits: Limits
-    truth: Truth
-    judge: Judge
-    violations: list
-    texts: list
-    messages: list
-    answers: dict
-    short_steps: int
-
-
-def tell(plan, until=None):
-    """Play *plan* to its end, or *until* that second, and judge it.
-
-    Each long step can add its length to the way of a page. If that may be all that is wrong, the story is played again
-    with short steps before those deadlines, which stay as they are.
+    Each long step can add its length to the way of a page. If that may be all that is wrong with a page, the story is
+    played again with short steps before its deadline, which stays as it is.
     """
-    told = _played(plan, until, Spans())
-    if told.violations and all(_is_barely_late(each, told.judge) for each in told.violations):
-        return _played(plan, until, Spans((each.at - WAY_OF_PAGE_SECONDS, each.at) for each in told.violations))
-    return told
+    verdict = _played(plan, Spans())
+    if late := [each.at for each in verdict.findings if _is_barely_late(each, verdict)]:
+        return _played(plan, Spans((at - WAY_OF_PAGE_SECONDS, at) for at in late))
+    return verdict
 
 
-def _is_barely_late(violation, judge):
-    reports = (duty.reported_at for duty in judge.duties() if duty.subject == violation.subject)
-    return violation.breach is Breach.MISSED and any(0 < at - violation.at <= 2 * max(LONG_STEP) for at in reports)
+def _is_barely_late(finding, verdict):
+    reports = (duty.reported_at for duty in verdict.duties() if duty.subject == finding.subject)
+    return finding.breach is Breach.MISSED and any(0 < at - finding.at <= 2 * max(LONG_STEP) for at in reports)
 
 
-def _played(plan, until, exact):
-    world = World(plan.seed, Delivery.NOTIFY if plan.setup is Setup.NOTIFY else Delivery.DIRECT)
+def _played(plan, exact):
+    world = _world_of(plan)
     with world.network.installed(), world.webhook.installed():
         try:
-            return _Story(world, plan, exact).play(until)
+            return _Story(world, plan, exact).play()
         except Exception as error:
-            error.add_note(f"in the story of seed {plan.seed}")
+            error.add_note(f"in the story of {plan}")
             raise
         finally:
-            world.first.stop()
+            for process in (world.first, world.second):
+                process.stop()
 
 
-def _threads_of(process):
-    readers = [partial(process.step_reader, reader) for reader in process.readers]
-    return [*readers, process.delivery.step] if process.delivery else readers
+def _world_of(plan):
+    if plan.setup is Setup.NOTIFY:
+        return World(plan.seed, Delivery.NOTIFY, ONE_RECEIVER)
+    return World(
+        plan.seed,
+        Delivery.DIRECT,
+        installation_of(plan.routes),
+        start_delay_seconds=START_DELAY_SECONDS,
+        flushes_first_alert_alone=Random(plan.seed).random() < 0.5,
+    )
 
 
 def _reads_a_peer(thread):
@@ -90,32 +90,46 @@ class _Story:
         self._cluster = Cluster(world.region)
         self._monitoring = Monitoring(world, plan.setup)
         self._region.advance(600.0)
-        self._observer = Observer(self._cluster, self._monitoring)
+        self._people = People(self._monitoring)
+        if plan.setup is not Setup.NOTIFY:
+            Prometheus(self._monitoring)
+        self._observer = Observer(self._cluster, self._monitoring, self._people)
         self._observer.began += WARM_SECONDS
         self._unfinished = len(plan.events)
-        self._changed_at = self._finished_at = self._region.now
+        self._changed_at = self._region.now
+        self._finished_at = self._observer.began + plan.calm_from
         self._said = None
+        self._errors = {}
         self._short_steps = 0
 
-    def play(self, until):
-        actions = self._cluster.actions() | self._monitoring.actions()
+    def play(self):
+        actions = self._cluster.actions() | self._monitoring.actions() | self._people.actions()
         for event in self._plan.events:
             self._region.after(WARM_SECONDS + event.at, partial(self._go_on, actions[event.kind](event)))
         self._region.watch = self._watch
         self._watch()
         for process in self._monitoring.processes.values():
             self._monitoring.start(process, self._world.random)
-        while not self._is_over() and (until is None or self._observer.now < until):
+        while self._unfinished:
             self._step()
-        return self._judged()
+        return self._after_calm_period()
+
+    def _after_calm_period(self):
+        seconds, most = CALM_SECONDS
+        while True:
+            while self._region.now < self._finished_at + seconds:
+                self._step()
+            verdict = Verdict(self._record())
+            if seconds >= most or not verdict.awaits_message(seconds):
+                return verdict
+            seconds += LOOK_SECONDS
 
     def _go_on(self, action):
-        seconds = next(action, None)
-        if seconds is None:
+        seconds = next(action, FOREVER)
+        if seconds == FOREVER:
             self._unfinished -= 1
-            self._finished_at = self._region.now
-        else:
-            self._region.after(seconds, partial(self._go_on, action))
+            self._finished_at = max(self._finished_at, self._region.now)
+        self._region.after(seconds, partial(self._go_on, action))
 
     def _watch(self):
         changed = self._observer.look()
@@ -126,19 +140,12 @@ class _Story:
                 )
         if any(fact is Fact.NO_LEADER for fact, _ in changed):
             self._monitoring.stall(self._random())
-        # The tasks of a crash loop start and end all the time.
-        if any(fact not in {Fact.SERVES, Fact.CRASHES} for fact, _ in changed):
+        if any(fact not in _WITHOUT_SHORT_STEPS for fact, _ in changed):
             self._changed_at = self._region.now
 
     def _random(self):
         """Return dice that depend only on the time, so that a story changes little if an event is removed."""
         return Random(f"{self._plan.seed} {self._observer.now:.1f}")
-
-    def _is_over(self):
-        least, most = SETTLE_SECONDS
-        settled = self._region.now - self._finished_at
-        has_pages = any(alert.get("severity") == "critical" for alert in self._world.person.open_alerts())
-        return not self._unfinished and settled >= (most if has_pages else least)
 
     def _step(self):
         """Pass some time, and run each thread that is due. In a short step, the threads run in any order."""
@@ -153,16 +160,26 @@ class _Story:
             self._region.advance(random.uniform(*SHORT_STEP))
         self._short_steps += is_short
         # In a long step, the processes run side by side: from their readers to their senders.
-        pairs = zip_longest(*map(_threads_of, self._monitoring.processes.values()))
+        pairs = zip_longest(*self._monitoring.threads())
         threads = [thread for pair in pairs for thread in pair if thread]
         if is_short:
             random.shuffle(threads)
             # A step can be late by most of a second. The real process reads its peer more punctually than that.
             threads.sort(key=lambda thread: not _reads_a_peer(thread))
         for thread in threads:
-            thread()
+            self._run(thread)
         self._world.alertmanager.step()
         self._notice_decisions()
+
+    def _run(self, thread):
+        """A real `serve` logs an exception, and takes its next step."""
+        try:
+            thread()
+        except Exception as error:  # noqa: BLE001, it becomes a finding
+            place = traceback.extract_tb(error.__traceback__)[-1]
+            self._errors.setdefault(
+                f"{type(error).__name__} in {place.name} of {Path(place.filename).name}", self._observer.now
+            )
 
     def _notice_decisions(self):
         """A new or ended record of `serve` is a change too. That only chooses the steps, and no verdict depends on it."""
@@ -171,33 +188,29 @@ class _Story:
         if said != self._said:
             self._said, self._changed_at = said, self._region.now
 
-    def _company(self):
-        """Return the names that have shared an incident with each job, in messages that were or were not delivered."""
-        incidents = defaultdict(set)
-        for message in self._world.webhook.attempts:
-            incidents[message.key] |= {alert.get("exported_job") or alert.get("alertname") for alert in message.alerts}
-            incidents[message.key] |= {job for job in self._cluster.services if f"/{job}" in message.text}
-        company = defaultdict(set)
-        for names in incidents.values():
-            for name in names:
-                company[name] |= names
-        return company
+    def _record(self):
+        world, cluster, began = self._world, self._cluster, self._observer.began
 
-    def _judged(self):
-        world, observer = self._world, self._observer
-        limits = Limits(observer, self._plan.setup, list(self._monitoring.processes), self._company())
-        truth = truth_of(self._cluster, observer, limits)
-        received = world.person.received
-        judge = Judge(truth, [notification_of(message, self._cluster.services, observer.began) for message in received])
-        return Told(
+        def timed(changes):
+            return [(name, at - began, *rest) for name, at, *rest in changes]
+
+        def sent(messages):
+            return [replace(each, at=each.at - began, written_at=each.written_at - began) for each in messages]
+
+        return Record(
             plan=self._plan,
-            observer=observer,
-            limits=limits,
-            truth=truth,
-            judge=judge,
-            violations=judge.violations(),
-            texts=[(message.at - observer.began, message.text) for message in received],
-            messages=received,
-            answers=self._monitoring.answers,
+            end=self._observer.now,
+            facts=self._observer.facts(),
+            needs={name: job.needs for name, job in cluster.services.items()},
+            replaced=timed(cluster.replaced),
+            restarted=timed(cluster.restarted),
+            promoted=timed(cluster.promoted),
+            scaled_in=timed(cluster.scaled_in),
+            forgotten=frozenset(cluster.forgotten),
+            received={OPERATORS: sent(world.person.received), TEAM: sent(world.team.received)},
+            attempts=sent(world.webhook.attempts),
+            unanswered=sent(world.webhook.unanswered),
+            errors=self._errors,
+            answers=self._people.answers,
             short_steps=self._short_steps,
         )

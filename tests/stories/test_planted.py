@@ -1,90 +1,48 @@
-"""The stories find each planted fault, without being told where it is."""
+"""The stories find each planted fault, without being told where it is. `make stories-planted` times that search."""
 
 import pytest
 
 from tests.drill.judge.violations import Breach
-from tests.stories import planted
-from tests.stories.events import Event, Kind, Plan, Setup
-from tests.stories.known_faults import new_violations
 from tests.stories.plan import draw
-from tests.stories.story import tell
-from tests.stories.test_known_faults import STORIES
+from tests.stories.planted import FAULTS
+from tests.stories.run import caused_by
 
-PLANTED = [
-    (planted.silences_never_end, 48, 400, Breach.MISSED),
-    (planted.a_silenced_cause_never_ends, 111, 300, Breach.MISSED),
-    (planted.one_line_for_all_incidents, 9, 450, Breach.MISSED),
-    (planted.no_short_form, 54, 600, Breach.MISSED),
-    (planted.no_backoff, 6, 100, Breach.NO_NEWS),
-    (planted.redirect_counts_as_sent, 15, 400, Breach.MISSED),
-    (planted.ended_alerts_are_dropped, 4, None, Breach.MISSED),
-    (planted.alerts_follow_the_clock_of_the_host, 85, 500, Breach.MISSED),
-    (planted.restore_counts_as_a_purge, 6, 450, Breach.MISSED),
-    (planted.failed_replacement_keeps_the_grace, 3, 850, Breach.MISSED),
-    (planted.a_named_job_is_no_member, 27, 300, Breach.MISSED),
-    (planted.ends_go_out_before_the_jobs_are_read, 21, 700, Breach.FALSE_OVER),
-    (planted.updates_call_unread_jobs_over, 21, 700, Breach.FALSE_OVER),
-    (planted.a_start_does_not_wait_for_the_clients, 93, 700, Breach.FALSE_OVER),
-    (planted.peers_do_not_agree_on_an_incident, 563, 900, Breach.PAGED_TWICE),
-    (planted.both_processes_always_decide, 5, 900, Breach.PAGED_TWICE),
-    (planted.the_follower_never_takes_over, 8, 200, Breach.MISSED),
-]
-"""Each fault, a seed that finds it, how many seconds to play, and what the judge then says.
-
-None plays the whole story. A story that is cut off during an outage can have a later deadline for its page.
-`make stories` with the fault finds more seeds.
-"""
-
-
-def violations_with(plant, plan, until, breach):
-    with pytest.MonkeyPatch.context() as monkeypatch:
-        plant(monkeypatch)
-        return [violation for violation in new_violations(tell(plan, until)) if violation.breach is breach]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("plant", "seed", "until", "breach"), PLANTED, ids=[each[0].__name__ for each in PLANTED])
-def test_a_story_finds_the_planted_fault(plant, seed, until, breach):
-    found = violations_with(plant, draw(seed), until, breach)
-
-    assert found, "this seed no longer finds the fault; choose another"
-    assert [] == new_violations(tell(draw(seed), until)), "the story fails without the fault too"
+FOUND_BY = {
+    "an_unknown_member_holds_no_end": (31, Breach.FALSE_OVER),
+    "a_record_from_before_a_restart_never_pages": (22, Breach.MISSED),
+    "a_recovered_job_is_blamed": (36, Breach.FALSE_CAUSE),
+    "no_page_rings": (1, Breach.SILENT_PAGE),
+    "one_line_for_all_incidents": (10, Breach.MISSED),
+    "no_short_form": (11, Breach.MISSED),
+    "no_backoff": (13, Breach.NO_NEWS),
+    "redirect_counts_as_sent": (12, Breach.MISSED),
+    "ended_alerts_are_dropped": (7, Breach.MISSED),
+    "alerts_follow_the_clock_of_the_host": (20, Breach.MISSED),
+    "restore_counts_as_a_purge": (21, Breach.MISSED),
+    "failed_replacement_keeps_the_grace": (45, Breach.MISSED),
+    "silences_never_end": (1, Breach.MISSED),
+    "a_silenced_cause_never_ends": (3, Breach.MISSED),
+    "a_named_job_is_no_member": (80, Breach.NO_END),
+    "no_doubt_after_an_unclean_stop": (24, Breach.MISSED),
+    "ends_go_out_before_the_jobs_are_read": (27, Breach.FALSE_OVER),
+    "updates_call_unread_jobs_over": (27, Breach.FALSE_OVER),
+    "updates_call_unread_jobs_down": (26, Breach.FALSE_DOWN),
+    "a_start_does_not_wait_for_the_clients": (30, Breach.FALSE_OVER),
+    "unseen_outages_are_not_reported": (7, Breach.MISSED),
+    "unseen_outages_are_reported_again": (7, Breach.PAGED_TWICE),
+    "peers_do_not_agree_on_an_incident": (40, Breach.PAGED_TWICE),
+    "the_follower_never_takes_over": (14, Breach.NO_END),
+    "acknowledgements_outlast_the_end": (8, Breach.NO_END),
+    "both_processes_always_decide": (38, Breach.PAGED_TWICE),
+}
+"""A seed that finds each fault, and what the judge then says. `make stories-planted SEED=0` prints them."""
 
 
 @pytest.mark.slow
-def test_a_written_story_finds_a_start_without_doubt():
-    """No known seed finds it. A stop is unclean only on a full disk, which must also hide the end of a page."""
-    plan, until = STORIES["full_disk_hides_the_next_outage"]
+@pytest.mark.parametrize("name", FAULTS)
+def test_a_story_finds_the_planted_fault(name):
+    seed, breach = FOUND_BY[name]
 
-    assert violations_with(planted.no_doubt_after_an_unclean_stop, plan, until, Breach.MISSED)
+    found = caused_by(FAULTS[name], draw(seed))
 
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["job_dies_while_the_servers_are_away", "job_dies_while_serve_is_stopped"])
-def test_a_written_story_demands_a_message_about_an_unseen_outage(name):
-    assert violations_with(planted.unseen_outages_are_not_reported, *STORIES[name], Breach.MISSED)
-
-
-@pytest.mark.slow
-def test_a_written_story_finds_a_second_message_about_an_unseen_outage():
-    plan, until = STORIES["job_dies_while_serve_is_stopped"]
-
-    assert violations_with(planted.unseen_outages_are_reported_again, plan, until, Breach.PAGED_TWICE)
-
-
-@pytest.mark.slow
-def test_a_written_story_finds_an_update_that_calls_unread_jobs_down():
-    """An update must be due just after a start, and before the jobs are read. Few seeds meet that moment."""
-    plan, until = STORIES["update_after_a_start_calls_recovered_jobs_down"]
-
-    assert violations_with(planted.updates_call_unread_jobs_down, plan, until, Breach.FALSE_DOWN)
-    assert [] == new_violations(tell(plan, until)), "the story fails without the fault too"
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("setup", [Setup.ONE_SERVE, Setup.TWO_SERVES])
-def test_a_written_story_finds_an_acknowledgement_that_hides_the_end(setup):
-    plan = Plan(1, setup, (Event(30, Kind.CRASH, "wiki", 80), Event(90, Kind.ACKNOWLEDGE)))
-
-    assert violations_with(planted.acknowledgements_outlast_the_end, plan, 300, Breach.NO_END)
-    assert [] == new_violations(tell(plan, 300)), "the story fails without the fault too"
+    assert breach in [finding.breach for finding in found], "this seed no longer finds the fault; choose another"

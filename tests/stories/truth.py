@@ -1,27 +1,30 @@
-"""Turns the observed facts and the received messages of a story into the input of the judge."""
+"""Turns the observed facts of a story into the truth about each subject."""
 
 import math
 from dataclasses import replace
 
-from tests.drill.judge import reading
-from tests.drill.judge.allowances import DELIVERY, MARGIN, RECOVERY, STEADY, Terms, of_job
+from tests.drill.judge.allowances import MARGIN, RECOVERY, STEADY, Terms, of_job
 from tests.drill.judge.spans import Spans, union
-from tests.drill.judge.truth import JOB_DOWN, Outage, Subject, SubjectTruth, Truth
+from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Outage, Subject, SubjectTruth, Truth
 from tests.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from tests.drill.randomized import terms
 from tests.drill.randomized.margins import SERVED
-from tests.stories.cluster import NAMESPACE
+from tests.stories.cluster import LAG_SECONDS, NAMESPACE, OF_TEAM
 from tests.stories.events import Kind
-from tests.stories.limits import WITHOUT_STATE_SECONDS
 from tests.stories.observer import Fact
+from tests.stories.record import OPERATORS
+from tests.stories.routes import OWN_INTERVAL_SECONDS, is_own_route
+from tests.telemetry.recovery.region import DAY
 
 QUORUM, AT_RISK, MANY_CLIENTS = map(Subject, ("NomadQuorumLost", "NomadQuorumAtRisk", "NomadManyClientsDown"))
-_SUBJECTS = {subject.topic: subject for subject in (QUORUM, AT_RISK, MANY_CLIENTS)} | {"NomadNoLeader": QUORUM}
 CHECK_SECONDS = 5.0
-RELAPSE_SECONDS = 120.0
 CATALOG_SECONDS = 40.0
 PROBED_SECONDS = 100.0
 """Limit 3: `serve` finds a dead client within this time, even if Nomad does not mark it."""
+MARKED_SECONDS = 15.0
+"""After a client is back, Nomad and `serve` need this long to know that."""
+OVERRULED_SECONDS = 45.0
+"""The fall-back waits while a `serve` overrules it. One that cannot send stops doing so within this time."""
 PLANNED_GAP_SECONDS = 10.0
 CRASHES_ON_RECORD = 4
 """Each crash takes three of the ten events."""
@@ -31,116 +34,170 @@ def subject_of(job):
     return Subject(JOB_DOWN, f"{NAMESPACE}/{job}", "g")
 
 
-def truth_of(cluster, observer, limits):
-    jobs = [_JobHistory(name, cluster, observer, limits).truth() for name in cluster.services]
+def truth_of(record, troubles, audience):
+    """Every audience has the same outages, but must hear only of its own."""
+    jobs = {name: _JobHistory(name, record, troubles, audience).truth() for name in record.needs}
+    cluster = [_of_quorum(record, troubles), _of_risk(record, troubles), _of_many_clients(record, troubles)]
+    subjects = [
+        *(truth if _gets(audience, name, record.plan) else _unowed(truth) for name, truth in jobs.items()),
+        *(truth if audience == OPERATORS else _unowed(truth) for truth in cluster),
+        _of_blindness(record, troubles),
+        *(_of_warnings(record, name, truth) for name, truth in jobs.items()),
+        *(_of_client(record, troubles, name) for name in record.names(Fact.CLIENT_AWAY)),
+    ]
+    if is_own_route(record.plan, audience):
+        subjects = [replace(each, terms=_on_own_route(each.terms)) for each in subjects]
     return Truth(
-        subjects=[*jobs, _of_quorum(observer, limits), _of_risk(observer, limits), _of_clients(observer, limits)],
-        end=observer.now,
-        restarts=limits.restarts,
-        repeating=limits.split | limits.forgetting,
-        doubted=Spans((stopped - DELIVERY, stopped) for stopped, _ in observer.when(Kind.ALERTMANAGER_STOPS)),
-        unconfirmed=limits.unconfirmed,
+        subjects=subjects,
+        end=record.end,
+        restarts=troubles.restarts,
+        mishaps=troubles.mishaps(),
+        has_paced_updates=not record.has_alertmanager,
+        has_calm_end=True,
     )
 
 
-def notification_of(message, jobs, began):
-    """Read the text. The alerts only say which of the cluster's subjects it is about, and whether it is shared."""
-    title, _, text = message.text.partition("\n")
-    is_shared = any(alert.get("together") for alert in message.alerts)
-    keys = [subject_of(job).name for job in jobs]
-    notification = reading.read(message.at - began, message.key, title, text, keys, is_shared=is_shared)
-    if text.startswith(("Job ", "Client")):
-        notification = replace(notification, others=notification.others | {"its cause"})  # That keeps it open too.
-    lead = reading.alert_of(text)
-    is_other_page = notification.is_page and not notification.down
-    led = {_SUBJECTS.get(lead, Subject(lead))} if lead in _SUBJECTS or is_other_page else set()
-    ended = {_SUBJECTS.get(alert.get("alertname")) for alert in message.alerts if not alert.is_firing} - {None}
-    if notification.is_end:
-        return replace(notification, over=notification.over | led | ended)
-    return replace(
-        notification, down=notification.down | led, over=notification.over | (ended - led), has_other_reason=False
-    )
+def truth_of_fall_back(record, troubles):
+    """Prometheus pages for a lost quorum, whatever has happened to `serve`."""
+    within = PROMISES[QUORUM.topic].of(servers=3, has_serve=False) + OVERRULED_SECONDS
+    quorum = replace(_of_quorum(record, troubles), terms=Terms(within=within), obstacles=troubles.of_fall_back())
+    if is_own_route(record.plan, OPERATORS):
+        quorum = replace(quorum, terms=_on_own_route(quorum.terms))
+    return Truth(subjects=[quorum], end=record.end)
+
+
+def _gets(audience, job, plan):
+    if audience == OPERATORS:
+        return job not in OF_TEAM or not is_own_route(plan, OPERATORS)
+    return job in OF_TEAM
+
+
+def _unowed(truth):
+    return replace(truth, certain=(), unresolvable=truth.unresolvable or truth.certain)
+
+
+def _on_own_route(promised):
+    return replace(promised, interval=OWN_INTERVAL_SECONDS)
 
 
 def _within(alert):
     return PROMISES[alert].of(servers=3, has_serve=True)
 
 
-def _of_quorum(observer, limits):
+def _with(obstacles, **more):
+    return replace(obstacles, **{name: getattr(obstacles, name) | spans for name, spans in more.items()})
+
+
+def _with_silences(obstacles, record, silences):
+    """Only a silence in Alertmanager holds ends back."""
+    silences = silences.moved(0, MARGIN)
+    return _with(obstacles, muted=silences, silenced=silences if record.has_alertmanager else Spans())
+
+
+def _quiet(record, name):
+    return record.when_any((Fact.QUIET, Fact.QUIET_FROM_START), name).moved(0, RECOVERY)
+
+
+def _of_quorum(record, troubles):
     """A `serve` that reaches no agent may page too."""
-    no_leader = Spans((start, end) for start, end in observer.when(Fact.NO_LEADER) if end - start > MARGIN)
-    possible = no_leader | observer.when(Fact.NO_QUORUM) | observer.when(Kind.CUT_FROM_NOMAD)
+    no_leader = Spans((start, end) for start, end in record.when(Fact.NO_LEADER) if end - start > MARGIN)
+    possible = no_leader | record.when(Fact.NO_QUORUM) | record.when(Kind.CUT_FROM_NOMAD)
     return SubjectTruth(
         subject=QUORUM,
-        terms=Terms(within=_within(QUORUM.topic)),
-        certain=terms.outages(observer.when(Fact.NO_QUORUM)),
-        unresolvable=terms.outages(observer.when(Fact.NO_QUORUM) - limits.split),
+        terms=Terms(within=_within(QUORUM.topic), is_page=True),
+        certain=terms.outages(record.when(Fact.NO_QUORUM)),
         possible=terms.outages(possible),
-        obstacles=limits.of_quorum(),
+        obstacles=troubles.of_quorum(),
     )
 
 
-def _of_risk(observer, limits):
+def _of_risk(record, troubles):
     """A server's silence covers only that server's absence."""
-    down = observer.when(Fact.SERVER_DOWN)
-    servers = observer.names(Fact.SERVER_DOWN)
-    unsilenced = union(
-        observer.when(Fact.SERVER_DOWN, each) - observer.when(Kind.SILENCE_SERVER, each) for each in servers
-    )
-    silences = observer.when(Kind.SILENCE_SERVER)
-    obstacles = limits.of_jobs(silenced=silences - unsilenced, muted=silences)
-    # The page about the quorum inhibits this warning. Alertmanager then drops its end, as it does in a silence.
-    inhibited = (observer.when(Fact.NO_QUORUM) | observer.when(Kind.CUT_FROM_NOMAD)).moved(0, STEADY + STEADY)
+    down = record.when(Fact.SERVER_DOWN)
+    servers = record.names(Fact.SERVER_DOWN)
+    unsilenced = union(record.when(Fact.SERVER_DOWN, each) - record.when(Kind.SILENCE_SERVER, each) for each in servers)
+    obstacles = _with_silences(troubles.of_jobs(), record, record.when(Kind.SILENCE_SERVER) - unsilenced)
+    # The page about the quorum inhibits this warning.
+    inhibited = (record.when(Fact.NO_QUORUM) | record.when(Kind.CUT_FROM_NOMAD)).moved(0, STEADY + STEADY)
     # Limit 1: a start of `serve` begins the wait of this warning again.
-    restarted = (limits.restarts & obstacles.blind).moved(-_within(AT_RISK.topic), 0)
+    restarted = (troubles.restarts & obstacles.blind).moved(-_within(AT_RISK.topic), 0)
     return SubjectTruth(
         subject=AT_RISK,
         terms=Terms(within=_within(AT_RISK.topic)),
         certain=terms.outages(down - inhibited - restarted),
         unresolvable=terms.outages(down - inhibited),
         possible=terms.outages(down),
-        obstacles=replace(
-            obstacles,
-            blind=obstacles.blind | inhibited,
-            # A warning that could not be sent before the quorum was lost says less than that page.
-            dropping=obstacles.dropping | observer.when(Fact.NO_QUORUM),
-            losing_ends=obstacles.losing_ends | inhibited,
-        ),
+        obstacles=_with(obstacles, blind=inhibited, muted=record.when(Fact.NO_QUORUM) | _quiet(record, AT_RISK.topic)),
     )
 
 
-def _of_clients(observer, limits):
+def _of_many_clients(record, troubles):
     """Limit 12: without its state, `serve` only warns of clients that are already down."""
-    marked = Spans(span for span in observer.when(Fact.DOZEN_MARKED) if not limits.without_state.within(*span))
+    marked = record.when(Fact.DOZEN_MARKED)
+    unproven = Spans((start, end) for start, end in marked if troubles.emptied.within(start, end))
     return SubjectTruth(
         subject=MANY_CLIENTS,
-        terms=Terms(within=AFTER_MARKED_SECONDS),
+        terms=Terms(within=AFTER_MARKED_SECONDS, is_page=True),
         certain=terms.outages(marked),
-        possible=terms.outages(observer.when(Fact.CLIENTS_AWAY)),
-        obstacles=limits.of_jobs(MANY_CLIENTS.topic),
+        possible=terms.outages(record.when(Fact.CLIENTS_AWAY)),
+        joined=record.when(Fact.JOINED, MANY_CLIENTS.topic),
+        obstacles=_with(troubles.of_jobs(MANY_CLIENTS.topic), muted=unproven | _quiet(record, MANY_CLIENTS.topic)),
+    )
+
+
+def _of_client(record, troubles, name):
+    """A message may blame it. It need not."""
+    away = Spans(
+        (start, troubles.blind.after(end, MARKED_SECONDS)) for start, end in record.when(Fact.CLIENT_AWAY, name)
+    )
+    return SubjectTruth(
+        subject=Subject(CLIENT, name),
+        terms=Terms(within=PROBED_SECONDS),
+        possible=terms.outages(away),
+        obstacles=troubles.of_jobs(),
+    )
+
+
+def _of_blindness(record, troubles):
+    """The checks on a client that is away cannot be read. A clock that was set back is reported for a long time."""
+    away, set_back = record.when(Fact.CLIENT_AWAY).moved(0, MARKED_SECONDS), record.when(Kind.CLOCK_WRONG).moved(0, DAY)
+    return SubjectTruth(
+        subject=Subject("OutriderJobsUnwatched"),
+        terms=Terms(within=math.inf),
+        possible=terms.outages(troubles.hindered | away | set_back),
+        obstacles=troubles.of_jobs(),
+    )
+
+
+def _of_warnings(record, name, job):
+    """Any warning about a job may begin with an outage or a restart, and last as long as a flapping page."""
+    restarts = [(at, at + STEADY) for restarted, at in record.restarted if restarted == name]
+    troubles = (*restarts, *((each.stopped, each.end) for each in job.possible))
+    spans = Spans((start, job.obstacles.blind.after(end, job.terms.flapping)) for start, end in troubles)
+    return SubjectTruth(
+        subject=Subject(WARNING, job.subject.name),
+        terms=Terms(within=math.inf),
+        possible=terms.outages(spans),
+        obstacles=job.obstacles,
     )
 
 
 class _JobHistory:
-    """Finds the certain and the possible outages of one job."""
+    """Finds the certain and the possible outages of one job, and what may keep them from *audience*."""
 
-    def __init__(self, name, cluster, observer, limits):
-        self._name, self._observer, self._limits = name, observer, limits
+    def __init__(self, name, record, troubles, audience):
+        self._name, self._record, self._troubles, self._audience = name, record, troubles, audience
         self._wanted, self._serving = self._when(Fact.WANTED), self._when(Fact.SERVES)
-        planned = self._planned_gaps([at - observer.began for job, at in cluster.restarted if job == name])
+        planned = self._planned_gaps([at for job, at in record.restarted if job == name])
         self._serving |= planned
         self._failed_restarts = self._before_failed_starts(planned)
-        self._replaced = [(at - observer.began, grace) for job, at, grace in cluster.replaced if job == name]
-        self._promoted = [at - observer.began for job, at in cluster.promoted if job == name]
-        self._scaled_in = [at - observer.began for job, at in cluster.scaled_in if job == name]
-        self._was_forgotten_by_nomad = name in cluster.forgotten
-        needed = cluster.services[name].needs
-        matching = self._when(Kind.SILENCE_JOB) | observer.when(Kind.SILENCE_JOB, needed)
-        self._obstacles = limits.of_jobs(name, silenced=self._silenced(needed), muted=matching)
-        self._blind = self._obstacles.blind
+        self._replaced = [(at, grace) for job, at, grace in record.replaced if job == name]
+        self._promoted = [at for job, at in record.promoted if job == name]
+        self._scaled_in = [at for job, at in record.scaled_in if job == name]
+        self._blind = troubles.blind | self._when(Fact.ON_SLOW_CLIENT)
 
     def _when(self, fact):
-        return self._observer.when(fact, self._name)
+        return self._record.when(fact, self._name)
 
     def _planned_gaps(self, restarts):
         """A run goes on across the short gap of a restart that the job file asks for."""
@@ -155,18 +212,31 @@ class _JobHistory:
         return Spans((start, end) for start, end in gaps if faults.within(end, end + SERVED))
 
     def truth(self):
-        certain = self._certain()
-        split = self._limits.split
         return SubjectTruth(
             subject=subject_of(self._name),
-            terms=of_job(_within(JOB_DOWN)),
-            certain=[outage for outage in certain if not self._is_excused(outage)],
-            unresolvable=[outage for outage in certain if not split.within(outage.start, outage.end)],
+            terms=replace(of_job(_within(JOB_DOWN)), is_page=True),
+            certain=self._certain(),
             possible=self._possible(),
             recorded=self._recorded(),
-            released=Spans([(0.0, self._observer.now)]) - self._wanted,
-            obstacles=self._obstacles,
+            released=self._record.whole - self._wanted,
+            joined=self._when(Fact.JOINED),
+            obstacles=self._obstacles(),
         )
+
+    def _obstacles(self):
+        """A quiet hour keeps no first page from the team of a job that joins."""
+        record = self._record
+        is_for_all = self._audience == OPERATORS
+        quiet = _quiet(record, self._name) if is_for_all else self._when(Fact.QUIET_FROM_START).moved(0, RECOVERY)
+        obstacles = _with(self._troubles.of_jobs(self._name), blind=self._blind, muted=quiet | self._unproven())
+        return _with_silences(obstacles, record, self._silenced())
+
+    def _unproven(self):
+        """Limit 12: without its state, `serve` knows no job that Nomad has lost, nor that an earlier version has worked."""
+        changes = [at for at, _ in (*self._replaced, *self._wanted) if at > 0.0]
+        is_lost = self._name in self._record.forgotten
+        losses = (start for start, end in self._troubles.emptied if is_lost or any(at < end for at in changes))
+        return Spans((start, self._seen_serving(start)) for start in losses)
 
     def _recorded(self):
         """Limit 1: only a task that has failed leaves events. A check does not, and neither does a silent client."""
@@ -181,50 +251,16 @@ class _JobHistory:
             displaced |= Spans(list(crashes.within(start, end - RECOVERY))[:-CRASHES_ON_RECORD])
         return crashes - self._serving - without_events - displaced
 
-    def _is_excused(self, outage):
-        excuses = (
-            self._may_look_like_a_repeat,
-            self._may_seem_never_to_have_worked,
-            self._was_acknowledged_unsent,
-            self._has_left_no_trace,
-        )
-        return any(excuse(outage) for excuse in excuses)
-
-    def _has_left_no_trace(self, outage):
-        """Limit 12: Nomad has lost the job, and `serve` has lost the state that knew of it before its page was due."""
-        due = self._blind.after(outage.start, _within(JOB_DOWN))
-        return self._was_forgotten_by_nomad and bool(
-            (self._limits.without_state & self._blind).within(outage.start, due)
-        )
-
-    def _was_acknowledged_unsent(self, outage):
-        """Limit 8: a person has seen the job on the incident's page, and acknowledged it while the receiver failed."""
-        answers = [at for at, _ in self._observer.when(Kind.ACKNOWLEDGE) if outage.start + STEADY <= at <= outage.end]
-        failing = (span for span in self._obstacles.held if span[0] <= outage.start + _within(JOB_DOWN))
-        return any(start <= at <= end for start, end in failing for at in answers)
-
-    def _may_seem_never_to_have_worked(self, outage):
-        """Limit 12: without its state, `serve` may find no proof that a job's second version has worked."""
-        is_replaced = any(0.0 < at < outage.start for at, _ in (*self._replaced, *self._wanted))
-        return is_replaced and self._limits.state_lost.moved(0, WITHOUT_STATE_SECONDS).has(outage.start)
-
-    def _may_look_like_a_repeat(self, outage):
-        """Limit 8: a silence has hidden the end of an outage, and the job fails again within two minutes."""
-        recent = Spans([(outage.start - RELAPSE_SECONDS, outage.start)]) & self._obstacles.losing_ends
-        earlier = (each for each in self._possible() if each.down and each.stopped < outage.start)
-        ended = (Spans([(each.down.within(0.0, outage.start).end, each.end + STEADY)]) for each in earlier)
-        return self._limits.has_alertmanager and bool(recent & union(ended))
-
-    def _silenced(self, needed):
+    def _silenced(self):
         """The silence of a needed job covers this one until Outrider has watched that job work for a minute."""
-        silenced = self._when(Kind.SILENCE_JOB)
+        record, needed = self._record, self._record.needs[self._name]
+        silenced = record.when_any((Kind.SILENCE_JOB, Kind.SILENCE_BY_HAND), self._name)
         if needed:
-            down = Spans([(0.0, math.inf)]) - self._observer.when(Fact.SERVES, needed)
-            blind = self._limits.of_jobs().blind
+            down, blind = record.whole - record.when(Fact.SERVES, needed), self._troubles.blind
             following = Spans(
                 (start, self._seen_down(blind.after(end, 2 * STEADY + MARGIN), blind)) for start, end in down
             )
-            silenced |= self._observer.when(Kind.SILENCE_JOB, needed) & following
+            silenced |= record.when(Kind.SILENCE_JOB, needed) & following
         return silenced
 
     def _seen_down(self, since, blind):
@@ -262,7 +298,7 @@ class _JobHistory:
         served = (start + SERVED - MARGIN for start, end in self._serving if end - start >= SERVED - MARGIN)
         # Limit 3: while its client cannot report, Nomad lists a task as running.
         unreported = (
-            self._observer.when(Fact.NO_QUORUM) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
+            self._record.when(Fact.NO_QUORUM) | self._when(Fact.ON_DEAD_CLIENT) | self._when(Fact.ON_CUT_CLIENT)
         )
         armed = min((*served, *(start for start, _ in unreported & self._wanted)), default=math.inf)
         outages = []
@@ -273,6 +309,9 @@ class _JobHistory:
             outages += [_with_breaks(each, unreported) for each in _joined(gaps - harmless, self._surely_steady, last)]
         # Limit 4: a promoted canary counts as serving only when the catalog is next read.
         outages += [Outage(at, at + CATALOG_SECONDS, at + CATALOG_SECONDS, Spans()) for at in self._promoted]
+        # Limit 3: a task counts as down until its client has reported its start.
+        breaks = (self._wanted - self._when(Fact.SERVES)) & self._when(Fact.ON_SLOW_CLIENT)
+        outages += _joined(breaks.moved(0, LAG_SECONDS), self._surely_steady, math.inf)
         return sorted(outages, key=lambda outage: outage.stopped)
 
     def _surely_steady(self, since):

@@ -41,6 +41,10 @@ class Terms:
     update: float = UPDATE
     """How long a shared incident may hold back a change."""
     early_update: float = EARLY_UPDATE
+    interval: float = 0.0
+    """The `group_interval` of a user's route. Any message may wait this long for the next turn of its group."""
+    is_page: bool = False
+    """Whether a warning is not enough to report an outage that goes on."""
 
     @property
     def must_last(self) -> float:

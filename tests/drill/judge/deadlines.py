@@ -1,6 +1,7 @@
 """When the messages about one subject are due, and when they are true."""
 
 import math
+from collections.abc import Sequence
 from functools import cached_property
 from itertools import pairwise
 
@@ -22,79 +23,85 @@ class Deadlines:
         self._restarts = restarts
         self.waiting = truth.obstacles.blind | truth.obstacles.undelivered
         """When no promised delay runs."""
+        self.waiting_for_page = self.waiting | truth.obstacles.muted
+        self._waiting_for_end = self.waiting | truth.obstacles.silenced
 
-    def of_page(self, outage: Outage) -> float | None:
-        """Return when a certain *outage* must have been reported; None if it need not be."""
-        obstacles = self._obstacles
-        long_enough = obstacles.blind.after(outage.start, self._terms.must_last - _SEEN)
-        seen = (outage.down - obstacles.blind).within(long_enough, outage.end)
-        return self._of_unseen(outage) if _first_notice(seen) is None else self._of_page_seen(outage, seen)
+    def of_page(self, outage: Outage, wait: float = 0.0) -> float | None:
+        """Return when a certain *outage* must have been reported; None if it need not be.
 
-    def _of_page_seen(self, outage: Outage, seen: Spans) -> float | None:
-        """*seen* is the down time that Outrider could see, after the outage had lasted long enough."""
-        obstacles = self._obstacles
-        noticed = _first_notice(seen)
+        An update may take *wait* seconds longer than a first page.
+        """
+        wait += self._terms.interval
+        noticed = self.noticed_at(outage)
         if noticed is None:
-            return None
-        silenced = obstacles.silenced.moved(0, self._terms.delivery)
-        deadline = (self.waiting | silenced).after(noticed, self._terms.within - self._terms.must_last)
-        if outage.end < deadline and self.truth.released.within(outage.end, deadline):
-            return None
-        if lost := (obstacles.dropping & obstacles.blind).within(noticed, deadline):
-            # Limit 12: the page was lost with the state before it was due. It is sent if the outage is seen again.
-            return self._of_page_seen(outage, seen.within(lost.end, outage.end))
-        is_delayed = (self.waiting | silenced | obstacles.dropping).within(outage.start, deadline)
-        if deadline <= outage.end or not is_delayed:
+            return self._of_unseen(outage, wait)
+        deadline = self.waiting_for_page.after(noticed, self._terms.within - self._terms.must_last + wait)
+        if self._obstacles.muted.within(noticed, deadline):
+            return deadline if deadline <= outage.down.end else None
+        if deadline <= outage.end:
             return deadline
-        if (silenced | obstacles.dropping).within(outage.start, deadline):
+        if self.truth.released.within(outage.end, deadline - wait):
             return None
-        late = max(deadline, self.of_end(noticed))
-        return None if obstacles.dropping.within(deadline, late) else late  # The late message waits in the state.
+        if self.waiting.within(outage.start, deadline):
+            deadline = max(deadline, self.of_end(noticed))  # A late page waits until the recovery is certain.
+        return None if self._obstacles.muted.within(noticed, deadline) else deadline
 
-    def _of_unseen(self, outage: Outage) -> float | None:
+    def noticed_at(self, outage: Outage) -> float | None:
+        """Return when Outrider saw a certain *outage* that had lasted long enough; None if it never did."""
+        blind = self._obstacles.blind
+        long_enough = blind.after(outage.start, self._terms.must_last - _SEEN)
+        seen = (outage.down - blind).within(long_enough, outage.end)
+        return next((start + _SEEN for start, end in seen if end - start >= _SEEN), None)
+
+    def _of_unseen(self, outage: Outage, wait: float) -> float | None:
         """Return when an outage must have been reported that only task events show. A later outage postpones that."""
-        obstacles = self._obstacles
         is_long = (outage.down & self.truth.recorded).seconds >= self._terms.must_last
-        if not is_long or not outage.down & obstacles.blind:
+        if not is_long or not outage.down & self._obstacles.blind:
             return None
-        due = self._extended(self._outages | Spans([(outage.start, outage.end)]), MISSED_WITHIN)
+        outages = self._outages | Spans([(outage.start, outage.end)])
+        due = Spans((start, self.waiting.after(end, MISSED_WITHIN + wait)) for start, end in outages)
         deadline = next(end for start, end in due if start <= outage.start <= end)
-        excuses = obstacles.dropping | obstacles.silenced | self.truth.released
+        excuses = self._obstacles.muted | self.truth.released
         return None if excuses.within(outage.start, deadline) else deadline
 
-    def may_report_unseen(self, told_at: float, at: float) -> bool:
-        """Return whether a long outage began unseen before *at*, and went on after the message of *told_at*."""
-        return any(down.within(told_at, at) for down in self._long_and_unseen)
-
-    def may_have_waited_for_another(self, told_at: float) -> bool:
-        """Return whether a late message of *told_at* may be about the outage before an unseen one, and had to wait."""
-        unseen = (down for down in self._long_and_unseen if down.end < told_at)
-        began = max((start for down in unseen for start, _ in list(down)[:1]), default=-math.inf)
-        earlier = [outage for outage in self.truth.possible if outage.down and outage.down.end < began]
-        return bool(earlier and self._obstacles.undelivered.within(earlier[-1].stopped, told_at))
-
-    @cached_property
-    def _long_and_unseen(self) -> list[Spans]:
-        """The down time of each long outage that Outrider could not see whole."""
-        unseen = (each for each in self.truth.possible if self._obstacles.blind.within(each.stopped, each.end))
-        times = (outage.down | self.truth.recorded.within(outage.stopped, outage.end) for outage in unseen)
-        return [down for down in times if down.seconds >= self._terms.waits - MARGIN]
+    def long_outages(self, start: float, end: float, *, only_unseen: bool) -> int:
+        """Return how many outages that may be reported had down time between *start* and *end*."""
+        count = 0
+        for outage in self.truth.possible:
+            down = outage.down | self.truth.recorded.within(outage.stopped, outage.end)
+            if only_unseen:
+                is_unseen = self._obstacles.blind.within(outage.stopped, outage.end)
+                may_report = is_unseen and down.seconds >= self._terms.waits - MARGIN
+            else:
+                may_report = self.may_page(outage) is not None or down.seconds >= self._terms.waits - MARGIN
+            count += bool(may_report and down.within(start, end))
+        return count
 
     def of_end(self, named_at: float, update_seconds: float = 0.0) -> float:
         """Return when the outage that was called down at *named_at* must have been called over.
 
         An outage that begins before that time postpones it.
         """
-        seconds = self._terms.ends_within + update_seconds
-        due = self._extended(self._alerting | self._outages, seconds - self._terms.steady)
-        without_outage = self.waiting.after(named_at, seconds)
-        next_update = self.waiting.after(named_at, update_seconds + self._terms.delivery)
+        terms = self._terms
+        seconds = terms.ends_within + terms.interval + update_seconds
+        waiting = self._waiting_for_end | self._obstacles.muted if update_seconds else self._waiting_for_end
+        due = self._until_end(seconds, waiting) if update_seconds else self.may_be_open
+        without_outage = waiting.after(named_at, seconds)
+        next_update = waiting.after(named_at, update_seconds + terms.interval + terms.delivery)
         return next((max(end, next_update) for start, end in due if start <= named_at <= end), without_outage)
 
-    def of_relapse(self, at: float) -> float:
-        """Return when the end is due of an outage whose alert may be open *at* this time; else *at*."""
-        due = self._extended(self._alerting | self._outages, self._terms.ends_within - self._terms.steady)
-        return next((end for start, end in due if start <= at <= end), at)
+    @cached_property
+    def may_be_open(self) -> Spans:
+        """From the start of each outage until its end is due."""
+        return self._until_end(self._terms.ends_within + self._terms.interval, self._waiting_for_end)
+
+    def _until_end(self, seconds: float, waiting: Spans) -> Spans:
+        outages = self._alerting | self._outages
+        return Spans((start, waiting.after(end, seconds - self._terms.steady)) for start, end in outages)
+
+    def is_in_outage(self, at: float) -> bool:
+        """Return whether an outage may be going on *at* this time."""
+        return self._outages.has(at)
 
     def may_page(self, outage: Outage) -> float | None:
         """Return the earliest time at which a page about a possible *outage* is justified."""
@@ -136,19 +143,25 @@ class Deadlines:
         return min(times, default=math.inf)
 
     def outage_that_goes_on(self, named_at: float, at: float) -> Outage | None:
-        """Return the outage that makes it false to call the subject over *at* this time.
+        """Return the outage that was reported at *named_at*, unless the subject works steadily *at* this time."""
+        waits = max(self._terms.waits - MARGIN, 0.0)
+        return next((each for each in self._unresolvable if each.start + waits <= named_at < at < each.end), None)
 
-        The outage that a message reported at *named_at* lasts until the subject works steadily. A later one counts
-        until its repair, once the news has had time to arrive. Blindness excuses neither.
+    def known_outage(self, written_at: float, at: float) -> Outage | None:
+        """Return an outage that goes on *at* this time, and of which the news had arrived by *written_at*.
+
+        Blindness excuses nothing, because an end needs evidence. Only an outage that has left no trace ends with its repair.
         """
-        outages = self.truth.certain if self.truth.unresolvable is None else self.truth.unresolvable
-        for outage in outages:
-            is_reported = outage.start + max(self._terms.waits - MARGIN, 0.0) <= named_at
-            if is_reported and named_at < at < outage.end:
-                return outage
-            if self._obstacles.held.after(outage.start, self._terms.delivery) < at < outage.down.end:
-                return outage
-        return None
+        known = (each for each in self._unresolvable if each.start + self._terms.delivery < written_at)
+        return next((each for each in known if at < (each.end if self._has_trace(each) else each.down.end)), None)
+
+    def _has_trace(self, outage: Outage) -> bool:
+        last = outage.down.within(outage.down.end - _SEEN, outage.down.end)
+        return bool(last - self._obstacles.blind or last & self.truth.recorded)
+
+    @property
+    def _unresolvable(self) -> Sequence[Outage]:
+        return self.truth.certain if self.truth.unresolvable is None else self.truth.unresolvable
 
     @cached_property
     def _outages(self) -> Spans:
@@ -187,7 +200,3 @@ class Deadlines:
 
     def _extended(self, spans: Spans, seconds: float) -> Spans:
         return Spans((start, self.waiting.after(end, seconds)) for start, end in spans)
-
-
-def _first_notice(seen: Spans) -> float | None:
-    return next((start + _SEEN for start, end in seen if end - start >= _SEEN), None)

@@ -89,4 +89,5 @@ def _with_groups(notification: Notification, incident: Incident, groups_of: Grou
     for subject in notification.over:
         known = [other for other in incident.open_mentions() if subject in {other, other._replace(group="")}]
         over.update(known or groups_of(subject, notification.at))
-    return replace(notification, down=frozenset(down), over=frozenset(over - down))
+    causes = {group for subject in notification.causes for group in groups_of(subject, notification.written_at)}
+    return replace(notification, down=frozenset(down), over=frozenset(over - down), causes=frozenset(causes))

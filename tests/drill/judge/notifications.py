@@ -16,8 +16,14 @@ class Notification:
     over: frozenset[Subject] = frozenset()
     facts: frozenset[str] = frozenset()
     """Whatever else would be news: its severity, its cause, and the names that have no truth."""
-    others: frozenset[str] = frozenset()
-    """The names among the facts that can keep the incident open, such as clients and jobs with a warning."""
+    others: frozenset[Subject] = frozenset()
+    """What else can keep the incident open, such as clients and jobs with a warning."""
+    causes: frozenset[Subject] = frozenset()
+    """The jobs and clients that it blames."""
+    age: float = 0.0
+    """How long before its arrival its sender wrote it."""
+    is_silent: bool = False
+    """Whether it asks the phone not to ring."""
     is_page: bool = False
     has_other_reason: bool = False
     """Whether it is about a fault that has no truth here, such as a zone. Its jobs then need not justify the page."""
@@ -30,6 +36,18 @@ class Notification:
     """Whether it reports afterwards that jobs were down while Outrider could not see them."""
     is_reminder: bool = False
     """Whether it says why it repeats the last message."""
+
+    @property
+    def written_at(self) -> float:
+        """When its sender wrote it."""
+        return self.at - self.age
+
+    @property
+    def called_over(self) -> frozenset[Subject]:
+        """What it says to be working now."""
+        if self.is_late:
+            return frozenset() if self.is_end else self.down
+        return self.over
 
     def names(self, subject: Subject) -> bool:
         """Return whether it calls *subject* down or over."""

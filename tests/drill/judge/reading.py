@@ -4,19 +4,21 @@ import re
 from collections.abc import Iterable, Mapping
 
 from tests.drill.judge.notifications import Notification
-from tests.drill.judge.truth import JOB_DOWN, Subject
+from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Subject
 
 _ALERT = re.compile(r"^\W*Alert:\W* (\w+)$", re.MULTILINE)
 _LIST = re.compile(r"^\W*(New|Over|Affected|Also):\W* (.*)$", re.MULTILINE)
 _COMMA = re.compile(r", (?!not recovered\))")
 _EXAMPLE = re.compile(r"^\S+(?: \(group \S+\))?: ")
 _REMINDER = re.compile(
-    r"^(The silence has ended|Nobody has acknowledged|It is still open|Another run has|This is the same outage, or)",
-    re.MULTILINE,
+    r"^(The silence has ended|Nobody has acknowledged|It is still open|Another run has)", re.MULTILINE
 )
+_BLAMED_JOB = re.compile(r"Job (\S+) is down")
+_BLAMED_CLIENTS = re.compile(r"Clients? (.+?) (?:(?:is|are) (?:lost|cut off)|runs, but is cut off)")
+_CLIENT_NAME = re.compile(r"(?:^|, | and )([^\s,]+)(?=$|,| and )")
 _FIRING = ("CRITICAL", "WARNING")
 _LATE = ("(late, now over)", "earlier alert only", "EXPIRED")
-_UNSEEN = "while Outrider could not see it"
+UNSEEN = "while Outrider could not see it"
 _WARNED = " (warning)"
 _EXPIRED = " (expired, not recovered)"
 
@@ -46,8 +48,9 @@ def read(at: float, incident: str, title: str, text: str, jobs: Iterable[str], *
     other_ends = {f"over: {name}" for name in lists.get("Over", ()) if not _subjects([name], patterns) & over}
     cause = _cause(text)
     facts = {word, alert, cause, *other_ends, *_unexplained(others, lists, cause)}
+    reasons = {Subject(WARNING, name.removesuffix(_WARNED)) for name in others}
     if alert != JOB_DOWN:
-        others.add(alert)
+        reasons.add(Subject(alert))
         facts.add(effect)
     return Notification(
         at=at,
@@ -56,15 +59,21 @@ def read(at: float, incident: str, title: str, text: str, jobs: Iterable[str], *
         down=frozenset() if is_end else named,
         over=over | named if is_end else over,
         facts=frozenset(facts),
-        others=frozenset(others),
+        others=frozenset(reasons),
+        causes=frozenset() if is_end else blamed(cause, named),
         is_page=word == "CRITICAL",
         has_other_reason=alert != JOB_DOWN,
         is_shared=is_shared,
         is_end=is_end,
-        is_late=any(mark in title for mark in _LATE),
-        is_about_unseen=not is_end and _UNSEEN in text,
+        is_late=is_late(title),
+        is_about_unseen=not is_end and UNSEEN in text,
         is_reminder=bool(_REMINDER.search(text)),
     )
+
+
+def is_late(title: str) -> bool:
+    """Return whether a title says that it is not about the present."""
+    return any(mark in title for mark in _LATE)
 
 
 def job_pattern(key: str) -> str:
@@ -101,6 +110,16 @@ def _subjects(names: Iterable[str], patterns: Mapping[str, re.Pattern[str]]) -> 
     return frozenset(
         Subject(JOB_DOWN, job, group) for job, pattern in patterns.items() for group in pattern.findall(text)
     )
+
+
+def blamed(cause: str, named: Iterable[Subject]) -> frozenset[Subject]:
+    """Return the job or the clients in the first line. A job without a namespace is in that of the *named* jobs."""
+    if job := _BLAMED_JOB.match(cause):
+        namespaces = {subject.name.partition("/")[0] for subject in named}
+        keys = {job[1]} if "/" in job[1] else {f"{namespace}/{job[1]}" for namespace in namespaces}
+        return frozenset(Subject(JOB_DOWN, key) for key in keys if len(keys) == 1)
+    clients = _BLAMED_CLIENTS.match(cause)
+    return frozenset(Subject(CLIENT, name) for name in _CLIENT_NAME.findall(clients[1] if clients else ""))
 
 
 def _cause(text: str) -> str:

@@ -1,10 +1,13 @@
 """Each allowance has a history just inside it, and one just outside."""
 
+import math
+
 import pytest
 
 from compose.serve.notify.reminders import Reminder
 from tests.drill.judge import reading
 from tests.drill.judge.histories import API, DB, WEB, breaches, end, job, page, shared
+from tests.drill.judge.truth import Loss, Mishap
 from tests.drill.judge.violations import Breach
 
 OUTAGE = job((100, 200))
@@ -53,18 +56,34 @@ def test_a_further_job_may_wait_five_minutes(at, expected):
     assert expected == breaches([LONG, *others], got)
 
 
-@pytest.mark.parametrize(("at", "expected"), [(600, []), (601, [Breach.NO_END])])
-def test_the_end_of_one_member_may_wait_five_minutes(at, expected):
+@pytest.mark.parametrize(
+    ("at", "is_paced", "expected"), [(600, True, []), (601, True, [Breach.NO_END]), (1_400, False, [])]
+)
+def test_the_end_of_one_member_may_wait_five_minutes_or_longer_through_alertmanager(at, is_paced, expected):
     got = [shared(140, DB, WEB), shared(at, DB, over=[WEB]), end(1_540, DB)]
 
-    assert expected == breaches([OUTAGE, job((100, 1_500), subject=DB)], got)
+    assert expected == breaches([OUTAGE, job((100, 1_500), subject=DB)], got, has_paced_updates=is_paced)
+
+
+@pytest.mark.parametrize(("is_related", "expected"), [(True, []), (False, [Breach.MISSED])])
+def test_only_its_own_incident_lets_a_page_wait_for_a_silence_that_begins_later(is_related, expected):
+    web = job((100, 180), muted=(155, 900), joined=[(130, 210)] if is_related else [])
+
+    assert expected == breaches([web, job((50, 1_500), subject=DB)], [shared(90, DB), end(1_540, DB)])
+
+
+@pytest.mark.parametrize(
+    ("paged", "ended", "expected"), [(450, 1_300, []), (451, 1_300, [Breach.MISSED]), (450, 1_301, [Breach.NO_END])]
+)
+def test_the_interval_of_a_users_route_comes_on_top(paged, ended, expected):
+    assert expected == breaches([job((100, 900), interval=300)], [page(paged), end(ended)])
 
 
 def relapse(again, ends_after, **fields):
     """Judge a second outage of 100 s, whose end comes *ends_after* seconds after the repair."""
-    periods = {"restarts": fields.pop("restarts")} if "restarts" in fields else {}
+    restarts = fields.pop("restarts", (0, 0))
     got = [page(140), end(240), page(again + 40, incident="2"), end(again + 100 + ends_after, incident="2")]
-    return breaches([job((100, 200), (again, again + 100), **fields)], got, **periods)
+    return breaches([job((100, 200), (again, again + 100), **fields)], got, restarts)
 
 
 @pytest.mark.parametrize(
@@ -95,13 +114,8 @@ def test_a_reminder_says_why_it_repeats(is_reminder, expected):
 
 
 @pytest.mark.parametrize(("at", "expected"), [(170, []), (150, [Breach.NO_NEWS])])
-def test_an_unconfirmed_message_is_sent_again_after_a_pause(at, expected):
-    assert expected == breaches([OUTAGE], [page(140), page(at), end(240)], unconfirmed=(130, 145))
-
-
-@pytest.mark.parametrize(("repeating", "expected"), [((150, 160), []), ((50, 60), [Breach.NO_NEWS])])
-def test_a_sender_that_cannot_know_what_was_sent_may_repeat_it(repeating, expected):
-    assert expected == breaches([OUTAGE], [page(140), page(170), end(240)], repeating=repeating)
+def test_an_unanswered_message_is_sent_again_after_a_pause(at, expected):
+    assert expected == breaches([OUTAGE], [page(140), page(at), end(240)], mishaps=[Mishap(140, 140, "1")])
 
 
 @pytest.mark.parametrize(("at", "expected"), [(190, []), (191, [Breach.MISSED])])
@@ -118,33 +132,42 @@ def test_a_page_follows_at_once_when_it_can_be_delivered(at, expected):
     assert expected == breaches([job((100, 200), undelivered=(90, 170))], [page(at), end(240)])
 
 
-@pytest.mark.parametrize(("obstacles", "expected"), [({"dropping": (90, 400)}, []), ({}, [Breach.MISSED])])
-def test_an_outage_that_ends_undelivered_is_reported_unless_it_may_be_dropped(obstacles, expected):
+@pytest.mark.parametrize(("obstacles", "expected"), [({"muted": (90, 400)}, []), ({}, [Breach.MISSED])])
+def test_an_outage_that_ends_undelivered_is_reported_unless_no_page_was_kept(obstacles, expected):
     assert expected == breaches([job((100, 200), undelivered=(90, 400), **obstacles)], [])
 
 
-@pytest.mark.parametrize(("obstacle", "expected"), [("held", []), ("undelivered", [Breach.FALSE_OVER])])
-def test_only_an_end_that_alertmanager_has_held_may_be_out_of_date(obstacle, expected):
-    got = [page(140), end(295), page(298, incident="2"), end(440, incident="2")]
+@pytest.mark.parametrize(("age", "expected"), [(60, []), (0, [Breach.FALSE_OVER])])
+def test_an_end_that_has_waited_is_judged_by_the_time_at_which_it_was_written(age, expected):
+    got = [page(140), end(295, age=age), page(298, incident="2"), end(440, incident="2")]
 
-    assert expected == breaches([job((100, 200), (250, 400), **{obstacle: (220, 290)})], got)
+    assert expected == breaches([job((100, 200), (250, 400), undelivered=(220, 290))], got)
 
 
-@pytest.mark.parametrize(("losing_ends", "expected"), [((230, 250), []), ((50, 60), [Breach.NO_END])])
-def test_an_end_may_be_lost_only_while_it_is_due(losing_ends, expected):
-    assert expected == breaches([job((100, 200), losing_ends=losing_ends)], [page(140)])
+@pytest.mark.parametrize(
+    ("loss", "expected"),
+    [
+        (Loss(-math.inf, 230, 250), []),
+        (Loss(-math.inf, 50, 60), [Breach.NO_END]),
+        (Loss(-math.inf, 400, 410), [Breach.NO_END]),
+        (Loss(150, 230, 250), [Breach.NO_END]),
+    ],
+    ids=["while it is due", "before the page", "after its deadline", "only of what followed the page"],
+)
+def test_an_end_may_be_lost_only_with_every_state_that_knew_of_its_page(loss, expected):
+    assert expected == breaches([job((100, 200), losses=[loss])], [page(140)])
 
 
 @pytest.mark.parametrize(
     ("down_until", "got", "expected"),
     [
-        (400, [page(312), end(440)], []),
-        (400, [page(313), end(440)], [Breach.MISSED]),
+        (400, [page(305), end(440)], []),
+        (400, [page(306), end(440)], [Breach.MISSED]),
         (295, [], []),
     ],
 )
 def test_a_page_that_was_lost_with_the_state_is_due_when_its_outage_is_seen_again(down_until, got, expected):
-    assert expected == breaches([job((100, down_until), blind=(145, 300), dropping=(145, 300))], got)
+    assert expected == breaches([job((100, down_until), blind=(145, 300), muted=(145, 300))], got)
 
 
 @pytest.mark.parametrize(("undelivered", "expected"), [((210, 400), []), ((0, 1), [Breach.PAGED_TWICE])])
@@ -155,26 +178,15 @@ def test_the_report_of_an_unseen_outage_may_wait_until_another_is_over(undeliver
     assert expected == breaches([web], [*reports, *(end(each.at + 1, incident=each.incident) for each in reports)])
 
 
-@pytest.mark.parametrize(("repeating", "expected"), [((90, 400), []), ((0, 1), [Breach.FALSE_DOWN])])
-def test_a_sender_that_has_forgotten_an_outage_may_report_it_as_unseen(repeating, expected):
-    report = page(410, incident="2", is_late=True, is_about_unseen=True)
-
-    found = breaches([job((100, 200))], [page(140), end(235), report, end(411, incident="2")], repeating=repeating)
-
-    assert expected == found
-
-
-@pytest.mark.parametrize(("first_is_open", "expected"), [(True, []), (False, [Breach.FALSE_OVER])])
-def test_the_end_of_a_repeated_page_may_leave_a_job_to_the_first_one(first_is_open, expected):
-    jobs = [job((100, 1900)), job((100, 200), subject=DB)]
-    pages = [shared(140, WEB, DB), shared(141, WEB, DB, incident="2")]
-    first = shared(235, WEB, over=[DB]) if first_is_open else end(235, DB)
-
-    found = breaches(jobs, [*pages, first, end(236, DB, incident="2")], repeating=(130, 150))
-
-    assert expected == [breach for breach in found if breach is Breach.FALSE_OVER]
-
-
 @pytest.mark.parametrize("reminder", Reminder)
-def test_the_judge_knows_the_wording_of_every_reminder(reminder):
-    assert reading.read(0, "1", "CRITICAL: web is down", reminder.value, [], is_shared=False).is_reminder
+def test_every_reminder_says_why_it_repeats_except_the_copy_after_a_crash(reminder):
+    read = reading.read(0, "1", "CRITICAL: web is down", reminder.value, [], is_shared=False)
+
+    assert (reminder is not Reminder.MAY_BE_NEW) == read.is_reminder
+
+
+@pytest.mark.parametrize(("interval", "expected"), [(300, []), (0, [Breach.NO_NEWS])])
+def test_a_slow_route_may_report_a_relapse_in_the_words_of_the_first_outage(interval, expected):
+    web = job((100, 200), (260, 900), interval=interval)
+
+    assert expected == breaches([web], [page(140), page(440), end(940)])

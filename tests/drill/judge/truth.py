@@ -12,6 +12,9 @@ from tests.drill.judge.allowances import Terms
 from tests.drill.judge.spans import Spans
 
 JOB_DOWN = "NomadJobDown"
+CLIENT = "client"
+WARNING = "a warning about"
+"""The topics of a client that is away, and of any warning about a job."""
 
 
 class Subject(NamedTuple):
@@ -44,22 +47,36 @@ class Outage:
     """Limit 3: when its client could not report, so that a crash loop may have looked like a recovery."""
 
 
+class Loss(NamedTuple):
+    """From *start* to *end*, every copy of the state was lost that had the messages after *since*."""
+
+    since: float
+    start: float
+    end: float
+
+
+class Mishap(NamedTuple):
+    """A crash or a partition, with the time to recover from it. Or an unanswered request about the key *incident*."""
+
+    start: float
+    end: float
+    incident: str = ""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Obstacles:
-    """When the numbered limits of docs/reference/alerts.md apply to a subject, and when a person had silenced it."""
+    """All that can delay or excuse a message about one subject. Each includes the time that Outrider needs afterwards."""
 
     blind: Spans = field(default_factory=Spans)
-    """Limit 1: Outrider could not see the subject. This includes the time that it needs afterwards."""
+    """Outrider could not see the subject. Deadlines wait, and this time does not count towards an outage's length."""
     undelivered: Spans = field(default_factory=Spans)
-    """Limit 1: no message could pass. This includes the pause before the next attempt."""
-    held: Spans = field(default_factory=Spans)
-    """Limit 1: Alertmanager's own receiver failed, so an end that arrives afterwards can be out of date."""
-    dropping: Spans = field(default_factory=Spans)
-    """Limits 1 and 12: an outage that ends in this time need not be reported."""
-    losing_ends: Spans = field(default_factory=Spans)
-    """Limits 2, 8 and 12: an end that is due in this time may never arrive."""
+    """No message could pass. Deadlines wait, and an outage that is over by then is reported late."""
+    muted: Spans = field(default_factory=Spans)
+    """No page was kept for later. Its deadline waits, and an outage that is over by then need not be reported."""
     silenced: Spans = field(default_factory=Spans)
-    """A person's silence covered exactly this subject's outage."""
+    """The muted time of a person's own silence in Alertmanager. Ends wait too, and the end of others may close the key."""
+    losses: Sequence[Loss] = ()
+    """An incident that no state knows any more needs no end."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +93,8 @@ class SubjectTruth:
     """When task events show that the subject was down. Such time must be reported even if Outrider was blind."""
     released: Spans = field(default_factory=Spans)
     """When a person may have stopped the subject, or turned its alerts off."""
+    joined: Spans = field(default_factory=Spans)
+    """When it belonged to a shared incident that had paged. Only this shows a join that no update has named."""
     obstacles: Obstacles = field(default_factory=Obstacles)
 
 
@@ -87,9 +106,9 @@ class Truth:
     end: float
     restarts: Spans = field(default_factory=Spans)
     """When a `serve` was stopped. Its start restarts the health that a flapping alert waits for."""
-    repeating: Spans = field(default_factory=Spans)
-    """Limits 7, 9 and 12: when a sender could not know what had been sent."""
-    doubted: Spans = field(default_factory=Spans)
-    """Limit 1: when Alertmanager was about to stop. `serve` cannot know whether it has sent an end, and repeats that."""
-    unconfirmed: Spans = field(default_factory=Spans)
-    """When a service took messages without confirming them, so that they are sent again."""
+    mishaps: Sequence[Mishap] = ()
+    """Each allows one more copy of a message, for each incident."""
+    has_paced_updates: bool = False
+    """Whether an update must report each recovery in time. Only `serve --notify` promises that."""
+    has_calm_end: bool = False
+    """Whether the monitoring has worked, and no silence has applied, for so long that no message is on its way."""

@@ -12,11 +12,15 @@ class Breach(Enum):
 
     MISSED = "missed page"
     FALSE_DOWN = 'false "down"'
+    FALSE_CAUSE = "false cause"
     FALSE_OVER = 'false "resolved"'
     NO_END = "never resolved"
+    NOT_OPEN = "outage without an incident"
+    SILENT_PAGE = "page that does not ring"
     FALSE_PAGE = "false page"
     PAGED_TWICE = "paged twice"
     NO_NEWS = "update without news"
+    EXCEPTION = "exception in serve"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,3 +38,17 @@ class Violation:
     def __str__(self) -> str:
         subject = f" of {self.subject}" if self.subject else ""
         return f"{self.breach.value}{subject} at {self.at:.0f} s: {self.what}"
+
+
+def about(
+    notification: Notification, breach: Breach, subject: Subject | None, what: str, since: float | None = None
+) -> Violation:
+    """Return the violation that *notification* is."""
+    return Violation(
+        breach=breach,
+        since=notification.at if since is None else since,
+        at=notification.at,
+        what=f"{notification.title!r} came, but {what}",
+        subject=subject,
+        notification=notification,
+    )

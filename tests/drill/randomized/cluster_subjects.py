@@ -1,11 +1,12 @@
 """Gives the judge the truth about the pages on the cluster: its leader, its clients and its zones."""
 
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from tests.drill.judge.allowances import MARGIN, RECOVERY, UPDATE, Terms
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import Obstacles, Subject, SubjectTruth
+from tests.drill.judge.truth import Loss, Obstacles, Subject, SubjectTruth
 from tests.drill.promises import AFTER_MARKED_SECONDS, PROMISES
 from tests.drill.randomized import terms
 from tests.drill.randomized.cluster_truth import ManyClients, zones_down
@@ -109,7 +110,8 @@ class ClusterSubjects:
         possible = during(self._record, Kind.PROMETHEUS_FROZEN, Kind.PROMETHEUS_FULL).moved(0, _FAILURES_COUNTED)
         truth = self._subject(Subject(RULES_FAIL), possible=possible, blind=sight.rules_mute)
         # Limit 2: the end of a rule's alert is lost if Prometheus and Alertmanager both stop.
-        return replace(truth, obstacles=replace(truth.obstacles, losing_ends=sight.both_stopped))
+        losses = [Loss(-math.inf, start, end) for start, end in sight.both_stopped]
+        return replace(truth, obstacles=replace(truth.obstacles, losses=losses))
 
     def _subject(
         self, subject: Subject, *, possible: Spans, blind: Spans, certain: Spans | None = None, within: float = 0.0
@@ -129,5 +131,5 @@ class ClusterSubjects:
             possible=terms.outages(possible),
             # The prober learns some seconds late that an outage is over.
             unresolvable=terms.outages(certain.moved(0, -MARGIN)),
-            obstacles=Obstacles(blind=blind, dropping=blind),
+            obstacles=Obstacles(blind=blind, muted=blind),
         )

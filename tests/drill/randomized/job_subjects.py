@@ -25,7 +25,7 @@ def of_group(record: Record, sight: Sight, truth: GroupTruth, alerts: Sequence[P
         obstacles=Obstacles(
             blind=truth.undecided,
             undelivered=sight.undelivered,
-            dropping=truth.undecided,
+            muted=truth.undecided,
         ),
     )
 

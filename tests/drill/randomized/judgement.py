@@ -1,4 +1,4 @@
-"""Judges a record: the judge checks the four promises, and the drill's own checks follow."""
+"""Judges a record: the judge checks its rules, and the drill's own checks follow."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

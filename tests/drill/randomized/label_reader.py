@@ -3,6 +3,7 @@
 import re
 
 from tests.drill.judge.notifications import Notification
+from tests.drill.judge.truth import Subject
 from tests.drill.randomized.message_texts import words
 from tests.drill.randomized.record import Message
 
@@ -27,7 +28,7 @@ def read(message: Message) -> Notification:
         incident=alert,
         title=words(message.title),
         facts=frozenset([message.title, *lines]),
-        others=frozenset([alert]),
+        others=frozenset([Subject(alert)]),
         is_page=message.title.startswith("CRITICAL"),
         is_end=message.title.startswith(_ENDS),
     )

@@ -6,9 +6,10 @@ from enum import Enum
 from tests.drill.judge.allowances import MARGIN, STEADY
 from tests.drill.judge.mentions import Mention
 from tests.drill.judge.notifications import Notification
-from tests.drill.judge.promises import Duty, Judge
+from tests.drill.judge.pages import Duty
+from tests.drill.judge.promises import Judge
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import SubjectTruth, Truth
+from tests.drill.judge.truth import Mishap, SubjectTruth, Truth
 from tests.drill.randomized.findings import Finding
 from tests.drill.randomized.message_reader import read_messages
 from tests.drill.randomized.message_texts import words
@@ -41,15 +42,17 @@ class MessageJudging:
     def __init__(self, record: Record, sight: Sight, receiver: str, groups: Sequence[SubjectTruth]) -> None:
         self.receiver = receiver
         self._record = record
+        notifications, unanswered = list(read_messages(record, receiver)), unconfirmed(record)
         truth = Truth(
             subjects=groups,
             end=record.seconds,
             restarts=sight.serve_restarts,
-            unconfirmed=unconfirmed(record),
+            mishaps=[Mishap(each.at, each.at, each.incident) for each in notifications if unanswered.has(each.at)],
+            has_paced_updates=record.is_standalone,
         )
-        self.judge = Judge(truth, read_messages(record, receiver))
+        self.judge = Judge(truth, notifications)
         self._messages = {(each.at, words(each.title)): each for each in record.messages if each.receiver == receiver}
-        self._duties = list(self.judge.duties())
+        self._duties = self.judge.duties()
 
     @property
     def mentions(self) -> list[Mention]:

@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from tests.drill.judge.allowances import MARGIN
-from tests.drill.judge.promises import Duty, Judge
+from tests.drill.judge.pages import Duty
+from tests.drill.judge.promises import Judge
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import JOB_DOWN, Subject, SubjectTruth, Truth
+from tests.drill.judge.truth import JOB_DOWN, Mishap, Subject, SubjectTruth, Truth
 from tests.drill.judge.violations import Breach, Violation
 from tests.drill.randomized import pager_reader
 from tests.drill.randomized.cluster_subjects import BLIND, PAGES, RULES_FAIL, ClusterSubjects
@@ -43,7 +43,7 @@ class PagerJudging:
         subjects = [*cluster.pages(), *self.warnings.warnings(), *groups]
         self._measured = {truth.subject for truth in subjects}
         self._webhooks = list(pager_reader.by_webhook(record, self._subject_of))
-        self._judge = Judge(replace(self._truth(subjects), repeating=self._repeating()), self._webhooks)
+        self._judge = Judge(replace(self._truth(subjects), mishaps=self._mishaps()), self._webhooks)
         self._stricter = [Judge(self._truth([truth]), self._webhooks) for truth in cluster.stricter()]
 
     def findings(self) -> Iterator[Finding]:
@@ -52,7 +52,8 @@ class PagerJudging:
             yield Finding.of(violation, PAGER)
         for truth, notifications in self.warnings.demands():
             for violation in Judge(self._truth([truth]), notifications).violations():
-                if violation.breach in {Breach.MISSED, Breach.FALSE_OVER}:
+                claims_repair = violation.notification is not None and not violation.notification.is_late
+                if violation.breach is Breach.MISSED or (violation.breach is Breach.FALSE_OVER and claims_repair):
                     yield Finding.of(violation, PAGER)
         yield from self._without_new_page()
         end = self._record.seconds
@@ -107,7 +108,12 @@ class PagerJudging:
         return (violation for violation in violations if violation.breach is Breach.PAGED_TWICE)
 
     def _truth(self, subjects: Sequence[SubjectTruth]) -> Truth:
-        return Truth(subjects=subjects, end=self._record.seconds, restarts=self._sight.serve_restarts)
+        return Truth(
+            subjects=subjects,
+            end=self._record.seconds,
+            restarts=self._sight.serve_restarts,
+            has_paced_updates=self._record.is_standalone,
+        )
 
     def _subject_of(self, notice: Notice) -> Subject | None:
         """A page about anything that the drill has not measured is a subject without an outage, and so is false."""
@@ -118,12 +124,12 @@ class PagerJudging:
             return PAGES.get(notice.alert, subject)
         return subject if notice.alert in MUST_END and subject in self._measured else None
 
-    def _repeating(self) -> Spans:
+    def _mishaps(self) -> list[Mishap]:
         """Limit 9: a `serve` that is dead or cut off stops inhibiting, so a fall-back may page for the same outage."""
         away = self._sight.no_serve | during(self._record, Kind.DELIVERY_CUT)
         fall_backs = [alert.opened for alert in self._alerts if alert.first.is_fall_back]
         uninhibited = away.moved(_INHIBITS_AT_LEAST, 0).moved(0, GROUP_INTERVAL)
-        return Spans((at - MARGIN, at) for at in fall_backs if uninhibited.has(at))
+        return [Mishap(*span) for span in uninhibited if any(span[0] <= at <= span[1] for at in fall_backs)]
 
 
 def still_open(record: Record) -> list[PagerAlert]:

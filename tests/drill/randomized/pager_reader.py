@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from tests.drill.judge.notifications import Notification
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import Subject
+from tests.drill.judge.truth import JOB_DOWN, Subject
 from tests.drill.randomized.message_texts import names
 from tests.drill.randomized.pager_alerts import PagerAlert, webhooks_of
 from tests.drill.randomized.record import CRITICAL, Notice, Record
@@ -23,11 +23,11 @@ def by_webhook(record: Record, subject_of: SubjectOf) -> Iterator[Notification]:
         key = notices[0].key
         firing = [notice for notice in notices if notice.is_firing]
         down = _subjects(firing, subject_of)
-        others = {notice.alert for notice in notices if subject_of(notice) is None}
+        others = {Subject(notice.alert) for notice in notices if subject_of(notice) is None}
         is_shared = notices[0].is_shared
         if is_shared:
             # An incident stays open for the job that caused it, which its key names.
-            others |= {job.key for job in record.jobs if names(key, job.key)}
+            others |= {Subject(JOB_DOWN, job.key) for job in record.jobs if names(key, job.key)}
         yield Notification(
             at=notices[0].at,
             incident=key,

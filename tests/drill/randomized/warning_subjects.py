@@ -12,7 +12,7 @@ from typing import NamedTuple
 from tests.drill.judge.allowances import FLAPPING, MARGIN, RECOVERY, RESOLVED_WITHIN, Terms
 from tests.drill.judge.notifications import Notification
 from tests.drill.judge.spans import Spans, union
-from tests.drill.judge.truth import Obstacles, Subject, SubjectTruth
+from tests.drill.judge.truth import WARNING, Obstacles, Subject, SubjectTruth
 from tests.drill.promises import PROMISES
 from tests.drill.randomized import terms, warning_truth
 from tests.drill.randomized.cluster_subjects import BLIND, MANY_CLIENTS, NO_LEADER, QUORUM_LOST, ZONE_DOWN
@@ -25,7 +25,6 @@ from tests.drill.randomized.warning_truth import BATCH_FAILED, SYSTEM_MISSING, F
 
 DEPLOYMENT_FAILED = "NomadDeploymentFailed"
 PROMETHEUS_DOWN = "OutriderPrometheusUnavailable"
-ANY_WARNING = "a warning about"
 _SERVE_DOWN, _UNWATCHED = "OutriderExporterDown", "OutriderJobsUnwatched"
 _CRASH_LOOPING = "NomadJobCrashLooping"
 _MUST_STAY = frozenset({
@@ -111,7 +110,7 @@ class WarningSubjects:
 
     def _of_job_or_client(self, name: str, faults: Faults) -> Demand:
         record, blind = self._record, self._sight.blind
-        subject = Subject(ANY_WARNING, name)
+        subject = Subject(WARNING, name)
         own = [alert for alert in self._alerts if alert.subject.name == name]
         if any(alert.first.client for alert in own):
             own += [alert for alert in self._alerts if alert.name in _INHIBITORS]
@@ -169,5 +168,5 @@ def _demanded(subject: Subject, promise: Terms, due: Spans, blind: Spans) -> Sub
         certain=terms.outages(due),
         possible=terms.outages([(0.0, math.inf)]),
         unresolvable=(),
-        obstacles=Obstacles(blind=blind, dropping=blind),
+        obstacles=Obstacles(blind=blind, muted=blind),
     )

@@ -1,0 +1,68 @@
+"""No fault comes back that the stories have found."""
+
+import pytest
+
+from tests.stories.events import Event, Kind, Setup
+from tests.stories.fixed_faults import RECOVERY_STAYS_UNPROVEN, STORIES, story
+from tests.stories.known_faults import new_findings
+from tests.stories.shrinking import narration
+from tests.stories.story import tell
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STORIES)
+def test_the_story_keeps_the_promises(name):
+    verdict = tell(STORIES[name])
+
+    assert [] == [narration(verdict, finding) for finding in new_findings(verdict)]
+
+
+@pytest.mark.slow
+def test_a_restart_after_an_unseen_outage_is_not_quoted_as_its_cause():
+    events = (
+        Event(30, Kind.SERVE_STOPS, "first", 73.5),
+        Event(50.5, Kind.CRASH, "proxy", 57.7),
+        Event(125, Kind.SERVE_STOPS, "first", 88.2),
+        Event(150, Kind.TEMPLATE_RESTARTS, "proxy", 40),
+    )
+
+    verdict = tell(story(Setup.ONE_SERVE, *events, until=260))
+
+    [report] = (text for _, text in verdict.texts if "(late, now over) shop/proxy" in text)
+    assert "template" not in report
+
+
+@pytest.mark.slow
+def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
+    relapse = Event(310, Kind.CHECKS_FAIL, "db", 400)
+
+    verdict = tell(story(Setup.ONE_SERVE, *RECOVERY_STAYS_UNPROVEN, relapse, until=360, seed=460060))
+
+    assert any(text.startswith("CRITICAL: shop/db is down") for _, text in verdict.texts)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("silenced_at", [150, 230], ids=["before its page", "after it"])
+@pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
+def test_the_end_of_a_silence_pages_for_a_flapping_job_only_when_it_fails_again(setup, silenced_at):
+    crashes = (Event(at, Kind.CRASH, "wiki", 70) for at in (30, 180, 450))
+    silence = Event(silenced_at, Kind.SILENCE_JOB, "wiki", 350 - silenced_at)
+
+    verdict = tell(story(setup, *crashes, silence, until=520))
+
+    assert [] == [text for at, text in verdict.texts if 300 < at < 450]
+    assert [] == verdict.findings
+
+
+@pytest.mark.slow
+def test_a_proven_purge_ends_a_page_although_nomad_has_lost_another_job():
+    events = (
+        Event(10, Kind.PREVIEW, "pr-1 breaks", 190),
+        Event(180, Kind.TOKEN_DENIED, "", 120),
+        Event(175, Kind.RESTORE, "fresh", 300),
+        Event(260, Kind.PREVIEW, "pr-1 never-works", 300),
+    )
+
+    verdict = tell(story(Setup.ONE_SERVE, *events, until=400))
+
+    assert any(text.startswith("PURGED: shop/pr-1") for _, text in verdict.texts)
