@@ -4,6 +4,7 @@ import math
 from dataclasses import replace
 
 from compose.serve.alertmanager.answering.silencer import AnswerSilencer
+from compose.serve.alertmanager.answering.upkeep import Upkeep
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.answering.silences import LocalSilence
@@ -193,6 +194,10 @@ def the_follower_never_takes_over(monkeypatch):
 
 def acknowledgements_outlast_the_end(monkeypatch):
     monkeypatch.setattr(AnswerSilencer, "keep", lambda *_, **__: None)
+
+
+def quiet_hours_outlast_the_end(monkeypatch):
+    monkeypatch.setattr(Upkeep, "of_quiet", lambda _, answer, __: answer.silence)
 
 
 FAULTS = {name: plant for name, plant in dict(globals()).items() if getattr(plant, "__module__", "") == __name__}

@@ -26,10 +26,10 @@ SHRUNK_MAX = 3
 
 @dataclass
 class Tally:
-    """What the stories of one run have met. *known* counts the stories with each known fault."""
+    """What the stories of one run have met. *known* has the seeds with each known fault."""
 
     situations: Counter = field(default_factory=Counter)
-    known: Counter = field(default_factory=Counter)
+    known: dict = field(default_factory=dict)
     failed: list = field(default_factory=list)
     duties: int = 0
     without_deadline: int = 0
@@ -37,17 +37,18 @@ class Tally:
 
     def add(self, verdict):
         self.situations.update(situations_of(verdict))
-        self.known.update({fault for finding in verdict.findings if (fault := known_fault(verdict, finding))})
+        for fault in filter(None, {known_fault(verdict, finding) for finding in verdict.findings}):
+            self.known.setdefault(fault, []).append(verdict.plan.seed)
         self.failed += [verdict.plan.seed] if new_findings(verdict) else []
         self.duties += len(verdict.duties())
         self.without_deadline += len(verdict.without_deadline())
         self.excused += verdict.excused()
 
     def lines(self):
-        yield from (f"{number:7}  {name}" for name, number in self.situations.items())
-        yield from (
-            f"known fault in {stories} stories: {fault.__name__}" for fault, stories in self.known.most_common()
-        )
+        yield "  times  situation"
+        yield from (f"{number:7}  {name}" for name, number in self.situations.items() if number)
+        for fault, seeds in self.known.items():
+            yield f"known fault {fault.__name__}: first in seed {seeds[0]}, stories: {len(seeds)}"
         yield f"{self.duties} outages had to be reported, and {self.without_deadline} had no deadline within their story"
         yield f"{self.excused} other long outages were silenced, stopped or invisible until their end"
 
@@ -93,7 +94,7 @@ def search(first_seed, minutes):
     failures = [f"FAILED: {failure}" for failure in tally.failures()]
     print(*tally.lines(), *failures, sep="\n")
     print(
-        f"seeds {first_seed} to {verdict.plan.seed}: {len(tally.failed)} failed, and {len(tally.known)} known faults occurred"
+        f"seeds {first_seed} to {verdict.plan.seed}: {len(tally.failed)} failed, and {len(tally.known)} kinds of known faults occurred"
     )
     return not failures
 

@@ -98,11 +98,11 @@ def answer(kind, dice):
     dice.add(dice.between((PAGED + 20, PAGED + 50)), kind, first, 0 if kind is Kind.ACKNOWLEDGE else 450)
 
 
-def answer_before_the_end(kind, dice):
-    """A person answers a page. The receiver may fail when its end is due."""
+def answer_before_the_end(kind, failing_share, dice):
+    """A person answers a page. In a share of the stories, the receiver fails when its end is due."""
     job, repaired = _outage(dice)
     dice.add(dice.between((PAGED + 20, repaired)), kind, job, 0 if kind is Kind.ACKNOWLEDGE else 240)
-    if dice.is_lucky(0.3 if kind is Kind.ACKNOWLEDGE else 0.9):
+    if dice.is_lucky(failing_share):
         dice.add(repaired + dice.between((0, 25)), Kind.SERVICE_FAILS, Mood.IS_DOWN.name, dice.between((70, 100)))
 
 
@@ -318,8 +318,8 @@ SCENES = (
     Scene(silence_of_a_server),
     Scene(partial(answer, Kind.ACKNOWLEDGE), _ONE + _TWO, _OWN),
     Scene(partial(answer, Kind.QUIET), _ONE + _TWO, _OWN),
-    Scene(partial(answer_before_the_end, Kind.ACKNOWLEDGE), _ONE + _TWO, _GENERATED),
-    Scene(partial(answer_before_the_end, Kind.QUIET), _ONE + _TWO, _GENERATED),
+    Scene(partial(answer_before_the_end, Kind.ACKNOWLEDGE, 0.3), _ONE + _TWO, _GENERATED),
+    Scene(partial(answer_before_the_end, Kind.QUIET, 1.0), _ONE + _TWO, _GENERATED),
     *(Scene(partial(service_fails, mood), _NOTIFY) for mood in _MOODS),
     Scene(partial(service_fails, Mood.IS_DOWN)),
     Scene(partial(alertmanager_is_away, Kind.ALERTMANAGER_CRASHES), _ONE + _TWO),
@@ -347,4 +347,7 @@ SCENES = (
     Scene(quorum_and_fall_back, _ONE + _TWO),
     Scene(restore, routes=_GENERATED),
     Scene(failed_replacement, routes=_GENERATED),
+    Scene(partial(answer_before_the_end, Kind.QUIET, 0.0), _ONE + _TWO, _GENERATED),
+    Scene(short_relapse_at_the_end, _NOTIFY),
 )
+"""A known fault hides other faults in its scene, so such a scene needs a twin that does not meet it."""

@@ -22,7 +22,7 @@ FOUND_BY = {
     "failed_replacement_keeps_the_grace": (45, Breach.MISSED),
     "silences_never_end": (1, Breach.MISSED),
     "a_silenced_cause_never_ends": (3, Breach.MISSED),
-    "a_named_job_is_no_member": (80, Breach.NO_END),
+    "a_named_job_is_no_member": (82, Breach.NO_END),
     "no_doubt_after_an_unclean_stop": (24, Breach.MISSED),
     "ends_go_out_before_the_jobs_are_read": (27, Breach.FALSE_OVER),
     "updates_call_unread_jobs_over": (27, Breach.FALSE_OVER),
@@ -34,6 +34,7 @@ FOUND_BY = {
     "the_follower_never_takes_over": (14, Breach.NO_END),
     "acknowledgements_outlast_the_end": (8, Breach.NO_END),
     "both_processes_always_decide": (38, Breach.PAGED_TWICE),
+    "quiet_hours_outlast_the_end": (46, Breach.NO_END),
 }
 """A seed that finds each fault, and what the judge then says. `make stories-planted SEED=0` prints them."""
 
