@@ -88,9 +88,9 @@ def _with(obstacles, **more):
     return replace(obstacles, **{name: getattr(obstacles, name) | spans for name, spans in more.items()})
 
 
-def _with_silences(obstacles, record, silences):
-    """Only a silence in Alertmanager holds ends back."""
-    silences = silences.moved(0, MARGIN)
+def _with_silences(obstacles, record, silences, turn_seconds=0.0):
+    """Only a silence in Alertmanager holds ends back. After it, a message waits *turn_seconds* for its group."""
+    silences = silences.moved(0, MARGIN + (turn_seconds if record.has_alertmanager else 0.0))
     return _with(obstacles, muted=silences, silenced=silences if record.has_alertmanager else Spans())
 
 
@@ -116,7 +116,8 @@ def _of_risk(record, troubles):
     down = record.when(Fact.SERVER_DOWN)
     servers = record.names(Fact.SERVER_DOWN)
     unsilenced = union(record.when(Fact.SERVER_DOWN, each) - record.when(Kind.SILENCE_SERVER, each) for each in servers)
-    obstacles = _with_silences(troubles.of_jobs(), record, record.when(Kind.SILENCE_SERVER) - unsilenced)
+    silences = record.when(Kind.SILENCE_SERVER) - unsilenced
+    obstacles = _with_silences(troubles.of_jobs(), record, silences, terms.GROUP_INTERVAL)
     # The page about the quorum inhibits this warning.
     inhibited = (record.when(Fact.NO_QUORUM) | record.when(Kind.CUT_FROM_NOMAD)).moved(0, STEADY + STEADY)
     # Limit 1: a start of `serve` begins the wait of this warning again.
