@@ -7,9 +7,10 @@ has a short story for each. When that story passes, delete the function.
 from tests.drill.judge.truth import CLIENT
 from tests.drill.judge.violations import Breach
 from tests.stories.events import Kind
+from tests.stories.monitoring import ALERTMANAGER_AWAY
 from tests.stories.observer import Fact
 from tests.stories.routes import is_own_route
-from tests.stories.truth import AT_RISK
+from tests.stories.truth import AT_RISK, QUORUM
 from tests.telemetry.recovery.installations import TEAM
 
 
@@ -53,6 +54,13 @@ class Case:
         """Whether the outage was over before Outrider had watched it for long enough."""
         outages = (each for each in self._deadlines.truth.certain if each.stopped == self._finding.since)
         return any(self._deadlines.noticed_at(outage) is None for outage in outages)
+
+    @property
+    def was_over_before_its_message(self):
+        """Whether the outage ended while no message could be delivered."""
+        truth = self._deadlines.truth
+        outages = (each for each in truth.certain if each.stopped == self._finding.since)
+        return any(truth.obstacles.undelivered.has(outage.end) for outage in outages)
 
     def had(self, fact):
         """Return whether *fact* was true of anything, between the start of what led to the finding and the finding."""
@@ -124,6 +132,24 @@ def end_of_an_inhibited_warning_is_lost(case):
     return case.subject.topic == CLIENT and case.had(Fact.CLIENTS_AWAY)
 
 
+def page_that_ends_while_alertmanager_is_away_is_lost(case):
+    """If its incident goes on, only its end is posted. A user's route puts that end into a group that never fired."""
+    was_away = any(case.had(kind) for kind in ALERTMANAGER_AWAY)
+    return case.breach is Breach.MISSED and case.is_on_own_route and was_away and case.was_over_before_its_message
+
+
+def end_of_the_fall_back_repeats_a_late_page(case):
+    """Prometheus sends the end of its copy into the group of a late page about the quorum."""
+    is_repeat = case.breach is Breach.NO_NEWS and case.notification.is_late
+    return is_repeat and case.has_alertmanager and QUORUM in case.notification.down
+
+
+def reminder_rings_for_a_job_that_works(case):
+    """Each start of `serve` begins the five minutes of a flapping job again, and its page repeats meanwhile."""
+    is_reminder = case.breach is Breach.FALSE_DOWN and case.notification.is_reminder
+    return is_reminder and "(flapping)" in case.notification.title and case.had_before(Kind.SERVE_STOPS)
+
+
 def team_does_not_hear_of_an_unseen_outage(case):
     """If a message to the operators has named the job, nobody gets the late warning about its outage."""
     return case.breach is Breach.MISSED and case.audience == TEAM and case.was_unseen
@@ -145,6 +171,9 @@ KNOWN_FAULTS = (
     client_that_is_back_is_blamed,
     relapse_after_a_failed_notification_is_not_reported,
     end_of_an_inhibited_warning_is_lost,
+    page_that_ends_while_alertmanager_is_away_is_lost,
+    end_of_the_fall_back_repeats_a_late_page,
+    reminder_rings_for_a_job_that_works,
     team_does_not_hear_of_an_unseen_outage,
     adoption_of_a_late_alert_raises,
 )
