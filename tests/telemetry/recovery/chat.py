@@ -35,7 +35,7 @@ def text_of(firing, resolved):
     lead = max(shown, key=lambda alert: _rank(alert, is_firing=bool(firing)))
     fields = lead.annotations
     if not fields.get("effect"):
-        return f"{'CRITICAL' if firing else 'RESOLVED'}: {fields['summary']}\nAlert: {lead.labels['alertname']}"
+        return f"{'CRITICAL' if firing else 'RESOLVED'}: {fields.get('summary', '')}\nAlert: {lead.labels['alertname']}"
     others = [] if fields.get("leads") else [alert for alert in shown if alert is not lead]
     cause = ": ".join(filter(None, (fields.get("example"), fields.get("cause"))))
     more = f", and {len(others)} more" if others else ""

@@ -257,11 +257,15 @@ receivers:
 - {name: operators, webhook: {url: "http://192.0.2.210/"}}
 - {name: red, webhook: {url: "http://192.0.2.211/"}, teams: [red]}
 """
+OWN_ROUTES = """\
+route: {receiver: oncall, group_wait: 5s}
+receivers: [{name: oncall, webhook_configs: [{url: "http://192.0.2.210/"}]}]
+"""
 
 
-@pytest.mark.parametrize("receivers", [TEAMS, ""], ids=["our routes", "the operator's routes"])
-def test_no_alert_that_reaches_a_team_names_the_job_of_another(receivers):
-    with living(0, installation=installed(receivers)) as world:
+@pytest.mark.parametrize("files", [(TEAMS,), ("", OWN_ROUTES)], ids=["our routes", "the operator's routes"])
+def test_no_alert_that_reaches_a_team_names_the_job_of_another(files):
+    with living(0, installation=installed(*files)) as world:
         jobs = [
             Job(world.region, name, meta={"outrider_team": team}).submit()
             for name, team in (("apple", "red"), ("banana", "yellow"))
