@@ -10,7 +10,7 @@ from typing import Any
 from alert_rules.alertmanager.shared_routes import names_by_route
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
-from alert_rules.queries.dialect import ABOUT, AFTER_LATE, AUDIENCE, FOR_OPERATORS, FOR_TEAM, INCIDENT, TOGETHER
+from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
 from telemetry.alerting import alerts as definitions
 from telemetry.scrape.duration import format_duration
@@ -27,6 +27,8 @@ PEER_WAIT_SECONDS = 4.0
 The second also waits if the first has just died, and NomadQuorumLost has no more time to spare. A longer wait also
 repeats more pages that have just ended, because the second sends the alerts as they were before the wait.
 """
+INCIDENT_INTERVAL_SECONDS = 45.0
+"""Paces the updates of a shared incident. A job's 30 s of health and this wait fit the 100 s in which an end is due."""
 
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0
@@ -52,14 +54,6 @@ def start_delay(*, has_serve: bool) -> str:
     `serve` repeats them within seconds. Prometheus takes a minute and an evaluation.
     """
     return f"--dispatch.start-delay={5 if has_serve else 70}s"
-
-
-def other_audience(prefix: str, *, is_team: bool) -> dict[str, Any]:
-    """Return the child route that drops the other copy of a team's page.
-
-    A matcher on the parent would change the key of every group, by which a pager knows its open incidents.
-    """
-    return {"receiver": prefix + NOBODY, "matchers": [equal(AUDIENCE, FOR_OPERATORS if is_team else FOR_TEAM)]}
 
 
 def label(settings: RuleSettings, name: str) -> str:
@@ -155,12 +149,7 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route | {"routes": [other_audience(prefix, is_team=bool(receiver.teams)), *children]}
-
-
-def incident_wait_seconds(settings: RuleSettings) -> float:
-    """Return the `group_wait` of a shared incident."""
-    return min(_BATCH_SECONDS, settings.times.group_wait_seconds)
+        yield route | {"routes": children}
 
 
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
@@ -169,9 +158,9 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     warnings = [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
     yield {
         "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
-        "group_by": [ABOUT, *equal_labels(settings), INCIDENT, AFTER_LATE],
-        "group_wait": format_duration(incident_wait_seconds(settings)),
-        "group_interval": _interval(settings),
+        "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
+        "group_wait": format_duration(min(_BATCH_SECONDS, settings.times.group_wait_seconds)),
+        "group_interval": format_duration(min(INCIDENT_INTERVAL_SECONDS, settings.times.group_interval_seconds)),
     }
     if not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
@@ -180,7 +169,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     # notify.
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT, AFTER_LATE],
+        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT],
         "group_interval": _interval(settings),
     }
 

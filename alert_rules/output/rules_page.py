@@ -95,7 +95,7 @@ Prometheus never lists such an alert.
 `group_by` for
 receivers that key their incidents on the group, such as PagerDuty. For chat and e-mail, add it only for alerts about
 jobs, so that the end of
-one outage never arrives after the start of the next. For alerts about jobs, add [`after_late`](serve.md#labels-of-its-alerts) too.
+one outage never arrives after the start of the next.
 
 ## Recorded series
 

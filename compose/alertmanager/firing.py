@@ -12,10 +12,8 @@ import msgspec
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import (
     ABOUT,
-    AUDIENCE,
     CLUSTER,
     DECIDED_BY,
-    FOR_OPERATORS,
     INCIDENT,
     INSTANCE,
     REGION,
@@ -143,11 +141,11 @@ def _subject(labels: Mapping[str, str], dialect: Dialect) -> tuple[tuple[str, st
 
 
 def _distinct(alerts: Sequence[_Body], dialect: Dialect) -> Iterator[_Body]:
-    """Leave out the operators' copy of a team's page, and each fall-back that repeats an alert of `serve`."""
+    """Leave out each fall-back that repeats an alert of `serve`."""
     served = {_subject(alert.labels, dialect) for alert in alerts if DECIDED_BY not in alert.labels}
     for alert in alerts:
         is_repeat = DECIDED_BY in alert.labels and _subject(alert.labels, dialect) in served
-        if not is_repeat and alert.labels.get(AUDIENCE) != FOR_OPERATORS:
+        if not is_repeat:
             yield alert
 
 

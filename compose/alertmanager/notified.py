@@ -53,7 +53,7 @@ class Routing:
         waiting = [self.route]
         while waiting:
             route = waiting.pop()
-            if any(condition.name in labels for condition in _conditions(route)):
+            if any(condition.name in labels for condition in conditions_of_section(route)):
                 return True
             waiting += route.get("routes") or ()
         return False
@@ -62,7 +62,7 @@ class Routing:
         """Yield the matchers of the top-level routes that have *receiver*."""
         for route in self.route.get("routes") or ():
             if route.get("receiver") == receiver:
-                yield from _conditions(route)
+                yield from conditions_of_section(route)
 
     def enters(self, receiver: str, labels: Mapping[str, str]) -> bool:
         """Return whether an alert with *labels* matches a top-level route that has *receiver*."""
@@ -121,14 +121,14 @@ def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) 
         yield receiver
 
 
-def _conditions(route: Mapping[str, Any]) -> Iterator[Condition]:
-    """Yield each matcher, including `match` and `match_re`."""
+def conditions_of_section(section: Mapping[str, Any], side: str = "") -> Iterator[Condition]:
+    """Yield each matcher of a route or an inhibit rule, in all three notations. *side* is the prefix of their keys."""
     for key, sign in (("match", "="), ("match_re", "=~")):
-        for name, value in (route.get(key) or {}).items():
+        for name, value in (section.get(side + key) or {}).items():
             yield Condition(str(name), sign, str(value))
-    for text in route.get("matchers") or ():
+    for text in section.get(f"{side}matchers") or ():
         yield from conditions_in(str(text))
 
 
 def _matches(route: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    return all(condition.holds(labels.get(condition.name, "")) for condition in _conditions(route))
+    return all(condition.holds(labels.get(condition.name, "")) for condition in conditions_of_section(route))

@@ -14,8 +14,6 @@ from alert_rules.alerts import SPECS, monitoring
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import (
     ABOUT,
-    AFTER_LATE,
-    AUDIENCE,
     CAUSED_BY,
     CLUSTER,
     INCIDENT,
@@ -45,7 +43,7 @@ _EVERY_REGION = " in every region"
 _ALTERNATIVES_SHOWN = 3
 _VALUE_LETTERS_MAX = 80
 _VARYING_LABELS = frozenset(
-    {_NAMESPACE, _JOB, _GROUP, ABOUT, AFTER_LATE, AUDIENCE, CAUSED_BY, INCIDENT, TOGETHER}
+    {_NAMESPACE, _JOB, _GROUP, ABOUT, CAUSED_BY, INCIDENT, TOGETHER}
     | {"client", "datacenter", "plugin", "role", "server", "team"}
 )
 """Labels whose values differ between our alerts, besides the instance."""

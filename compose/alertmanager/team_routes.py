@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels, other_audience
+from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOBODY, NOTIFYING, PREFIX, RuleSettings, Severity
 from alert_rules.queries.dialect import INCIDENT
@@ -38,7 +38,7 @@ def team_routes(root: yaml.Node | None, settings: RuleSettings) -> list[dict[str
             "receiver": nobody,
             "matchers": ['exported_job!=""', one_of("severity", severities), *without_own],
             "group_by": ["alertname", *equal_labels(settings), *JOB_LABELS, INCIDENT],
-            "routes": [other_audience(prefix_of(settings), is_team=True), *copies],
+            "routes": copies,
         }
         for notified, severities in by_notified.items()
         if (copies := _copies(root, text_at(root, "receiver"), notified, nobody, is_of_team=False))

@@ -47,10 +47,10 @@ def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page()
     shared, warnings, single = job_routes(replace(NONE, receivers=(hook("ops"),)))
     only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
-    assert ["about", "cluster", "region", "incident", "after_late"] == shared["group_by"]
+    assert ["about", "cluster", "region", "incident"] == shared["group_by"]
     assert "13s" == shared["group_interval"]
     assert ["alertname", "cluster", "region"] == warnings["group_by"]
-    assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about", "after_late"] == single["group_by"]
+    assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about"] == single["group_by"]
     assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
 
 
@@ -69,7 +69,7 @@ def test_mute_times_hold_for_jobs_too():
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
 
     for route in routes:
-        notifying = route["routes"][1:]  # The first drops the other audience's copy.
+        notifying = route["routes"]
         assert 6 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in notifying]
 
 
