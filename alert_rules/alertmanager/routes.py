@@ -4,14 +4,16 @@ Alerts are grouped by name and region, so a page never waits for the `group_inte
 are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.shared_routes import names_by_route
+from alert_rules.alerts import BY_NAME
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
+from alert_rules.rule_set import rule_set
 from telemetry.alerting import alerts as definitions
 from telemetry.scrape.duration import format_duration
 
@@ -86,6 +88,13 @@ def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
 def equal_labels(settings: RuleSettings) -> list[str]:
     """Return the operator's names for the labels that identify a region."""
     return [name for name in (label(settings, ours) for ours in EQUAL_LABELS) if name]
+
+
+def job_alerts(settings: RuleSettings, alerts: Iterable[str]) -> list[str]:
+    """Return those *alerts* that can name a job or a shared incident. So can the test alert, and the operator's own."""
+    named = {rule.alert for rule in rule_set(settings).alerts if "exported_job" in rule.surely_labelled}
+    named |= {each.name for each in definitions.BY_NAME.values() if each.can_share or "job" in each.subject}
+    return [name for name in alerts if name in named or name not in BY_NAME]
 
 
 def receivers_of(

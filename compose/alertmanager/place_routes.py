@@ -92,7 +92,7 @@ def _region_matchers(rules: RuleSettings, region: ExpectedRegion) -> list[str]:
 def _narrowed(settings: Settings, theirs: Routing, regions: Sequence[ExpectedRegion]) -> RuleSettings:
     """Return the settings of *regions*, with every receiver that one of them notifies."""
     rules = replace(settings.rules, regions=tuple(regions))
-    if not settings.follow_routes or not any(map(_followed_name, rules.receivers)):
+    if not settings.follow_routes or not any(map(followed_name, rules.receivers)):
         return rules
     chosen: dict[Severity, set[str]] = {severity: set() for severity in NOTIFYING}
     for severity, names in chosen.items():
@@ -104,7 +104,7 @@ def _narrowed(settings: Settings, theirs: Routing, regions: Sequence[ExpectedReg
 def _chosen(settings: Settings, theirs: Routing, region: ExpectedRegion, severity: Severity) -> set[str]:
     """Return the operator's receivers for the alerts of *region* that have *severity*."""
     rules = settings.rules
-    listed = {_followed_name(each) for each in rules.receivers if severity in each.severities} - {""}
+    listed = {followed_name(each) for each in rules.receivers if severity in each.severities} - {""}
     here = set(_routed(settings, theirs, region, severity))
     by_default = set(_routed(settings, theirs, None, severity))
     anywhere = by_default.union(*(_routed(settings, theirs, other, severity) for other in rules.regions))
@@ -118,7 +118,7 @@ def _routed(settings: Settings, theirs: Routing, region: ExpectedRegion | None, 
     return theirs.notified(probe(settings.rules, region, severity, settings.description.external_labels))
 
 
-def _followed_name(receiver: Receiver) -> str:
+def followed_name(receiver: Receiver) -> str:
     """Return the operator's name for *receiver* if the operator's routes apply to it; otherwise an empty text."""
     if isinstance(receiver.channel, Existing) and receiver.severities and not (receiver.clusters or receiver.teams):
         return receiver.channel.receiver
@@ -128,7 +128,7 @@ def _followed_name(receiver: Receiver) -> str:
 def _kept(receivers: Sequence[Receiver], chosen: Mapping[Severity, set[str]]) -> Iterator[Receiver]:
     """Yield *receivers* without the severities for which they are not *chosen*."""
     for receiver in receivers:
-        name = _followed_name(receiver)
+        name = followed_name(receiver)
         severities = tuple(each for each in receiver.severities if not name or name in chosen[each])
         can_be_muted = receiver.mute_critical or Severity.WARNING in severities
         if severities or receiver.watchdog:

@@ -1,52 +1,122 @@
-"""Sends alerts about a job to the operator's existing route for the job's team; pure.
+"""Sends alerts about a job where the operator's routes send those of its team, namespace or name; pure.
 
-Our route comes first and does not set `continue`, so the operator's tree is copied below it. In the copy, only routes
-that match on `team` notify. They keep their receivers, timings and child routes.
+Our route comes first and does not set `continue`, so the operator's tree is copied below it. In the copy, only the
+routes that ask for one of these labels notify. They keep their receivers, times and child routes, but group by job.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Any
 
-import yaml
-
 from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels
+from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels, place_labels
 from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import NOBODY, NOTIFYING, PREFIX, RuleSettings, Severity
+from alert_rules.choices.settings import NOBODY, NOTIFYING, RuleSettings, Severity
 from alert_rules.queries.dialect import INCIDENT
 from alert_rules.queries.matchers import alternatives, one_of, quoted
-from compose.alertmanager.conditions import conditions_of
-from compose.settings.yaml_lists import as_written, items_at, text_at
+from compose.alertmanager.job_routing import Labels, TheirRoute, cases_of, joined_by, matchers_of
+from compose.alertmanager.notified import conditions_of_section
+from compose.alertmanager.place_routes import followed_name
+from compose.settings.file import Settings
 
-_TRUE = {"true", "yes", "on", "y"}
 _NULL = ("", "~", "null")
+_NOT_COPIED = ("routes", "group_by")
 
 
-def team_routes(root: yaml.Node | None, settings: RuleSettings) -> list[dict[str, Any]]:
-    """Return the routes to append below ours, given the operator's *root* route; none if it has no route for a team.
+class TeamRoutes:
+    """Applies the operator's *root* route to the job *alerts* of one of our top-level routes, which has *rules*.
 
     Teams with a receiver of their own in the settings are left out.
     """
-    nobody = prefix_of(settings) + NOBODY
-    own = sorted({team for receiver in settings.receivers for team in receiver.teams})
-    without_own = [f'{TEAM}!~"{quoted(alternatives(own))}"'] if own else []
-    by_notified: dict[frozenset[str], list[str]] = {}
-    for severity in NOTIFYING:
-        by_notified.setdefault(_notified(settings, severity), []).append(severity.value)
-    return [
-        {
-            "receiver": nobody,
-            "matchers": ['exported_job!=""', one_of("severity", severities), *without_own],
-            "group_by": ["alertname", *equal_labels(settings), *JOB_LABELS, INCIDENT],
-            "routes": copies,
-        }
-        for notified, severities in by_notified.items()
-        if (copies := _copies(root, text_at(root, "receiver"), notified, nobody, is_of_team=False))
-    ]
+
+    def __init__(self, root: TheirRoute, settings: Settings, rules: RuleSettings, alerts: Collection[str]) -> None:
+        self._root = root
+        self._rules = rules
+        self._alerts = frozenset(alerts)
+        self._nobody = prefix_of(rules) + NOBODY
+        self._follows_routes = settings.follow_routes
+        self._usual = _usual_labels(settings, rules)
+        own = sorted({team for receiver in rules.receivers for team in receiver.teams})
+        self._without_own = [f'{TEAM}!~"{quoted(alternatives(own))}"'] if own else []
+
+    def added_to(self, routes: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return our *routes* to the receivers of the settings, followed by the copies."""
+        if not self._alerts:
+            return routes
+        return [*map(self._without_diverted, routes), *self._copied_trees()]
+
+    def _without_diverted(self, route: dict[str, Any]) -> dict[str, Any]:
+        """Let *route* drop the alerts that the operator's routes send to other receivers instead.
+
+        A matcher on *route* itself would change the key of every group, by which a pager knows its open incidents.
+        """
+        severities = self._followed_severities(route)
+        given = {"alertname": self._alerts, "severity": frozenset(severities)}
+        diverted = [labels for severity in severities for labels in self._diverted(route["receiver"], severity)]
+        for name in (TEAM, *JOB_LABELS, "severity"):
+            diverted = joined_by(name, diverted)
+        dropping = [
+            {"receiver": self._nobody, "matchers": ['exported_job!=""', *self._without_own, *matchers_of(each, given)]}
+            for each in diverted
+        ]
+        return route | {"routes": [*dropping, *route.get("routes", ())]} if dropping else route
+
+    def _followed_severities(self, route: dict[str, Any]) -> list[str]:
+        """Return the severities of *route*; none unless the operator's routes apply to its receiver."""
+        is_followed = self._follows_routes and route["receiver"] in map(followed_name, self._rules.receivers)
+        severity, *scope = conditions_of_section(route)
+        if not is_followed or scope:
+            return []
+        return [each.value for each in NOTIFYING if severity.holds(each.value)]
+
+    def _diverted(self, receiver: str, severity: str) -> list[Labels]:
+        """Return the labels of the alerts that take a route for jobs, and so miss *receiver*."""
+        cases = cases_of(self._root, {"alertname": self._alerts, "severity": frozenset([severity])}, self._usual)
+        if not any(receiver in case.receivers and not case.takes_job_route for case in cases):
+            return []  # Only the settings send it such alerts, so the routes take none away.
+        return [case.labels for case in cases if case.takes_job_route and receiver not in case.receivers]
+
+    def _copied_trees(self) -> Iterator[dict[str, Any]]:
+        by_notified: dict[frozenset[str], list[str]] = {}
+        for severity in NOTIFYING:
+            by_notified.setdefault(_notified(self._rules, severity), []).append(severity.value)
+        for notified, severities in by_notified.items():
+            if copies := self._copies(self._root, notified, severities):
+                yield {
+                    "receiver": self._nobody,
+                    "matchers": ['exported_job!=""', one_of("severity", severities), *self._without_own],
+                    "group_by": ["alertname", *equal_labels(self._rules), *JOB_LABELS, INCIDENT],
+                    "routes": copies,
+                }
+
+    def _copies(self, parent: TheirRoute, notified: Collection[str], severities: list[str]) -> list[dict[str, Any]]:
+        """Copy the children of *parent* that decide which route for jobs an alert with one of *severities* takes.
+
+        The receivers in *notified* already get the alert, so the copies replace them with nobody.
+        """
+        copies: list[dict[str, Any]] = []
+        needed = 0
+        for route in parent.children:
+            on_severity = [each for each in route.conditions if each.name == "severity"]
+            if not any(all(each.holds(severity) for each in on_severity) for severity in severities):
+                continue
+            below = self._copies(route, notified, severities)
+            leads_to_jobs = route.is_for_jobs or bool(below)
+            if route.passes_on and not leads_to_jobs:
+                continue
+            copy = {key: value for key, value in route.written.items() if key not in _NOT_COPIED and value not in _NULL}
+            copy["receiver"] = route.receiver if route.is_for_jobs and route.receiver not in notified else self._nobody
+            if "continue" in copy:
+                copy["continue"] = route.passes_on
+            if below:
+                copy["routes"] = below
+            copies.append(copy)
+            if leads_to_jobs:
+                needed = len(copies)
+        return copies[:needed]
 
 
 def _notified(settings: RuleSettings, severity: Severity) -> frozenset[str]:
-    """Return the operator's receivers that get every alert of *severity* anyway."""
+    """Return the operator's receivers that get the alerts of *severity* through a route of ours."""
     return frozenset(
         each.channel.receiver
         for each in settings.receivers
@@ -56,26 +126,12 @@ def _notified(settings: RuleSettings, severity: Severity) -> frozenset[str]:
     )
 
 
-def _copies(
-    parent: yaml.Node | None, inherited: str, notified: Collection[str], nobody: str, *, is_of_team: bool
-) -> list[dict[str, Any]]:
-    """Copy the child routes of *parent*, and stop after the last route that leads to a team.
-
-    The receivers in *notified* already get the alert, so the copies replace them with *nobody*.
-    """
-    copies: list[dict[str, Any]] = []
-    needed = 0
-    for route in items_at(parent, "routes"):
-        receiver = text_at(route, "receiver") or inherited
-        if receiver.startswith(PREFIX) or not isinstance(route, yaml.MappingNode):
-            continue
-        is_teams = is_of_team or any(each.name == TEAM and not each.holds("") for each in conditions_of(route))
-        below = _copies(route, receiver, notified, nobody, is_of_team=is_teams)
-        copy = {"receiver": receiver if is_teams and receiver not in notified else nobody}
-        copy = {
-            name: value for name, value in as_written(route).items() if name != "routes" and value not in _NULL
-        } | copy
-        passes_on = {"continue": str(copy["continue"]).lower() in _TRUE} if "continue" in copy else {}
-        copies.append(copy | passes_on | ({"routes": below} if below else {}))
-        needed = len(copies) if is_teams or below else needed
-    return copies[:needed]
+def _usual_labels(settings: Settings, rules: RuleSettings) -> Labels:
+    """Return the values of the labels that all alerts of the regions in *rules* have."""
+    common = {**settings.description.external_labels, **rules.alert_labels}
+    places = [place_labels(rules.label_names, each.cluster or rules.cluster, each.name) for each in rules.regions]
+    usual: dict[str, frozenset[str]] = {}
+    for place in places:
+        for name, value in (common | place).items():
+            usual[name] = usual.get(name, frozenset()) | {value}
+    return usual

@@ -68,7 +68,7 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 @click.option(
     "--no-team-routes",
     is_flag=True,
-    help="Do not send job alerts through your existing Alertmanager routes that match on the `team` label.",
+    help="Do not send job alerts through your existing Alertmanager routes for a team, a namespace or a job.",
 )
 @click.option(
     "--apply",

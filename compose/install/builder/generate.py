@@ -23,7 +23,7 @@ from alert_rules.alertmanager.fragment import (
     parent_routes,
     prefix_of,
 )
-from alert_rules.alertmanager.routes import equal_labels, label
+from alert_rules.alertmanager.routes import equal_labels, job_alerts, label
 from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOTIFYING, RuleSettings
@@ -36,11 +36,13 @@ from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from compose.alertmanager import notified
+from compose.alertmanager.conditions import conditions_in
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
+from compose.alertmanager.job_routing import read_route
 from compose.alertmanager.merge import check_configuration, merge, replaced, without
 from compose.alertmanager.place_routes import overruled, scopes
 from compose.alertmanager.recipients import Recipients, recipients_of
-from compose.alertmanager.team_routes import team_routes
+from compose.alertmanager.team_routes import TeamRoutes
 from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.fingerprint import fingerprint, marked
@@ -210,11 +212,14 @@ def _merged_routes(
     alerts = _routed_alerts(settings)
     with_cluster = [name for name, has_cluster in alerts.items() if has_cluster]
     others = [name for name, has_cluster in alerts.items() if not has_cluster]
+    their_root, about_jobs = read_route(root), job_alerts(settings.rules, with_cluster)
     for scope in scopes(settings, routing):
         for route in parent_routes(scope.rules, with_cluster, scope.matchers):
             children = [with_quiet_hours(each, root, scope.rules) for each in route["routes"]]
             if to_teams:
-                children += team_routes(root, scope.rules)
+                [by_name] = conditions_in(route["matchers"][0])
+                names = list(filter(by_name.holds, about_jobs))
+                children = TeamRoutes(their_root, settings, scope.rules, names).added_to(children)
             yield route | {"routes": children}
     for route in parent_routes(settings.rules, others, []):
         yield route | {"routes": [with_quiet_hours(each, root, settings.rules) for each in route["routes"]]}
