@@ -90,6 +90,11 @@ def equal_labels(settings: RuleSettings) -> list[str]:
     return [name for name in (label(settings, ours) for ours in EQUAL_LABELS) if name]
 
 
+def job_group_by(settings: RuleSettings) -> list[str]:
+    """Return the `group_by` that gives each incident of each job its own group."""
+    return ["alertname", *equal_labels(settings), *JOB_LABELS, INCIDENT]
+
+
 def job_alerts(settings: RuleSettings, alerts: Iterable[str]) -> list[str]:
     """Return those *alerts* that can name a job or a shared incident. So can the test alert, and the operator's own."""
     named = {rule.alert for rule in rule_set(settings).alerts if "exported_job" in rule.surely_labelled}
@@ -178,7 +183,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     # notify.
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, INCIDENT, ABOUT],
+        "group_by": [*job_group_by(settings), ABOUT],
         "group_interval": _interval(settings),
     }
 

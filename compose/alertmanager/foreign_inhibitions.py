@@ -9,6 +9,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from alert_rules.alertmanager.fragment import MARK_LABEL
+from alert_rules.choices.settings import NOTIFYING, RuleSettings
+from alert_rules.rule_set import rule_set
 from compose.alertmanager.conditions import Condition, conditions_of
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
@@ -29,6 +31,36 @@ class Finding:
     line: int
     alerts: tuple[str, ...]
     label: str
+    sources: tuple[Condition, ...]
+    """The matchers of the alerts that inhibit."""
+
+    @property
+    def effect(self) -> str:
+        """What the rule can do and why, as the predicate of a sentence."""
+        first, *others = self.alerts
+        more = f" and {len(others)} more Outrider alerts" if others else ""
+        if self.label:
+            why = f"the rule's `equal` list also matches two alerts that both lack the label `{self.label}`"
+        else:
+            why = "the rule applies whenever any alert of the same cluster matches its source_matchers"
+        return f"can inhibit {first}{more}: {why}"
+
+    @property
+    def matcher(self) -> str:
+        """The target matcher that leaves our alerts out."""
+        return f'{self.label}!=""' if self.label else 'alertname!~"Nomad.+|Outrider.+"'
+
+
+def our_alerts(rules: RuleSettings) -> list[OurAlert]:
+    """Return the alerts that notify somebody."""
+    return [
+        OurAlert(
+            labels={"alertname": rule.alert, "severity": rule.severity.value, **rules.alert_labels, **rule.labels},
+            surely=frozenset(rules.label_names.get(name, name) for name in rule.surely_labelled),
+        )
+        for rule in rule_set(rules).alerts
+        if rule.severity in NOTIFYING
+    ]
 
 
 def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> Iterator[Finding]:
@@ -51,7 +83,7 @@ def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> It
         if silenced:
             # Name a label only if each of these alerts is inhibited because of a missing label.
             label = "" if "" in silenced.values() else next(iter(silenced.values()))
-            yield Finding(rule.start_mark.line + 1, tuple(sorted(silenced)), label)
+            yield Finding(rule.start_mark.line + 1, tuple(sorted(silenced)), label, sources)
 
 
 def _lacked(alert: OurAlert, equal: list[str], conditions: tuple[Condition, ...]) -> str | None:

@@ -50,13 +50,15 @@ class Routing:
 
     def reads(self, labels: Collection[str]) -> bool:
         """Return whether any route has a matcher on one of *labels*."""
+        return any(condition.name in labels for condition in self.conditions())
+
+    def conditions(self) -> Iterator[Condition]:
+        """Yield the matchers of all routes."""
         waiting = [self.route]
         while waiting:
             route = waiting.pop()
-            if any(condition.name in labels for condition in conditions_of_section(route)):
-                return True
+            yield from conditions_of_section(route)
             waiting += route.get("routes") or ()
-        return False
 
     def conditions_to(self, receiver: str) -> Iterator[Condition]:
         """Yield the matchers of the top-level routes that have *receiver*."""

@@ -8,10 +8,9 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, equal_labels, place_labels
+from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, job_group_by, place_labels
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOBODY, NOTIFYING, RuleSettings, Severity
-from alert_rules.queries.dialect import INCIDENT
 from alert_rules.queries.matchers import alternatives, one_of, quoted
 from compose.alertmanager.job_routing import Labels, TheirRoute, cases_of, joined_by, matchers_of
 from compose.alertmanager.notified import conditions_of_section
@@ -84,7 +83,7 @@ class TeamRoutes:
                 yield {
                     "receiver": self._nobody,
                     "matchers": ['exported_job!=""', one_of("severity", severities), *self._without_own],
-                    "group_by": ["alertname", *equal_labels(self._rules), *JOB_LABELS, INCIDENT],
+                    "group_by": job_group_by(self._rules),
                     "routes": copies,
                 }
 

@@ -316,6 +316,8 @@ class AlertmanagerFacts:
     url: str
     error: str = ""
     routing: Routing | None = None
+    config: str = ""
+    """The text of the loaded configuration, without secrets."""
     validity_seconds: float | None = None
     """How long Watchdog stays active unless the ruler resends it; None if Alertmanager does not have that alert."""
     silences: tuple[Silence, ...] | None = ()

@@ -290,7 +290,8 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
 def ask_alertmanager(url: str, credentials: Credentials | None = None) -> AlertmanagerFacts:
     """Read the loaded configuration of the Alertmanager at *url*. Errors are recorded in the facts, never raised."""
     try:
-        facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url], credentials).status()))
+        status = Alertmanagers([url], credentials).status()
+        facts = AlertmanagerFacts(url=url, routing=read_routing(status), config=status["config"]["original"])
     except YamlError as error:
         return AlertmanagerFacts(url=url, error=f"the configuration cannot be read: {error}")
     except (AlertmanagerError, ValueError) as error:

@@ -6,10 +6,15 @@ from collections.abc import Iterator, Sequence
 
 from alert_rules.alertmanager.defaults import DEFAULTS
 from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
+from alert_rules.alertmanager.routes import equal_labels, job_group_by
+from alert_rules.alerts import SPECS
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
 from alert_rules.queries.dialect import INHIBITOR, PROMETHEUS_ROLE, ROLE
 from alert_rules.rule_set import rule_set
+from compose.alertmanager.foreign_inhibitions import findings, our_alerts
+from compose.alertmanager.grouping import grouping_in
+from compose.alertmanager.mixed_groups import mixing_receivers
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
 from compose.inspection.check.targets import of_clusters, takes
@@ -113,6 +118,38 @@ def _inhibitors(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]
     own = {"alertname": INHIBITOR, "severity": Severity.NONE.value}
     if names := {name for page in facts.pages for name in routing.notified({**page, **own})}:
         yield Seen(Weight.WARNING, alertmanager.url, f"{INHIBITOR} is sent to {some(sorted(names))}")
+
+
+def _hiding_inhibitions(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report the operator's inhibit rules that can hide our alerts."""
+    if not alertmanager.config or facts.settings is None:
+        return
+    for found in findings(alertmanager.config, our_alerts(facts.settings), equal_labels(facts.settings)):
+        # Our own rules have no mark outside a merge, but each names one of our alerts as its source.
+        names = {each.value for each in found.sources if each.name == "alertname" and each.sign == "="}
+        if names.isdisjoint({INHIBITOR, *(spec.alert for spec in SPECS)}):
+            source = ", ".join(f'{each.name}{each.sign}"{each.value}"' for each in found.sources)
+            yield Seen(
+                Weight.WARNING,
+                alertmanager.url,
+                f"the inhibition rule with the source {{{source}}} {found.effect}",
+                remedy=f"Add '{found.matcher}' to the rule's target_matchers.",
+            )
+
+
+def _mixed_groups(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
+    """Report the receivers whose route puts unrelated pages into one group. Only `serve` pages for jobs."""
+    routing, settings, grouping = alertmanager.routing, facts.settings, grouping_in(alertmanager.config)
+    if routing is None or settings is None or not settings.has_serve or not grouping.is_known:
+        return
+    line = f"group_by: [{', '.join(job_group_by(settings))}]"
+    for receiver, what in mixing_receivers(grouping, routing, facts.pages).items():
+        yield Seen(
+            Weight.WARNING,
+            alertmanager.url,
+            f"a route to {receiver} puts {what} into one group",
+            remedy=f"Add `{line}` to that route, in place of any other `group_by`. Do so while no page is open.",
+        )
 
 
 def _overflowing(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
@@ -227,6 +264,23 @@ NOTIFICATION_CHECKS = (
         remedy="Run `outrider build --merge-alertmanager YOURS.yml --apply`. Keep Outrider's routes before your own.",
         subjects=_answering,
         look=_inhibitors,
+    ),
+    Check(
+        name="your-inhibitions",
+        what="Your inhibition rules should not match Outrider's alerts by accident.",
+        why="While an unrelated alert fires, nobody is notified of the inhibited alerts.",
+        remedy="Add the matcher that the finding names to the rule's target_matchers.",
+        subjects=_answering,
+        look=_hiding_inhibitions,
+    ),
+    Check(
+        name="grouping",
+        what="A route should not put the pages of different jobs or incidents into one group.",
+        why="A pager has one incident for each group, so it can miss a page or close it too early. If other alerts can"
+        " join the group, `outrider serve` offers no Acknowledge button.",
+        remedy="Add the `group_by` line that the finding names to the route.",
+        subjects=_answering,
+        look=_mixed_groups,
     ),
     Check(
         name="route-labels",

@@ -37,7 +37,7 @@ from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from compose.alertmanager import notified
 from compose.alertmanager.conditions import conditions_in
-from compose.alertmanager.foreign_inhibitions import OurAlert, findings
+from compose.alertmanager.foreign_inhibitions import findings, our_alerts
 from compose.alertmanager.job_routing import read_route
 from compose.alertmanager.merge import check_configuration, merge, replaced, without
 from compose.alertmanager.place_routes import overruled, scopes
@@ -300,25 +300,8 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
 
 def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
     """Yield a warning for each of the operator's rules in *existing* that would inhibit our alerts."""
-    rules = settings.rules
-    ours = [
-        OurAlert(
-            labels={"alertname": rule.alert, "severity": rule.severity.value, **rules.alert_labels, **rule.labels},
-            surely=frozenset(rules.label_names.get(name, name) for name in rule.surely_labelled),
-        )
-        for rule in rule_set(rules).alerts
-        if rule.severity in NOTIFYING
-    ]
-    for found in findings(read_text(existing), ours, equal_labels(rules)):
-        first, *others = found.alerts
-        more = f" and {len(others)} more Outrider alerts" if others else ""
-        if found.label:
-            why = f"the rule's `equal` list also matches two alerts that both lack the label `{found.label}`"
-            remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
-        else:
-            why = "the rule applies whenever any alert of the same cluster matches its source_matchers"
-            remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
-        yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
+    for found in findings(read_text(existing), our_alerts(settings.rules), equal_labels(settings.rules)):
+        yield f"{existing}:{found.line}: this inhibition rule {found.effect}; add '{found.matcher}' to the rule's target_matchers"
 
 
 def unrouted_severities(settings: Settings, cluster: str = "") -> list[str]:

@@ -5,9 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alertmanager.fragment import prefix_of
 from compose.alertmanager.notified import routing_of
+from compose.inspection.check.check import looked_at
 from compose.inspection.check.gather import ask_alertmanager
+from compose.inspection.check.needed import pages_of
+from compose.inspection.check.notifications import NOTIFICATION_CHECKS
+from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.check.test_upgraded import seen
 from tests.compose.check.world import healthy
@@ -83,3 +88,62 @@ def test_a_receiver_that_gets_inhibitors_is_named(routes, count):
     )
 
     assert ["OutriderInhibitor is sent to ops"] * count == list(seen(facts, "inhibitors"))
+
+
+RULES = parse_settings("""\
+clusters:
+- {name: a, region: eu, servers: [{name: s, address: '127.0.1.1:4646'}]}
+- {name: b, region: eu, servers: [{name: s, address: '127.0.2.1:4646'}]}
+serve: {}
+receivers:
+- {name: all, webhook: {url: 'http://127.0.0.1:1'}}
+- {name: shop, webhook: {url: 'http://127.0.0.1:1'}, teams: [shop]}
+""").rules
+BY_JOB = ["alertname", "cluster", "region", "namespace", "exported_job", "incident"]
+
+
+def findings_in(config):
+    """Return the findings about the groups and inhibitions of a loaded configuration."""
+    receivers = [{"name": name, "webhook_configs": [{}]} for name in ("ops", "shop")]
+    status = {"config": {"original": json.dumps({"receivers": receivers} | config)}, "versionInfo": {"version": "0.28"}}
+    with serving({"/api/v2/status": Answer(json.dumps(status))}) as url:
+        facts = replace(healthy(), settings=RULES, pages=pages_of(RULES), alertmanagers=(ask_alertmanager(url),))
+    return looked_at([each for each in NOTIFICATION_CHECKS if each.name in {"grouping", "your-inhibitions"}], facts)[0]
+
+
+def test_the_generated_configuration_has_no_finding():
+    assert [] == findings_in(alertmanager_config(RULES))
+
+
+def test_an_inhibition_that_can_hide_our_alerts_is_named():
+    rule = {
+        "source_matchers": ['severity="critical"'],
+        "target_matchers": ['severity="warning"'],
+        "equal": ["instance"],
+    }
+    config = {"route": {"receiver": "ops", "group_by": BY_JOB}, "inhibit_rules": [rule]}
+
+    [found] = findings_in(config)
+    rule["target_matchers"].append(found.remedy.split("'")[1])
+
+    assert found.seen.startswith('the inhibition rule with the source {severity="critical"} can inhibit Nomad')
+    assert [] == findings_in(config)
+
+
+@pytest.mark.parametrize(
+    ("missing", "what"),
+    [
+        ("exported_job", "the pages of different jobs"),
+        ("namespace", "the pages of different jobs"),
+        ("incident", "the pages of different incidents"),
+        ("cluster", "the pages of different regions"),
+        ("alertname", "pages and other alerts"),
+    ],
+)
+def test_a_team_route_that_mixes_pages_is_named_with_the_line_to_add(missing, what):
+    team = {"receiver": "shop", "matchers": ['team=~"web|shop"'], "group_by": sorted({*BY_JOB} - {missing})}
+
+    [found] = findings_in({"route": {"receiver": "ops", "group_by": ["..."], "routes": [team]}})
+
+    assert f"a route to shop puts {what} into one group" == found.seen
+    assert f"`group_by: [{', '.join(BY_JOB)}]`" in found.remedy
