@@ -10,7 +10,8 @@ alerts skip it, and the operator's catch-all route does not send our alerts a se
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from alert_rules.alertmanager.configuration import inhibit_rules, receiver_entries, time_intervals
+from alert_rules.alertmanager.configuration import receiver_entries, time_intervals
+from alert_rules.alertmanager.inhibit_rules import inhibit_rules
 from alert_rules.alertmanager.routes import label, route_of
 from alert_rules.alertmanager.shared_routes import names_by_route
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
@@ -71,10 +72,7 @@ def fragment(settings: RuleSettings, alerts: Mapping[str, bool]) -> dict[str, An
     parts: dict[str, Any] = {
         "routes": routes,
         "receivers": receiver_entries(settings, prefix) if routes else [],
-        "inhibit_rules": [
-            rule | {side: rule[side] + own_matchers(settings) for side in ("source_matchers", "target_matchers")}
-            for rule in inhibit_rules(settings, mark_of(settings))
-        ],
+        "inhibit_rules": inhibit_rules(settings, mark_of(settings), own_matchers(settings)),
         "time_intervals": time_intervals(settings, prefix),
         "templates": [TEMPLATES_FILE],
     }
@@ -113,7 +111,7 @@ def parent_routes(settings: RuleSettings, alerts: list[str], scope: list[str]) -
     for names in names_by_route(sorted(alerts)):
         for taken, ours in _told_apart(settings, names):
             if taken:
-                route = route_of(settings, prefix_of(settings))
+                route = route_of(settings, prefix_of(settings), taken)
                 matchers = [one_of("alertname", taken), *scope, *ours]
                 yield {"receiver": route.pop("receiver"), "matchers": matchers, **route}
 

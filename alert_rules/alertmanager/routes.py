@@ -4,7 +4,7 @@ Alerts are grouped by name and region, so a page never waits for the `group_inte
 are grouped by job. A shared incident is one group, but teams get a page for each of their jobs.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.shared_routes import names_by_route
@@ -69,19 +69,22 @@ def place_labels(names: Mapping[str, str], cluster: str, region: str) -> dict[st
     return {name: value for name, value in labels.items() if name and value}
 
 
-def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
-    """Return the parent route for all our alerts. Every name in it starts with *prefix*."""
+def route_of(settings: RuleSettings, prefix: str = "", alerts: Collection[str] | None = None) -> dict[str, Any]:
+    """Return the parent route for *alerts*, or for all alerts. Every name in it starts with *prefix*.
+
+    It has only the child routes that one of these alerts can take.
+    """
     times = settings.times
+    children = [_heartbeat(settings, prefix)] if alerts is None or WATCHDOG in alerts else []
+    if alerts is None or set(alerts) != {WATCHDOG}:
+        children += (route for receiver in settings.receivers for route in _routes(settings, receiver, prefix, alerts))
     return {
         "receiver": prefix + NOBODY,
-        "group_by": ["alertname", *equal_labels(settings)],
+        "group_by": _group_by(settings, settings.receivers),
         "group_wait": format_duration(times.group_wait_seconds),
         "group_interval": format_duration(times.group_interval_seconds),
         "repeat_interval": format_duration(times.repeat_interval_seconds),
-        "routes": [
-            _heartbeat(settings, prefix),
-            *(route for receiver in settings.receivers for route in _routes(settings, receiver, prefix)),
-        ],
+        "routes": children,
     }
 
 
@@ -141,7 +144,9 @@ def _heartbeat(settings: RuleSettings, prefix: str) -> dict[str, Any]:
     return heartbeat
 
 
-def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator[dict[str, Any]]:
+def _routes(
+    settings: RuleSettings, receiver: Receiver, prefix: str, alerts: Collection[str] | None
+) -> Iterator[dict[str, Any]]:
     """Yield the routes of one receiver. There are two if its mute times apply to warnings but not to pages."""
     never_muted = () if receiver.mute_critical or not receiver.mute else (Severity.CRITICAL,)
     for severities, mute in (
@@ -152,31 +157,43 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             continue
         matchers = [one_of("severity", (each.value for each in severities)), *_scope(settings, receiver)]
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
-        if _keys_incidents(receiver):
-            route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
-        # group_wait gives an inhibiting alert time to arrive. No alert inhibits these pages, so they skip it.
-        urgent = [each.name for each in definitions.BY_NAME.values() if each.skips_group_wait]
-        at_once = [{"matchers": [one_of("alertname", names)], "group_wait": "0s"} for names in names_by_route(urgent)]
-        others: dict[str, Any] = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
-        pages = (each | {"group_interval": _interval(settings)} for each in (*at_once, others))
-        children = [*_job_routes(settings, receiver), *pages]
+        if (group_by := _group_by(settings, [receiver])) != _group_by(settings, settings.receivers):
+            route["group_by"] = group_by
+        children = []
+        if alerts is None or job_alerts(settings, alerts):
+            children += _job_routes(settings, receiver, gets_warnings=Severity.WARNING in severities)
+        children += _page_routes(settings, alerts, gets_pages=Severity.CRITICAL in severities)
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route | {"routes": children}
+        yield route | {"routes": children} if children else route
 
 
-def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
+def _page_routes(
+    settings: RuleSettings, alerts: Collection[str] | None, *, gets_pages: bool
+) -> Iterator[dict[str, Any]]:
+    """Yield the routes with the short interval of a page."""
+    # group_wait gives an inhibiting alert time to arrive. No alert inhibits these, so they skip it at any severity.
+    urgent = [each.name for each in definitions.BY_NAME.values() if each.skips_group_wait]
+    for names in names_by_route(urgent):
+        if alerts is None or not set(names).isdisjoint(alerts):
+            yield {"matchers": [one_of("alertname", names)], "group_wait": "0s", "group_interval": _interval(settings)}
+    if gets_pages:
+        yield {"matchers": [equal("severity", Severity.CRITICAL.value)], "group_interval": _interval(settings)}
+
+
+def _job_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings: bool) -> Iterator[dict[str, Any]]:
     """Yield the routes that group job alerts for *receiver*. The first matching route wins."""
     region = ["alertname", *equal_labels(settings)]
     warnings = [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
-    yield {
-        "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
-        "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
-        "group_wait": format_duration(min(_BATCH_SECONDS, settings.times.group_wait_seconds)),
-        "group_interval": format_duration(min(INCIDENT_INTERVAL_SECONDS, settings.times.group_interval_seconds)),
-    }
-    if not receiver.teams:
+    if gets_warnings or not receiver.teams:
+        yield {
+            "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
+            "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
+            "group_wait": format_duration(min(_BATCH_SECONDS, settings.times.group_wait_seconds)),
+            "group_interval": format_duration(min(INCIDENT_INTERVAL_SECONDS, settings.times.group_interval_seconds)),
+        }
+    if gets_warnings and not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
         yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *warnings], "group_by": region}
     # Prometheus resends a resolved alert for 15 minutes. If it shared a group with the next incident, each resend would
@@ -186,6 +203,12 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
         "group_by": [*job_group_by(settings), ABOUT],
         "group_interval": _interval(settings),
     }
+
+
+def _group_by(settings: RuleSettings, receivers: Iterable[Receiver]) -> list[str]:
+    """Return the `group_by` that *receivers* share for the alerts that are not about a job."""
+    region = ["alertname", *equal_labels(settings)]
+    return [*region, INCIDENT] if all(map(_keys_incidents, receivers)) else region
 
 
 def _keys_incidents(receiver: Receiver) -> bool:

@@ -88,9 +88,8 @@ def cases_of(route: TheirRoute, labels: Labels, usual: Labels) -> list[Case]:
                 takes_job_route = case.takes_job_route or below.takes_job_route
                 joined = Case(below.labels, case.receivers | below.receivers, takes_job_route)
                 (passing if child.passes_on else ended).append(joined)
-    for case in passing:
-        ended.append(case if case.receivers else Case(case.labels, frozenset([route.receiver]), route.is_for_jobs))
-    return ended
+    own = frozenset([route.receiver])
+    return ended + [case if case.receivers else Case(case.labels, own, route.is_for_jobs) for case in passing]
 
 
 def joined_by(name: str, alerts: Iterable[Labels]) -> list[Labels]:

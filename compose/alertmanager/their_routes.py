@@ -29,7 +29,7 @@ def with_quiet_hours(ours: dict[str, Any], root: yaml.Node | None, settings: Rul
         team for each in settings.receivers for team in each.teams if "team" in wanted and wanted["team"].holds(team)
     )
     usual = {"team": next(teams, ""), **settings.alert_labels, "alertname": "Nomad", "severity": _WARNING}
-    quiet = []
+    quiet, children = [], ours.get("routes", ())
     for region in settings.regions:
         names = {"cluster": region.cluster or settings.cluster, "region": region.name}
         place = {label(settings, name): value for name, value in names.items() if label(settings, name)}
@@ -38,10 +38,10 @@ def with_quiet_hours(ours: dict[str, Any], root: yaml.Node | None, settings: Rul
         for number, times in enumerate(found if all(found) else (), start=1):
             both = {key: listed for key in _TIMES if (listed := [*ours.get(key, ()), *times.get(key, ())])}
             # A child route does not inherit time intervals.
-            below = [deepcopy(each | both) for each in ours["routes"]]
+            below = [deepcopy(each | both) for each in children]
             matchers = [equal("severity", _WARNING), *scope]
             quiet.append({"matchers": matchers, **both, "continue": number < len(found), "routes": below})
-    return ours | {"routes": [*quiet, *ours["routes"]]}
+    return ours | {"routes": [*quiet, *children]} if quiet else ours
 
 
 def named_alerts(route: yaml.Node | None, names: Collection[str]) -> set[str]:

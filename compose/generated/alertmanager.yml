@@ -7,6 +7,7 @@ route:
   - alertname
   - cluster
   - region
+  - incident
   group_wait: 5s
   group_interval: 1m
   repeat_interval: 4h
@@ -26,15 +27,7 @@ route:
     matchers:
     - severity=~"critical|warning"
     continue: true
-    group_by:
-    - alertname
-    - cluster
-    - region
-    - incident
     routes:
-    - receiver: nobody
-      matchers:
-      - audience="team"
     - matchers:
       - together="yes"
       - about!=""
@@ -43,9 +36,8 @@ route:
       - cluster
       - region
       - incident
-      - after_late
       group_wait: 2s
-      group_interval: 13s
+      group_interval: 45s
     - matchers:
       - exported_job!=""
       - about=""
@@ -65,7 +57,6 @@ route:
       - exported_job
       - incident
       - about
-      - after_late
       group_interval: 13s
     - matchers:
       - alertname=~"NomadQuorumLost|NomadZoneDown|NomadManyClientsDown"
@@ -227,14 +218,6 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadKeyringBroken"
-  - decided_by="prometheus"
-  target_matchers:
-  - alertname=~"NomadClientNotReady|NomadHeartbeatsMissed|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
-  equal:
-  - cluster
-  - region
-- source_matchers:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadClientDown"
   target_matchers:
@@ -303,14 +286,6 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
-  - alertname="NomadEvalBrokerPaused"
-  - decided_by="prometheus"
-  target_matchers:
-  - alertname="NomadEvaluationBacklog"
-  equal:
-  - cluster
-  - region
-- source_matchers:
   - alertname="NomadNoSchedulerWorkers"
   target_matchers:
   - alertname="NomadEvaluationBacklog"
@@ -372,7 +347,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadQuorumLost"
   target_matchers:
-  - alertname="NomadQuorumLost"
+  - alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadManyClientsDown"
   - decided_by="prometheus"
   equal:
   - cluster
@@ -381,25 +356,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadNoLeader"
   target_matchers:
-  - alertname="NomadQuorumLost"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="OutriderInhibitor"
-  - inhibits_as="NomadNoLeader"
-  target_matchers:
-  - alertname="NomadNoLeader"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="OutriderInhibitor"
-  - inhibits_as="NomadQuorumLost"
-  target_matchers:
-  - alertname="NomadNoLeader"
+  - alertname=~"NomadQuorumLost|NomadNoLeader"
   - decided_by="prometheus"
   equal:
   - cluster
@@ -408,7 +365,7 @@ inhibit_rules:
   - alertname="NomadQuorumLost"
   - decided_by="prometheus"
   target_matchers:
-  - alertname="NomadNoLeader"
+  - alertname=~"NomadNoLeader|NomadZoneDown|NomadManyClientsDown"
   - decided_by="prometheus"
   equal:
   - cluster
@@ -473,43 +430,7 @@ inhibit_rules:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadManyClientsDown"
   target_matchers:
-  - alertname="NomadZoneDown"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="OutriderInhibitor"
-  - inhibits_as="NomadQuorumLost"
-  target_matchers:
-  - alertname="NomadZoneDown"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="NomadQuorumLost"
-  - decided_by="prometheus"
-  target_matchers:
-  - alertname="NomadZoneDown"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="OutriderInhibitor"
-  - inhibits_as="NomadManyClientsDown"
-  target_matchers:
-  - alertname="NomadManyClientsDown"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="OutriderInhibitor"
-  - inhibits_as="NomadQuorumLost"
-  target_matchers:
-  - alertname="NomadManyClientsDown"
+  - alertname=~"NomadZoneDown|NomadManyClientsDown"
   - decided_by="prometheus"
   equal:
   - cluster
@@ -517,15 +438,6 @@ inhibit_rules:
 - source_matchers:
   - alertname="OutriderInhibitor"
   - inhibits_as="NomadZoneDown"
-  target_matchers:
-  - alertname="NomadManyClientsDown"
-  - decided_by="prometheus"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="NomadQuorumLost"
-  - decided_by="prometheus"
   target_matchers:
   - alertname="NomadManyClientsDown"
   - decided_by="prometheus"
@@ -583,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-ec5ee14b
+- name: outrider/demo/built-7332609d
   time_intervals: []

@@ -154,7 +154,7 @@ def test_a_page_never_waits_for_the_group_of_a_warning():
     """Groups are one alert of one region, so each new alert waits only group_wait."""
     route = alertmanager_config(NONE)["route"]
 
-    assert ["alertname", "cluster", "region"] == route["group_by"]
+    assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
 
 
 def test_mute_times_hold_back_warnings_alone():
@@ -198,7 +198,9 @@ def test_every_cause_silences_its_consequences_in_its_own_region():
     for cause, silenced in inhibitions().items():
         of_rule = [f'alertname="{cause}"']
         of_serve = [f'alertname="{INHIBITOR}"', f'{INHIBITS_AS}="{cause}"']
-        sources = [of_serve, [*of_rule, 'decided_by="prometheus"']] if BY_NAME[cause].judged else [of_rule]
+        sources = [of_serve if BY_NAME[cause].judged else of_rule]
+        if BY_NAME[cause].fallback:
+            sources.append([*of_rule, 'decided_by="prometheus"'])
         for source in sources:
             targets = [one_of("alertname", silenced)]
             assert {"source_matchers": source, "target_matchers": targets, "equal": ["cluster", "region"]} in rules
@@ -209,8 +211,8 @@ def test_only_receivers_that_key_incidents_on_the_group_get_one_for_each_inciden
     """In a chat, the end of one outage could otherwise arrive after the start of the next. Jobs have one everywhere."""
     route = alertmanager_config(SET_UPS[kind][0])["route"]
 
-    assert (2 if kind in {"slack", "email"} else 3) == str(route["routes"][1]).count("'incident'")
-    assert "incident" not in route["group_by"]
+    assert 2 == str(route["routes"][1]).count("'incident'")
+    assert (kind not in {"slack", "email"}) == ("incident" in route["group_by"])
 
 
 def test_every_page_has_the_short_interval():
@@ -225,7 +227,7 @@ def test_labels_that_alerts_lack_are_nowhere():
     """Where targets have no region and call the cluster otherwise, groups and inhibitions do so too."""
     config = alertmanager_config(SET_UPS["other labels"][0])
 
-    assert ["alertname", "nomad_cluster"] == config["route"]["group_by"]
+    assert ["alertname", "nomad_cluster", "incident"] == config["route"]["group_by"]
     assert all("nomad_cluster" in rule["equal"] for rule in config["inhibit_rules"])
     assert not any({"cluster", "region"} & set(rule["equal"]) for rule in config["inhibit_rules"])
 

@@ -32,7 +32,7 @@ def test_one_route_takes_our_alerts_of_our_clusters():
 
     assert ['alertname=~"NomadQuorumLost|OutriderTest"', 'cluster=~"demo|eu"', USUAL] == route["matchers"]
     assert "continue" not in route
-    assert ["alertname", "cluster", "region"] == route["group_by"]
+    assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
 
 
 def test_everything_of_ours_is_known_by_its_name():
@@ -66,7 +66,7 @@ def test_an_alert_that_may_name_no_cluster_is_taken_by_its_name():
     named, unnamed, _ = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
 
     assert ['alertname="OutriderRulesFailing"', USUAL] == unnamed["matchers"]
-    assert named["routes"] == unnamed["routes"]
+    assert [each["receiver"] for each in named["routes"]] == [each["receiver"] for each in unnamed["routes"]]
 
 
 def test_every_alert_of_nomad_surely_names_its_cluster():

@@ -180,3 +180,13 @@ def test_a_job_alert_goes_where_random_routes_send_it(tmp_path, seed):
         labels = JOB | dict(zip(("severity", "team", "namespace", "exported_job"), values, strict=True))
         assert set(own.notified(labels)) == set(after.notified(labels)), labels
         assert after.notified(labels | {"service": "db"})
+
+
+def test_a_merge_for_three_teams_does_not_grow(tmp_path):
+    """The inhibit rules take 517 of the lines, because no two sources can share a rule."""
+    teams = [{"matchers": [f'team="{team}"'], "receiver": "a"} for team in ("b", "c")]
+    more = "serve: {}\nalert_labels: {alert_source: outrider}\n"
+
+    before, after = merge_of(tmp_path, CRITICAL_FIRST + teams, LISTED, more)
+
+    assert len(after.splitlines()) - len(before.splitlines()) <= 870

@@ -9,6 +9,7 @@ from itertools import product
 import pytest
 import yaml
 
+from alert_rules.rule_set import rule_set
 from compose.install.builder import generate
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts as definitions
@@ -37,18 +38,26 @@ THEIRS = """\
 route:
   receiver: ops
   routes:
-  - {receiver: shop, matchers: [team="shop"]}
+  - {receiver: shop, matchers: [team="shop"], continue: true}
+  - {receiver: ops, matchers: [severity="critical"]}
   - {receiver: ops, matchers: [severity="warning"], mute_time_intervals: [weekend]}
 receivers:
 - {name: ops, webhook_configs: [{url: 'http://127.0.0.1:3'}]}
 - {name: shop, webhook_configs: [{url: 'http://127.0.0.1:4'}]}
 time_intervals: [{name: weekend, time_intervals: [{weekdays: [sunday]}]}]
 """
+WEB = {"namespace": "default", "exported_job": "web", "incident": "2"}
 SUBJECTS = (
     {},
-    {"exported_job": "web", "team": "shop"},
-    {"exported_job": "web", "team": "shop", "together": "yes", "about": "a client"},
+    {"incident": "2"},
+    WEB,
+    WEB | {"team": "shop"},
+    WEB | {"together": "yes", "about": "a client"},
+    WEB | {"team": "shop", "together": "yes", "about": "a client"},
 )
+ABOUT_JOBS = {
+    rule.alert for rule in rule_set(parse_settings(ONE + SERVE).rules).alerts if "exported_job" in rule.surely_labelled
+} | {each.name for each in definitions.BY_NAME.values() if each.can_share}
 BUILD = """
 import json, pathlib, sys
 from compose.install.builder import generate
@@ -80,7 +89,7 @@ def load(text):
 def groups(route, labels):
     """Return the receiver, the matchers on the path and the grouping labels of each group that an alert joins."""
     found = routes_of(route, labels)
-    return {(options.get("receiver"), path, frozenset(options.get("group_by", ()))) for path, options in found}
+    return {(options["receiver"], path, frozenset(labels.keys() & options["group_by"])) for path, options in found}
 
 
 def regrouped(names, before, after):
@@ -89,11 +98,11 @@ def regrouped(names, before, after):
     changed = set()
     for name, cluster, subject in product(names, ("prod", "test"), SUBJECTS):
         labels = {"alertname": name, "cluster": cluster, "region": "eu", "alert_source": "outrider"}
-        if name.startswith("Nomad"):
+        if name in ABOUT_JOBS or (name.startswith("Nomad") and "exported_job" not in subject):
             labels |= subject
         for severity in ["none"] if name == "Watchdog" else ["critical", "warning"]:
             labels["severity"] = severity
-            if groups(old, labels) != groups(new, labels):
+            if any(not receiver.endswith("nobody") for receiver, *_ in groups(old, labels) ^ groups(new, labels)):
                 changed.add(name)
     return changed
 
