@@ -18,6 +18,7 @@ from alert_rules.output.mixin_files import ALERTMANAGER_FILE, RULES_FILE
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_set
 from compose.alertmanager.api import AlertmanagerError
+from compose.alertmanager.group_keys import regrouping_warnings
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.install.builder import effect, forecast, generate, undo
 from compose.install.builder.apply import NotApplied
@@ -288,6 +289,8 @@ def _foresee(settings: Settings, merges: Sequence[Merged]) -> None:
     if any(merged.dangers for merged in merges):
         fail("Error: nothing was applied, because the merge would cause false or missed pages; see the warning above")
     say(*forecast.firing(settings))
+    if merges[0].program == ALERTMANAGER:
+        say(*(f"WARNING: {warning}" for warning in regrouping_warnings(settings, merges[0].text)))
     if (merged := merges[-1]).program != PROMETHEUS:
         return
     try:

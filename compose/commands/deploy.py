@@ -12,6 +12,7 @@ import click
 from click.core import ParameterSource
 
 from alert_rules.rule_set import NOMAD_FILE
+from compose.alertmanager.group_keys import regrouping_warnings
 from compose.commands.cluster_options import Asked, chosen_api
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.builder.document import Document
@@ -282,7 +283,8 @@ def _deploy(
             handover.begin(settings, artefacts(plan.settings)[NOMAD_FILE], reloads=not _restarts(plan))
 
         before = hand_over if plan.steps and rollout.running_copies(cluster) else None
-        _carry_out(steps, plan.warnings, asks=asks, dry_run=dry_run, before=before)
+        regrouped = regrouping_warnings(settings, artefacts(plan.settings)["alertmanager.yml"]) if before else ()
+        _carry_out(steps, [*plan.warnings, *regrouped], asks=asks, dry_run=dry_run, before=before)
         if not (dry_run or plan.is_on_hold):
             _await_job(cluster, plan, file, earlier, waiting)
 
