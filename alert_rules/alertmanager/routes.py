@@ -8,12 +8,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 from alert_rules.alertmanager.shared_routes import names_by_route
-from alert_rules.alerts import BY_NAME
+from alert_rules.alerts import monitoring
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
-from alert_rules.rule_set import rule_set
 from telemetry.alerting import alerts as definitions
 from telemetry.scrape.duration import format_duration
 
@@ -98,11 +97,11 @@ def job_group_by(settings: RuleSettings) -> list[str]:
     return ["alertname", *equal_labels(settings), *JOB_LABELS, INCIDENT]
 
 
-def job_alerts(settings: RuleSettings, alerts: Iterable[str]) -> list[str]:
-    """Return those *alerts* that can name a job or a shared incident. So can the test alert, and the operator's own."""
-    named = {rule.alert for rule in rule_set(settings).alerts if "exported_job" in rule.surely_labelled}
-    named |= {each.name for each in definitions.BY_NAME.values() if each.can_share or "job" in each.subject}
-    return [name for name in alerts if name in named or name not in BY_NAME]
+def job_alerts(alerts: Iterable[str]) -> list[str]:
+    """Return *alerts* without those that never name a job or a shared incident."""
+    never = {each.name for each in definitions.BY_NAME.values() if not each.can_share and "job" not in each.subject}
+    never |= {WATCHDOG, *(spec.alert for spec in monitoring.ALERTS)}
+    return [name for name in alerts if name not in never]
 
 
 def receivers_of(
@@ -159,8 +158,8 @@ def _routes(
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
         if (group_by := _group_by(settings, [receiver])) != _group_by(settings, settings.receivers):
             route["group_by"] = group_by
-        children = []
-        if alerts is None or job_alerts(settings, alerts):
+        children: list[dict[str, Any]] = []
+        if alerts is None or job_alerts(alerts):
             children += _job_routes(settings, receiver, gets_warnings=Severity.WARNING in severities)
         children += _page_routes(settings, alerts, gets_pages=Severity.CRITICAL in severities)
         if mute:

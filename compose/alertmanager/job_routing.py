@@ -95,13 +95,15 @@ def cases_of(route: TheirRoute, labels: Labels, usual: Labels) -> list[Case]:
 def joined_by(name: str, alerts: Iterable[Labels]) -> list[Labels]:
     """Join those of *alerts* that differ only in the listed values of the label *name*."""
     joined: dict[frozenset[tuple[str, Values]], Labels] = {}
+    listed: dict[frozenset[tuple[str, Values]], frozenset[str]] = {}
     for labels in alerts:
         values = labels.get(name)
         if not isinstance(values, frozenset):
             joined[frozenset(labels.items())] = labels
             continue
         others = frozenset({**labels, name: frozenset()}.items())
-        joined[others] = {**labels, name: values.union(joined.get(others, labels)[name])}
+        listed[others] = listed.get(others, frozenset()) | values
+        joined[others] = {**labels, name: listed[others]}
     return list(joined.values())
 
 
@@ -119,7 +121,7 @@ def matchers_of(labels: Labels, given: Labels) -> Iterator[str]:
 def _split(labels: Labels, conditions: Iterable[Condition], usual: Labels) -> tuple[Labels | None, list[Labels]]:
     """Divide the alerts with *labels* into those that meet all *conditions*, if there are any, and the others."""
     conditions = tuple(conditions)
-    others = []
+    others: list[Labels] = []
     # A route that no alert matches must not divide the alerts.
     for condition in conditions:
         values = _values_of(condition.name, labels, usual)

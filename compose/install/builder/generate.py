@@ -212,7 +212,7 @@ def _merged_routes(
     alerts = _routed_alerts(settings)
     with_cluster = [name for name, has_cluster in alerts.items() if has_cluster]
     others = [name for name, has_cluster in alerts.items() if not has_cluster]
-    their_root, about_jobs = read_route(root), job_alerts(settings.rules, with_cluster)
+    their_root, about_jobs = read_route(root), job_alerts(with_cluster)
     for scope in scopes(settings, routing):
         for route in parent_routes(scope.rules, with_cluster, scope.matchers):
             children = [with_quiet_hours(each, root, scope.rules) for each in route["routes"]]
