@@ -110,7 +110,7 @@ def shared_blocks(found: Found, token_file: str) -> Iterator[Block]:
     yield from _delivery(found)
     yield _receivers(found.alertmanager)
     if found.alertmanager and not found.alertmanager.follows_routes:
-        about = "You chose the receiver with --receiver, so your routes for a cluster or region do not change it."
+        about = "You chose the receiver with --receiver, so it gets the alerts that your routes send elsewhere too."
         yield Block("follow_routes", value=False, comment=about)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
@@ -324,7 +324,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         )
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. Alerts about a team's jobs also follow the team's existing"
+        "The receivers to notify in your Alertmanager. Alerts about a team's jobs follow the team's existing"
         " Alertmanager routes, if any. `outrider build` prints who is notified for each region."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
