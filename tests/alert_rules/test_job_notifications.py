@@ -39,16 +39,16 @@ def job(name, group="web", status="firing", cause="Exit code 1.", **labels):
 
 def job_routes(settings):
     """Return the routes about jobs below that of the first receiver."""
-    return alertmanager_config(settings)["route"]["routes"][1]["routes"][1:-3]
+    return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-3]
 
 
 def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page():
-    """`serve` paces the updates of an incident, so its route has the short interval of pages."""
+    """The route of an incident paces its updates."""
     shared, warnings, single = job_routes(replace(NONE, receivers=(hook("ops"),)))
     only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
     assert ["about", "cluster", "region", "incident"] == shared["group_by"]
-    assert "13s" == shared["group_interval"]
+    assert "45s" == shared["group_interval"]
     assert ["alertname", "cluster", "region"] == warnings["group_by"]
     assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about"] == single["group_by"]
     assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
@@ -69,8 +69,8 @@ def test_mute_times_hold_for_jobs_too():
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
 
     for route in routes:
-        notifying = route["routes"]
-        assert 6 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in notifying]
+        assert any('exported_job!=""' in each["matchers"] for each in route["routes"])
+        assert all(route.get("mute_time_intervals") == each.get("mute_time_intervals") for each in route["routes"])
 
 
 @pytest.mark.parametrize(
