@@ -56,18 +56,45 @@ _IS_EXPIRED = f'(match "{EXPIRED[:-1]}[.]" .Annotations.description)'
 _EXPIRY_NOTE = f'(or (and {_IS_EXPIRED} " (expired, not recovered)") "")'
 """What follows the name of an ended alert among alerts that still fire."""
 
-_LEAD = """$lead := index (or .Alerts.Firing .Alerts) 0 }}{{ $rank := 0 }}{{ range or .Alerts.Firing .Alerts }}{{ $own := 0 }}
-{{- if .Annotations.leads }}{{ $own = 4 }}{{ else if not .Annotations.effect }}
-{{- else if eq .Status "firing" }}{{ $own = or (and (eq .Annotations.change "over") 1) 2 }}
-{{- else }}{{ $own = or (and (eq .Annotations.ending "RESOLVED") 1) 3 }}{{ end }}
+_LEAD = """$lead := index (or .Alerts.Firing .Alerts) 0 }}{{ $rank := "" }}{{ range or .Alerts.Firing .Alerts }}{{ $own := "" }}
+{{- if not .Annotations.effect }}
+{{- else if eq .Status "firing" }}{{ $own = print (or (and (eq .Annotations.change "over") "1") "2") .Annotations.rank }}
+{{- else }}{{ $own = print (or (and (ne .Annotations.ending "RESOLVED") "3") (and (eq .Annotations.change "again") "2") "1") .Annotations.rank }}{{ end }}
 {{- if gt $own $rank }}{{ $lead = . }}{{ $rank = $own }}{{ end }}{{ end"""
+
+_IS_ALIKE = """(and .Annotations.job (eq .Labels.alertname $lead.Labels.alertname) (or (and (ne .Status "firing") (eq .Annotations.ending $lead.Annotations.ending))
+  (and (eq .Status "firing") (eq (eq .Annotations.change "over") (eq $lead.Annotations.change "over")))))"""
+
+_ALIKE = """$alike := "" }}{{ $titled := stringSlice }}{{ $seen := "" }}{{ $before := "" }}
+{{- range or .Alerts.Firing .Alerts }}{{ $key := printf " %x " .Annotations.job }}
+  {{- if and _IS_ALIKE (ne $key $before) (or (ge (len $alike) 100) (not (match $key $seen))) }}
+    {{- $alike = print $alike "." }}{{ $before = $key }}{{ if le (len $alike) 100 }}{{ $seen = print $seen $key }}{{ end }}
+    {{- if eq (len $alike) 1 }}{{ $titled = stringSlice .Annotations.job }}
+    {{- else if eq (len $alike) 2 }}{{ $titled = stringSlice (index $titled 0) .Annotations.job }}
+    {{- else if eq (len $alike) 3 }}{{ $titled = stringSlice (print (index $titled 0) ", " (index $titled 1)) .Annotations.job }}{{ end }}
+  {{- end }}
+{{- end""".replace("_IS_ALIKE", _IS_ALIKE)
+
+_LINK = """$link := "" }}{{ $isWhole := false }}{{ $isShared := and .GroupLabels.about (not .GroupLabels.alertname) }}
+{{- range or .Alerts.Firing .Alerts }}{{ $speaksForAll := or (not $isShared) .Annotations.shared_url (not .Labels.team) }}
+  {{- if and .Annotations.incident_url (or (not $link) (and $speaksForAll (not $isWhole))) }}{{ $isWhole = not (not $speaksForAll) }}
+    {{- $link = print (or (and $isShared .Annotations.shared_url) .Annotations.incident_url) "&fired=" (or .Annotations.fired .StartsAt.Unix) }}
+  {{- end }}
+{{- end"""
 
 _VARIABLES = {
     # True if the alerts have the fields of a typed message.
     "TYPED": "(index (or .Alerts.Firing .Alerts) 0).Annotations.effect",
-    # $lead: the alert whose typed message is printed. That is the one that speaks for a shared incident, else the
-    # first that is still down, or that has ended without a recovery.
+    # $lead: the alert with which a typed message begins. That is the highest-ranking one that is still down, or that has
+    # ended without a recovery, or whose fault has returned.
     "LEAD": _LEAD,
+    # True for an alert about a job that is in the same state as $lead.
+    "IS_ALIKE": _IS_ALIKE,
+    # $alike has a dot for each of these jobs. $titled has the names of the first three, split before the last one.
+    "ALIKE": _ALIKE,
+    # $link: the incident's page. Incident numbers repeat, so it has the time at which the alert fired. The link of a
+    # team's alert shows only that team's jobs, so a shared incident prefers another one.
+    "LINK": _LINK,
     # $severity: the highest among the firing alerts, or among all if none fires.
     "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
 {{- if or (eq .Labels.severity "critical") (not (eq $severity "critical" "warning")) }}{{ $severity = .Labels.severity }}{{ end }}{{ end }}{{ end""",

@@ -30,8 +30,8 @@ Checks that never passed are ignored. When a deployment or drain replaces a heal
 After [a reboot](../on-call/incidents.md#reboots), they start 90 s after the boot.
 
 Each page names what broke, and keeps its team and severity. It stays open while Outrider restarts or cannot see.
-It [expires](../on-call/ends.md) if Outrider cannot see for a day. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once, and its updates can
-take five minutes.
+It [expires](../on-call/ends.md) if Outrider cannot see for a day. "Resolved" arrives within 100 s. A shared [incident](../on-call/incidents.md) pages once. Its updates come
+every 45 s through Alertmanager, and can take five minutes with `--notify`.
 
 ### Other set-ups
 
@@ -57,9 +57,9 @@ take five minutes.
    within 100 s. Failing checks and a lack of room leave no events.
    A restart of `serve` begins the wait of a warning about a server or client again.
    Alertmanager drops an alert that ends while its own receiver is failing, and sends the other messages late.
-   If it stops within 20 s of an update, the next one can call the same job over again.
+   After a restart, a reload or a silence, an update can call the same job over again.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
-   the minute after a restart of Alertmanager. They are slower on [other stacks](../operate/back-ends.md).
+   the minute after a restart of Alertmanager. An end during a silence is lost. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall. Allocations on a disconnected client neither open nor end a page.
@@ -71,10 +71,11 @@ take five minutes.
    no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
 7. **Of two `serve` processes, [one decides](../operate/delivery.md#two-processes).** A handover may delay a page by 10 s. While they cannot reach
    each other, one outage can page twice, or be resolved early. The clocks of Nomad's agents must agree within a few seconds.
-8. **Alertmanager can mistake a new page for a repeat,** and hold it until `repeat_interval`. This happens only if a silence
-   hid the last "resolved". It affects a job that fails again within two minutes, and an outage of the
-   cluster whose start `serve` did not see. Alertmanager sends no end of a silenced alert, and holds that of an inhibited one.
-   A receiver that fails for over 35 s can miss an update of an acknowledged incident.
+8. **A `serve` that loses its state forgets what it has sent.** If it restarts while its state disk is full, it forgets what it could not store.
+   It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
+   Without state, it only warns of clients that are already down, and of jobs without
+   [proof that they have worked](serve.md#a-start-without-state). It does not notice a job that Nomad has lost too.
+   A second `serve` preserves the open pages. So does Alertmanager, unless it has restarted and `serve` has not seen the jobs again.
 9. **Without `serve`,** jobs, the keyring and new connections are not watched, and a failed scrape counts as a dead agent.
    So a client that is replaced without a drain counts as lost, and so does one that Prometheus cannot scrape.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
@@ -89,11 +90,6 @@ take five minutes.
     during the fault sees only timeouts, as it does when it is cut off behind a proxy or a tunnel. It keeps these alerts open, but
     cannot open them. If clients report a leader, OutriderJobsUnwatched warns, and the page comes after 15 minutes.
     If no client answers, `serve --notify` pages with NomadQuorumLost within about two minutes, even if the first page is open.
-12. **A `serve` that loses its state forgets what it has sent.** If it restarts while its state disk is full, it forgets what it could not store.
-    It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
-    Without state, it only warns of clients that are already down, and of jobs without
-    [proof that they have worked](serve.md#a-start-without-state). It does not notice a job that Nomad has lost too.
-    A second `serve` preserves the open pages. So does Alertmanager, unless it has restarted and `serve` has not seen the jobs again.
 """
 
 

@@ -68,7 +68,7 @@ Jobs that fail together, or for one cause, are one [incident](../on-call/inciden
 about tasks itself. Each of these alerts sends one notification that lists the jobs. Receivers with `teams` get one page
 for each job.
 
-A change of one job is sent within 13 s, or 18 s with several Alertmanagers. A shorter `group_interval` applies in both cases.
+A change of one job is sent within 13 s, or 18 s with several Alertmanagers, and a change of an incident within 45 s. A shorter `group_interval` always applies.
 A receiver must answer a page within that time, or within 10 s if that is longer. Otherwise Alertmanager repeats the page.
 Title, colour and priority follow the highest severity among the firing alerts.
 

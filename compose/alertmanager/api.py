@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeVar
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 import msgspec
 import requests
@@ -151,6 +151,10 @@ class Silence:
     id: str = ""
     state: str = ""
 
+    def is_active(self, now: float) -> bool:
+        """Return whether it applies at this time of Alertmanager's clock."""
+        return self.starts_at.timestamp() <= now < self.ends_at.timestamp()
+
     def covers(self, labels: Mapping[str, str]) -> bool:
         """Return whether the matchers select an alert with *labels*."""
         return all(each.holds(labels.get(each.name, "")) for each in self.matchers)
@@ -211,6 +215,14 @@ class Alertmanagers:
         listed = self._read("/api/v2/silences", _SILENCES)
         found = (_silence(each) for each in listed if each.status.state != "expired")
         return sorted(found, key=lambda each: (each.ends_at, each.id))
+
+    def has_silence(self, silence_id: str) -> bool:
+        """Return whether it knows this silence, even as expired. A refusal of any kind counts as no."""
+        try:
+            self._ask("GET", f"/api/v2/silence/{quote(silence_id, safe='')}")
+        except AlertmanagerRefused:
+            return False
+        return True
 
     def alerts(self) -> Any:
         """Return the firing alerts as the API gives them, the silenced and inhibited ones included."""

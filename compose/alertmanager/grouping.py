@@ -3,8 +3,9 @@
 Source: Alertmanager's dispatch/route.go and inhibit/inhibit.go.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
-from functools import lru_cache
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache, lru_cache
 from typing import Any, NamedTuple
 
 from alert_rules.queries.dialect import ABOUT
@@ -67,13 +68,8 @@ class Grouping:
         self._inhibitions = [_inhibition_of(rule) for rule in config.get("inhibit_rules") or ()]
         self.groups_of = lru_cache(_CACHED_ALERTS)(self._groups_of)
         """Returns the groups of an alert that notify somebody."""
-        self._inhibitions_of = lru_cache(_CACHED_ALERTS)(self._inhibitions_with_target)
-
-    def is_inhibited(self, alert: Fingerprint, firing: Iterable[Mapping[str, str]]) -> bool:
-        """Return whether one of the *firing* alerts inhibits *alert*. Alertmanager does not say that of an ended one."""
-        rules = self._inhibitions_of(alert)
-        labels = dict(alert) if rules else {}
-        return bool(rules) and any(_inhibits(rule, source, labels) for source in firing for rule in rules)
+        self.inhibitions_of = lru_cache(_CACHED_ALERTS)(self._inhibitions_with_target)
+        """Returns the rules of which an alert is a target."""
 
     def _groups_of(self, alert: Fingerprint) -> tuple[AlertGroup, ...]:
         groups = _groups_below(self._root, (), dict(alert))
@@ -82,6 +78,31 @@ class Grouping:
     def _inhibitions_with_target(self, alert: Fingerprint) -> list[_Inhibition]:
         labels = dict(alert)
         return [rule for rule in self._inhibitions if _all_hold(rule.target, labels)]
+
+
+class Inhibited:
+    """Which alerts the *firing* ones inhibit. Alertmanager says that only of an alert that fires."""
+
+    def __init__(self, grouping: Grouping, firing: Sequence[Mapping[str, str]]) -> None:
+        self._grouping = grouping
+        self._firing = firing
+        self._sources = cache(self._sources_of)
+
+    def has(self, labels: Mapping[str, str]) -> bool:
+        """Return whether an alert with *labels* is inhibited. Two alerts that both match both sides spare each other."""
+        for rule in self._grouping.inhibitions_of(fingerprint_of(labels)):
+            sources = self._sources(rule).get(_equal_values(rule, labels), ())
+            is_source_too = bool(sources) and _all_hold(rule.source, labels)
+            if any(not (is_source_too and _all_hold(rule.target, source)) for source in sources):
+                return True
+        return False
+
+    def _sources_of(self, rule: _Inhibition) -> Mapping[tuple[str, ...], list[Mapping[str, str]]]:
+        sources = defaultdict(list)
+        for labels in self._firing:
+            if _all_hold(rule.source, labels):
+                sources[_equal_values(rule, labels)].append(labels)
+        return sources
 
 
 @lru_cache(maxsize=8)
@@ -94,7 +115,7 @@ def grouping_in(text: str) -> Grouping:
 
 
 def _route_of(section: Mapping[str, Any], inherited: Mapping[str, Any]) -> _Route:
-    options = {name: section.get(name, value) or () for name, value in inherited.items()}
+    options = {name: section.get(name, value) for name, value in inherited.items()}
     return _Route(
         conditions=tuple(conditions_of_section(section)),
         options=options,
@@ -121,16 +142,13 @@ def _groups_below(route: _Route, place: tuple[int, ...], labels: Mapping[str, st
             if not child.passes_on:
                 break
     if not is_taken:
-        names = route.options["group_by"]
+        names = route.options["group_by"] or ()
         shared = {name: value for name, value in labels.items() if name in names or _ALL_LABELS in names}
         yield AlertGroup(place, str(route.options["receiver"]), fingerprint_of(shared), *route.seconds)
 
 
-def _inhibits(rule: _Inhibition, source: Mapping[str, str], target: Mapping[str, str]) -> bool:
-    """Two alerts that both match both sides do not inhibit each other."""
-    if not _all_hold(rule.source, source) or any(source.get(name) != target.get(name) for name in rule.equal):
-        return False
-    return not (_all_hold(rule.source, target) and _all_hold(rule.target, source))
+def _equal_values(rule: _Inhibition, labels: Mapping[str, str]) -> tuple[str, ...]:
+    return tuple(labels.get(name, "") for name in rule.equal)
 
 
 def _all_hold(conditions: Iterable[Condition], labels: Mapping[str, str]) -> bool:

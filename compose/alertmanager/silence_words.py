@@ -16,6 +16,7 @@ from alert_rules.queries.dialect import (
     ABOUT,
     CAUSED_BY,
     CLUSTER,
+    HELD_BACK_BY,
     INCIDENT,
     INSTANCE,
     REGION,
@@ -43,7 +44,7 @@ _EVERY_REGION = " in every region"
 _ALTERNATIVES_SHOWN = 3
 _VALUE_LETTERS_MAX = 80
 _VARYING_LABELS = frozenset(
-    {_NAMESPACE, _JOB, _GROUP, ABOUT, CAUSED_BY, INCIDENT, TOGETHER}
+    {_NAMESPACE, _JOB, _GROUP, ABOUT, CAUSED_BY, HELD_BACK_BY, INCIDENT, TOGETHER}
     | {"client", "datacenter", "plugin", "role", "server", "team"}
 )
 """Labels whose values differ between our alerts, besides the instance."""

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-7332609d
+- name: outrider/demo/built-22b3d017
   time_intervals: []

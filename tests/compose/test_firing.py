@@ -12,12 +12,10 @@ JOB = PAGE | {"alertname": "NomadJobDown", "namespace": "n", "exported_job": "we
 FALLBACKS = [CLIENT | {"instance": name, "decided_by": "prometheus"} for name in ("c1", "c2")]
 
 
-def test_a_fallback_and_a_second_audience_are_left_out(monkeypatch):
+def test_a_fallback_that_repeats_an_alert_of_serve_is_left_out(monkeypatch):
     listed = [{"labels": FALLBACKS[0], "status": {"inhibitedBy": ["x"]}}, {"labels": FALLBACKS[1]}]
     listed += [{"labels": CLIENT | {"instance": "c1", "incident": "2"}}, {"labels": JOB | {"task_group": "b"}}]
-    listed += [{"labels": JOB | {"audience": audience}} for audience in ("team", "operators")]
-    # The team's alert has ended, and the end of the operators' alert waits for the next update.
-    listed += [{"labels": JOB | {"exported_job": "recovered", "audience": "operators"}}]
+    listed += [{"labels": JOB}]
     monkeypatch.setattr(Alertmanagers, "alerts", lambda _: listed)
 
     found = AlertSources(alertmanagers=["http://127.0.0.1:1"]).read("r", 0.0, print)

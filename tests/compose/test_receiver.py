@@ -79,9 +79,10 @@ def url(receiver) -> Iterator[str]:
 
 def test_a_page_is_printed_once_as_a_phone_shows_it(receiver, out):
     link = "http://127.0.0.1:4650/incident?incident=1f&signature=ab"
-    lead = alert(effect="api and db are down", cause="Exit code 1.", leads="yes", incident_url=link)
+    shared = {"effect_of_jobs": "%s are down", "incident_url": link}
+    lead = alert(effect="db is down", job="db", cause="Exit code 1.", rank="11101", **shared)
 
-    receiver.take(body(alert(effect="api is down", incident_url=link), lead))
+    receiver.take(body(alert(effect="api is down", job="api", rank="11100", **shared), lead))
 
     assert out.getvalue().splitlines() == [
         "2023-11-14 22:13:20 UTC  CRITICAL: api and db are down",
@@ -139,13 +140,17 @@ def test_the_page_has_the_alerts_in_full(receiver):
             {"ending": "STOPPED", "outcome": "db was stopped, not fixed", "ended": "This is no recovery."},
             ["STOPPED: db was stopped, not fixed", "    This is no recovery."],
         ),
-        ("resolved", {}, ["EXPIRED: api and db are down"]),
+        ("resolved", {}, ["EXPIRED: db is down"]),
     ],
 )
 def test_a_message_of_serve_begins_as_on_a_phone(status, end, expected):
     labels = {"alertname": "NomadJobDown", "severity": "critical"}
-    fields = {"effect": "api and db are down", "cause": "Exit code 1.", "next_step": "Fix db first.", "leads": "yes"}
-    alerts = [Alert(status, labels, {"effect": "api is down"}), Alert(status, labels, fields | end)]
+    api = {"effect": "api is down", "job": "api", "rank": "0", "ending": "RESOLVED"}
+    db = {"effect": "db is down", "effect_of_jobs": "%s are down", "job": "db", "rank": "1"}
+    alerts = [
+        Alert(status, labels, api),
+        Alert(status, labels, db | {"cause": "Exit code 1.", "next_step": "Fix db first."} | end),
+    ]
 
     message, _, _ = describe(Notification(status, alerts), AT).partition("UTC  ")[2].partition("\n2023")
 

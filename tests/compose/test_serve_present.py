@@ -225,19 +225,11 @@ def test_a_signed_link_is_not_resolved_for_a_visitor_whose_own_jobs_work_again(s
     assert ("worker is down", True) == (heading(page), 'value="acknowledge"' in page)
 
 
-def test_a_named_job_stays_in_its_incident_with_another_number(start):
+def test_a_job_that_pages_after_the_end_of_an_incident_has_its_own(start):
     outage = start(meta={"outrider_down_after": "5m"}).repair("db", "api").run(300)
-    records = outage.world.first.region_state.alert_store.records()
-    numbers = {record.job[1]: record.incident for record in records if record.alert == "NomadJobDown"}
-    assert numbers["worker"] != numbers["db"]
 
-    for link in (outage.link, unsigned(outage.link), outage.first_link()):
-        page = outage.get(link)
-        assert ("shop/worker is down", False) == (heading(page), "failed again" in page)
-        assert "db</a><td>resolved" in page
-    assert not DB_IS_DOWN.search(" ".join(names(outage.get(""))))
-    assert 303 == outage.answer(unsigned(outage.link), "root", {"action": "acknowledge"}).status
-    assert 'id="acknowledged"' in outage.get(outage.link, STRANGER)
+    assert "shop/db was down, and 1 job that needed it" == heading(outage.get(outage.link))
+    assert "shop/worker is down" == names(outage.get(""))[0]
 
 
 def test_a_flapping_job_that_works_has_no_heading_that_says_down(start):

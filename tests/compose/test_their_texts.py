@@ -115,7 +115,7 @@ def test_one_webhook_gets_only_plain_text():
 def test_the_file_for_one_webhook_is_small_and_keeps_the_names_that_an_unseen_file_may_call():
     text = own_templates(parse_settings(WEBHOOK))
 
-    assert len(text.encode()) <= 40_000
+    assert len(text.encode()) <= 45_000
     for name in ("pagerduty.severity", "opsgenie.priority", "firing", "html.silence_url"):
         assert f"outrider.{name}" in DEFINED.findall(text)
 

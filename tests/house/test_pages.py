@@ -9,6 +9,7 @@ import pytest
 from alert_rules.alerts import BY_NAME
 from alert_rules.queries.dialect import INHIBITOR
 from compose.cli import outrider
+from compose.serve.alertmanager.receipts import RECEIPT
 from tests.releases.breaks import BREAKS
 
 ROOT = Path(__file__).parents[2]
@@ -78,7 +79,7 @@ def unknown_commands(text, page):
 
 def unknown_alerts(text, _page):
     names = re.findall(r"\b(?:Nomad|Outrider)[A-Z][a-z]\w+", text)
-    return [name for name in names if name not in BY_NAME and name != INHIBITOR]
+    return [name for name in names if name not in BY_NAME and name not in {INHIBITOR, RECEIPT}]
 
 
 WRONG = {

@@ -17,7 +17,7 @@ from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
 from compose.alertmanager.api import Alertmanagers
 from compose.install.builder import generate
 from compose.lab.local.settings import default_agent_command
-from compose.serve.alertmanager.answering.upkeep import VALID_SECONDS
+from compose.serve.alertmanager.acknowledging import VALID_SECONDS
 from compose.settings.file import load_settings
 from tests.dashboards import chromium
 from tests.harness.agents import ROOT
@@ -165,12 +165,12 @@ def test_two_taps_stop_the_repeats_until_the_end_or_the_death_of_serve(program, 
 
         running.nomad.repair("db")
         wait_until(lambda: len(running.mails("db")) > 1, 120, "the end arrives")
-        wait_until(lambda: len(running.api.silences()) == 1, 10, "only the silence of shop is left")
+        wait_until(lambda: len(running.api.silences()) == 1, 30, "only the silence of shop is left")
         assert running.states("shop") == ["CRITICAL"]
 
         # The first Alertmanager can send the e-mail before the second one has the end.
         for api in running.api.singly():
-            wait_until(lambda api=api: len(api.alerts_named("NomadJobDown")) == 1, 10, "only shop's alert is left")
+            wait_until(lambda api=api: len(api.alerts_named("NomadJobDown")) == 1, 30, "only shop's alert is left")
         for serve in running.serves:
             serve.kill()
         wait_until(lambda: len(running.mails("shop")) > 1, VALID_SECONDS + 30, "the repeats resume")

@@ -12,7 +12,6 @@ from compose.cli import outrider
 from compose.install.builder import generate
 from compose.serve.alertmanager import holdings, region, sender
 from compose.serve.http.server import ServePort
-from compose.serve.incidents import news
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import JOB_DOWN
@@ -110,7 +109,6 @@ class Chain:
 @pytest.fixture(params=ALERTMANAGERS or [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))], ids=str)
 def chain(request, tmp_path, monkeypatch):
     monkeypatch.setattr(RegionExporter, "watch", lambda *_: None)
-    monkeypatch.setattr(news, "EARLY_UPDATE_SECONDS", 4.0)
     monkeypatch.setattr(holdings, "NOTIFIED_SECONDS", 3.0)
     monkeypatch.setattr(sender, "STATUS_SECONDS", 0.25)  # An alert is confirmed before the first update is due.
     monkeypatch.setattr(region, "CUT_OFF_SECONDS", 1.0)
@@ -122,6 +120,7 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
     with chain.alertmanager():
         chain.down("ab")
         assert chain.message(1).startswith("CRITICAL: ns/a and ns/b are down\n")
+        time.sleep(4)  # The end of a younger alert would wait for the next update.
         chain.down("bc")
         assert chain.message(2).startswith("CRITICAL: ns/b and ns/c are down\n")
         assert "*New:* ns/c (group g)\n*Over:* ns/a\n" in chain.message(2)

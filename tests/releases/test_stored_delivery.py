@@ -25,11 +25,13 @@ from compose.serve.notify import stored as notifications
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.watching.state import saved_state
 from tests.compose.delivery.test_acknowledging import SIGNED
-from tests.compose.delivery.world import World
+from tests.compose.delivery.world import TURN, World
 from tests.compose.notify import world as notify
 
 RELEASES = ["d8d04147", "90deab4c", "67a2f9de"]
 WITH_ANSWERS = ["90deab4c", "67a2f9de"]
+UNUSED = {"sent_as", "silenced_until", "is_forgotten", "is_only_named", "is_for_team", "after_late"}
+"""These fields, and what Alertmanager was told, served only to steer its messages."""
 DRIVER = Cause(CauseKind.DRIVER, "docker")
 
 
@@ -50,7 +52,7 @@ def test_a_stored_outbox_keeps_its_page(release):
 def test_stored_notifications_go_only_to_the_service_that_lacks_them(release):
     world = notify.World()
     world.now += 30
-    world.file = stored(release, "notifications.json")
+    world.upgrade(stored(release, "notifications.json"))
 
     world.restart().down("web").wait(60).up("web").wait(60)
 
@@ -80,7 +82,7 @@ def test_a_signed_link_of_a_stored_outbox_still_opens():
 def test_a_stored_acknowledgement_silence_and_link_still_apply(release):
     world = notify.World()
     world.now += 30
-    world.file = stored(release, "answered.json")
+    world.upgrade(stored(release, "answered.json"))
     page = open_page(world.file)
 
     world.restart().down("web").wait(200, step=10).down("importer").wait(1_800, step=10)
@@ -127,9 +129,10 @@ def test_a_stored_outbox_continues_its_shared_incident(release):
 
     world.serve.start(file=stored(release, "shared-outbox.json"), records=shared_records(release))
 
-    assert ["/web"] == world.wait(15).got()[3:]
-    assert ["/web", "c d e/b"] == world.wait(600).got()[3:]
-    assert ["/web", "c d e/b", "/c d e"] == world.up(*"cde").wait(30).got()[3:]
+    end, *joins, update = sorted(world.wait(600).got()[3:])
+    assert ("/web", "c d e/b") == (end, update)
+    assert joins in ([], ["b c d e/"])
+    assert "/c d e" == world.up(*"cde").wait(TURN).got()[-1]
     assert 2 == len({each.group for each in world.alertmanager.notifications})
 
 
@@ -137,7 +140,8 @@ def test_a_stored_outbox_continues_its_shared_incident(release):
 def test_stored_notifications_continue_their_shared_incident(release):
     world = shared_story(notify.World())
     world.phone.got, world.chat.got = [], []
-    world.file, world.saved_records = stored(release, "shared-notifications.json"), shared_records(release)
+    world.upgrade(stored(release, "shared-notifications.json"))
+    world.saved_records = shared_records(release)
     page = open_page(world.file)
 
     assert ["RESOLVED: web works again"] == [each.title for each in world.restart().wait(15).phone.got]
@@ -174,8 +178,7 @@ def test_no_optional_field_of_a_stored_file_is_lost(name, written_again):
     for file in stored("67a2f9de", f"{name}-additions.jsonl").splitlines():
         lost = set(values_in(json.loads(file))) - set(values_in(json.loads(written_again(file))))
 
-        # Only the relay has ever set `sent_as`.
-        assert set() == {(path, value) for path, value in lost if (path[-1], value) != ("sent_as", None)}
+        assert set() == {(path, value) for path, value in lost if path[-1] not in UNUSED and "alertmanager" not in path}
 
 
 def test_the_stored_servers_open_whole():

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from compose.alertmanager.api import Matcher
 from compose.alertmanager.maintenance import Where, plan_agent, plan_job
-from compose.serve.alertmanager.answering import answers as with_alertmanager
+from compose.serve.alertmanager import answers as with_alertmanager
 from compose.serve.answering.answers import NotAnswered
 from compose.serve.answering.links import query_in
 from compose.serve.answering.silences import SilenceKind, new_silence

@@ -1,16 +1,18 @@
 """Faults that the stories must find. Each function plants one with pytest's `monkeypatch`."""
 
-import math
 from dataclasses import replace
 
-from compose.serve.alertmanager.answering.silencer import AnswerSilencer
-from compose.serve.alertmanager.answering.upkeep import Upkeep
+from msgspec import structs
+
+from compose.serve.alertmanager.acknowledging import Acknowledging
+from compose.serve.alertmanager.holdings import Holdings
+from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
+from compose.serve.alertmanager.wanted import Wanted
 from compose.serve.answering.silences import LocalSilence
-from compose.serve.incidents import news
 from compose.serve.incidents.table import IncidentTable
-from compose.serve.notify import attempt, memory, notifier, schedule
+from compose.serve.notify import attempt, notifier, pacing, reminders, schedule
 from compose.serve.notify.schedule import RetrySchedule
 from telemetry.alerting.health import BAD, UNKNOWN, Good
 from telemetry.alerting.read_times import ReadTimes
@@ -25,7 +27,7 @@ from telemetry.watching.state.peer_views import PeerViews
 
 
 def an_unknown_member_holds_no_end(monkeypatch):
-    monkeypatch.setattr(news, "_holds_the_end", lambda *_: False)
+    monkeypatch.setattr(pacing, "_holds_the_end", lambda *_: False)
 
 
 def a_record_from_before_a_restart_never_pages(monkeypatch):
@@ -42,13 +44,13 @@ def a_recovered_job_is_blamed(monkeypatch):
 
 
 def no_page_rings(monkeypatch):
-    news_of = news._news
+    news_of = pacing._news
 
     def silent(*arguments):
         found = news_of(*arguments)
         return found and replace(found, is_loud=False)
 
-    monkeypatch.setattr(news, "_news", silent)
+    monkeypatch.setattr(pacing, "_news", silent)
 
 
 def one_line_for_all_incidents(monkeypatch):
@@ -74,14 +76,16 @@ def redirect_counts_as_sent(monkeypatch):
 
 
 def ended_alerts_are_dropped(monkeypatch):
-    standings_of = news.standings_of
+    standings_of = pacing.standings_of
 
     def without_missed(*arguments):
         standings = standings_of(*arguments)
         standings.missed.clear()
         return standings
 
-    monkeypatch.setattr(news, "standings_of", without_missed)
+    monkeypatch.setattr(pacing, "standings_of", without_missed)
+    late_post = Wanted._late_post
+    monkeypatch.setattr(Wanted, "_late_post", lambda *both: structs.replace(late_post(*both), is_unheard=True))
 
 
 def alerts_follow_the_clock_of_the_host(monkeypatch):
@@ -113,20 +117,8 @@ def a_silenced_cause_never_ends(monkeypatch):
     monkeypatch.setattr(Present, "is_cause_over", lambda *_: False)
 
 
-def a_named_job_is_no_member(monkeypatch):
-    note = news.note
-
-    def forgetting(incident, *arguments):
-        note(incident, *arguments)
-        for name in [name for name, member in incident.members.items() if member.is_only_named]:
-            del incident.members[name]
-            incident.forget(name)
-
-    monkeypatch.setattr(news, "note", forgetting)
-
-
 def no_doubt_after_an_unclean_stop(monkeypatch):
-    monkeypatch.setattr(memory, "DOUBT_SECONDS", math.inf)
+    monkeypatch.setattr(reminders, "_is_surely_down", lambda *_: False)
 
 
 def ends_go_out_before_the_jobs_are_read(monkeypatch):
@@ -146,7 +138,7 @@ def updates_call_unread_jobs_down(monkeypatch):
 
 def _guess_for_unread_jobs(monkeypatch, guess):
     """Replace the unknown health of a job that had recovered, and cannot be seen now. Updates do not wait to see."""
-    monkeypatch.setattr(news, "_waits_to_see", lambda *_: False)
+    monkeypatch.setattr(pacing, "_waits_to_see", lambda *_: False)
     health = Present.health
 
     def guessing(view, record):
@@ -193,11 +185,16 @@ def the_follower_never_takes_over(monkeypatch):
 
 
 def acknowledgements_outlast_the_end(monkeypatch):
-    monkeypatch.setattr(AnswerSilencer, "keep", lambda *_, **__: None)
+    monkeypatch.setattr(Acknowledging, "applies", lambda *_: True)
 
 
-def quiet_hours_outlast_the_end(monkeypatch):
-    monkeypatch.setattr(Upkeep, "of_quiet", lambda _, answer, __: answer.silence)
+def a_swallowed_end_is_not_posted_again(monkeypatch):
+    monkeypatch.setattr(Mutes, "cover", lambda *_: False)
+    monkeypatch.setattr(Holdings, "_is_end_due", lambda holdings, post, _: holdings.url in post.holders or post.is_owed)
+
+
+def a_restarted_alertmanager_gets_only_the_end(monkeypatch):
+    monkeypatch.setattr(Holdings, "_needs_page", lambda _, post: post.is_owed and not post.is_late)
 
 
 FAULTS = {name: plant for name, plant in dict(globals()).items() if getattr(plant, "__module__", "") == __name__}

@@ -42,7 +42,8 @@ def by_text(message, jobs):
 
 def by_alerts(message):
     """Read each alert on its own, as a template that lists them does."""
-    firing = [alert for alert in message.alerts if alert.is_firing and _field(alert, "change") != "over"]
+    firing = [alert for alert in message.alerts if alert.is_firing]
+    firing = [alert for alert in firing if _field(alert, "change") != "over"] or firing
     ended = [alert for alert in message.alerts if alert not in firing]
     shown = firing or ended
     down = frozenset(filter(None, map(_subject, firing)))

@@ -10,7 +10,8 @@ receivers:
 - {{name: operators, webhook: {{url: "http://192.0.2.210/"}}}}
 - {{name: {TEAM}, webhook: {{url: "http://192.0.2.211/"}}, teams: [{TEAM}]}}
 """
-_BORROWED = "receivers: [{name: operators, existing: {receiver: oncall}}]"
+_BORROWED = "receivers: [{name: operators, existing: {receiver: oncall}}]\nfollow_routes: false"
+"""The operators get the team's alerts too."""
 _USERS_FILE = f"""\
 route:
   receiver: oncall

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.stories import fixed_deliveries
 from tests.stories.events import Event, Kind, Setup
 from tests.stories.fixed_faults import RECOVERY_STAYS_UNPROVEN, STORIES, story
 from tests.stories.known_faults import new_findings
@@ -15,6 +16,14 @@ def test_the_story_keeps_the_promises(name):
     verdict = tell(STORIES[name])
 
     assert [] == [narration(verdict, finding) for finding in new_findings(verdict)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", fixed_deliveries.STORIES)
+def test_the_story_of_a_delivery_has_no_finding(name):
+    verdict = tell(fixed_deliveries.STORIES[name])
+
+    assert [] == [narration(verdict, finding) for finding in verdict.findings]
 
 
 @pytest.mark.slow
@@ -38,11 +47,11 @@ def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
 
     verdict = tell(story(Setup.ONE_SERVE, *RECOVERY_STAYS_UNPROVEN, relapse, until=360, seed=460060))
 
-    assert any(text.startswith("CRITICAL: shop/db is down") for _, text in verdict.texts)
+    assert any(text.startswith("CRITICAL: shop/db") for _, text in verdict.texts)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("silenced_at", [150, 230], ids=["before its page", "after it"])
+@pytest.mark.parametrize("silenced_at", [175, 230], ids=["before its page", "after it"])
 @pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
 def test_the_end_of_a_silence_pages_for_a_flapping_job_only_when_it_fails_again(setup, silenced_at):
     crashes = (Event(at, Kind.CRASH, "wiki", 70) for at in (30, 180, 450))

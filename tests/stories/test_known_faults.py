@@ -3,43 +3,13 @@
 import pytest
 
 from tests.stories import known_faults
-from tests.stories.events import FOREVER, Event, Kind, Plan, Routes, Setup
+from tests.stories.events import FOREVER, Event, Kind, Setup
+from tests.stories.fixed_deliveries import story
 from tests.stories.known_faults import KNOWN_FAULTS, known_fault, new_findings
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
 
-
-def story(*events, setup=Setup.ONE_SERVE, routes=Routes.GENERATED, seed=1):
-    return Plan(seed, setup, events, routes)
-
-
 STORIES = {
-    known_faults.silenced_page_never_ends: story(
-        Event(5, Kind.CRASH, "web", 80), Event(60, Kind.SILENCE_JOB, "web", 150)
-    ),
-    known_faults.crash_of_alertmanager_leaves_the_page_open: story(
-        Event(5, Kind.CRASH, "web", 80), Event(70, Kind.ALERTMANAGER_CRASHES, "", 80)
-    ),
-    known_faults.quiet_hour_and_failing_pager_lose_the_end: story(
-        Event(5, Kind.CRASH, "web", 80),
-        Event(60, Kind.QUIET, "web", 300),
-        Event(100, Kind.SERVICE_FAILS, "IS_DOWN", 90),
-    ),
-    known_faults.quiet_hour_swallows_the_teams_end: story(
-        Event(5, Kind.CRASH, "web", 80), Event(60, Kind.QUIET, "web", 450), routes=Routes.OWN_FOR_TEAM
-    ),
-    known_faults.acknowledgement_swallows_the_teams_page: story(
-        Event(5, Kind.CRASH, "web", FOREVER),
-        Event(80, Kind.CRASH, "gate", FOREVER),
-        Event(150, Kind.ACKNOWLEDGE, "gate"),
-        routes=Routes.OWN_FOR_TEAM,
-    ),
-    known_faults.acknowledged_job_is_resolved_with_its_neighbour: story(
-        Event(5, Kind.CRASH, "gate", FOREVER),
-        Event(6, Kind.CRASH, "web", 100),
-        Event(70, Kind.ACKNOWLEDGE, "gate"),
-        routes=Routes.OWN_FOR_TEAM,
-    ),
     known_faults.late_task_updates_look_like_a_recovery: story(
         Event(5, Kind.CRASH, "wiki", FOREVER), Event(60, Kind.CLIENT_LAGS, "wiki", 80), setup=Setup.NOTIFY
     ),
@@ -49,39 +19,11 @@ STORIES = {
         Event(305, Kind.STATE_LOST, "first", 70),
         setup=Setup.NOTIFY,
     ),
-    known_faults.relapse_after_a_failed_notification_is_not_reported: story(
-        Event(30, Kind.CLIENTS_DIE, "edge-1", 166.8),
-        Event(31.8, Kind.LEADER_DIES, "", 88.2),
-        Event(43.4, Kind.BUILD, "build-fa070a65 fails", 28.6),
-        Event(53, Kind.CRASH, "wiki", 163.6),
-        Event(73.1, Kind.SERVICE_FAILS, "IS_DOWN", 181.3),
-        Event(247, Kind.CRASH, "mail", 131.6),
-        setup=Setup.TWO_SERVES,
-        seed=31028,
-    ),
-    known_faults.end_of_an_inhibited_warning_is_lost: story(
-        Event(133.1, Kind.LEADER_DIES, "", 91.6),
-        Event(209.8, Kind.CRASH, "cart", 154.8),
-        Event(301.1, Kind.QUORUM_LOST, "", 188.6),
-        seed=1246,
-    ),
-    known_faults.page_that_ends_while_alertmanager_is_away_is_lost: story(
-        Event(238.4, Kind.CLIENTS_CUT, " ".join(f"spot-{number}" for number in range(1, 13)), 106.6),
-        Event(241.3, Kind.ALERTMANAGER_STOPS, "", 239.5),
-        Event(250.6, Kind.CRASH, "encoder", 132.7),
-        Event(394.9, Kind.SERVE_STOPS, "first", 148.3),
-        routes=Routes.OWN,
-        seed=5089,
-    ),
-    known_faults.end_of_the_fall_back_repeats_a_late_page: story(
-        Event(337.4, Kind.CHECKS_FAIL, "mail", 94.6),
-        Event(345.6, Kind.ALERTMANAGER_STOPS, "", 139.9),
-        Event(359.5, Kind.QUORUM_LOST, "", 10.5),
-        Event(362.9, Kind.CRASH, "proxy", 29.2),
-        Event(389.1, Kind.BUILD, "build-77af5f08 fails", 19.1),
-        Event(426.4, Kind.CRASH, "mail", 108.8),
-        routes=Routes.OWN_FOR_TEAM,
-        seed=640045,
+    known_faults.reload_repeats_the_ends_of_an_incident: story(
+        Event(5, Kind.CRASH, "gate", FOREVER),
+        Event(5, Kind.CRASH, "mail", 60),
+        Event(5, Kind.CRASH, "wiki", 150),
+        Event(330, Kind.ALERTMANAGER_RELOADS, "", 1),
     ),
     known_faults.reminder_rings_for_a_job_that_works: story(
         Event(30, Kind.CHECKS_FAIL, "db", 69.9),
@@ -96,25 +38,10 @@ STORIES = {
         setup=Setup.NOTIFY,
         seed=5103,
     ),
-    known_faults.team_does_not_hear_of_an_unseen_outage: story(
-        Event(595.9, Kind.QUORUM_LOST, "", 109.7),
-        Event(599.9, Kind.CRASH, "billing", 214.1),
-        Event(624.4, Kind.CRASH, "search", 99.9),
-        Event(629.7, Kind.CRASH, "render", 91.7),
-        Event(646.2, Kind.SERVE_STOPS, "first", 65.1),
-        Event(646.2, Kind.SERVE_STOPS, "second", 65.1),
-        setup=Setup.TWO_SERVES,
-        seed=1106,
-    ),
-    known_faults.adoption_of_a_late_alert_raises: story(
-        Event(276.9, Kind.QUORUM_LOST, "", 193.6),
-        Event(282.2, Kind.DISPATCH, "fails", 3.5),
-        Event(297.5, Kind.CRASH, "db", 99.4),
-        Event(305.3, Kind.CRASH, "api", 173.3),
-        Event(497.4, Kind.CRASH, "api", 11.4),
-        Event(510.1, Kind.STATE_LOST, "first", 9.5),
-        setup=Setup.TWO_SERVES,
-        seed=1210262,
+    known_faults.page_after_a_silence_waits_for_its_group: story(
+        Event(5, Kind.SILENCE_JOB, "db", 135),
+        Event(10, Kind.CHECKS_FAIL, "db", FOREVER),
+        Event(15, Kind.CRASH, "api", FOREVER),
     ),
 }
 

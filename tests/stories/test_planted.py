@@ -22,19 +22,19 @@ FOUND_BY = {
     "failed_replacement_keeps_the_grace": (45, Breach.MISSED),
     "silences_never_end": (1, Breach.MISSED),
     "a_silenced_cause_never_ends": (3, Breach.MISSED),
-    "a_named_job_is_no_member": (82, Breach.NO_END),
     "no_doubt_after_an_unclean_stop": (24, Breach.MISSED),
     "ends_go_out_before_the_jobs_are_read": (27, Breach.FALSE_OVER),
     "updates_call_unread_jobs_over": (27, Breach.FALSE_OVER),
     "updates_call_unread_jobs_down": (26, Breach.FALSE_DOWN),
     "a_start_does_not_wait_for_the_clients": (30, Breach.FALSE_OVER),
     "unseen_outages_are_not_reported": (7, Breach.MISSED),
-    "unseen_outages_are_reported_again": (7, Breach.PAGED_TWICE),
+    "unseen_outages_are_reported_again": (7, Breach.MISSED),
     "peers_do_not_agree_on_an_incident": (40, Breach.PAGED_TWICE),
     "the_follower_never_takes_over": (14, Breach.NO_END),
     "acknowledgements_outlast_the_end": (8, Breach.NO_END),
-    "both_processes_always_decide": (38, Breach.PAGED_TWICE),
-    "quiet_hours_outlast_the_end": (46, Breach.NO_END),
+    "both_processes_always_decide": (134, Breach.PAGED_TWICE),
+    "a_swallowed_end_is_not_posted_again": (2, Breach.NO_END),
+    "a_restarted_alertmanager_gets_only_the_end": (113, Breach.NO_END),
 }
 """A seed that finds each fault, and what the judge then says. `make stories-planted SEED=0` prints them."""
 

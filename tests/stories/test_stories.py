@@ -3,22 +3,12 @@
 import pytest
 
 from tests.drill.judge.violations import Breach
-from tests.stories import known_faults, planted
+from tests.stories import planted
 from tests.stories.events import Event, Kind, Plan, Routes, Setup
-from tests.stories.known_faults import known_fault, new_findings
+from tests.stories.known_faults import new_findings
 from tests.stories.plan import BUSY_EVERY, ROUND, draw
 from tests.stories.run import Tally, failure_of
-from tests.stories.scenes import SCENES
 from tests.stories.story import tell
-
-OF_PAGERS = {
-    known_faults.silenced_page_never_ends: 2,
-    known_faults.crash_of_alertmanager_leaves_the_page_open: 17,
-    known_faults.quiet_hour_and_failing_pager_lose_the_end: 9,
-    known_faults.quiet_hour_swallows_the_teams_end: 6,
-    known_faults.acknowledged_job_is_resolved_with_its_neighbour: 5,
-}
-"""Real Alertmanagers have shown these faults too. Each has the first seed of a scene that can meet it."""
 
 
 def test_a_busy_story_with_two_serve_processes_has_only_known_faults():
@@ -38,15 +28,6 @@ def test_two_rounds_of_stories_meet_every_situation_and_find_only_the_known_faul
 
     assert [] == list(tally.failures())
     assert [] == [name for name, number in tally.situations.items() if not number]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("fault", OF_PAGERS, ids=lambda fault: fault.__name__)
-def test_five_rounds_of_stories_find_a_fault_of_the_pagers(fault):
-    of_scenes = [seed for seed in range(5 * ROUND) if seed % BUSY_EVERY]
-    verdicts = (tell(draw(seed)) for seed in of_scenes[of_scenes.index(OF_PAGERS[fault]) :: len(SCENES)])
-
-    assert any(known_fault(verdict, finding) is fault for verdict in verdicts for finding in verdict.findings)
 
 
 @pytest.mark.parametrize(("without_deadline", "fails"), [(2, False), (3, True)])

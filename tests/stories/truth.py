@@ -133,7 +133,7 @@ def _of_risk(record, troubles):
 
 
 def _of_many_clients(record, troubles):
-    """Limit 12: without its state, `serve` only warns of clients that are already down."""
+    """Limit 8: without its state, `serve` only warns of clients that are already down."""
     marked = record.when(Fact.DOZEN_MARKED)
     unproven = Spans((start, end) for start, end in marked if troubles.emptied.within(start, end))
     return SubjectTruth(
@@ -233,7 +233,7 @@ class _JobHistory:
         return _with_silences(obstacles, record, self._silenced())
 
     def _unproven(self):
-        """Limit 12: without its state, `serve` knows no job that Nomad has lost, nor that an earlier version has worked."""
+        """Limit 8: without its state, `serve` knows no job that Nomad has lost, nor that an earlier version has worked."""
         changes = [at for at, _ in (*self._replaced, *self._wanted) if at > 0.0]
         is_lost = self._name in self._record.forgotten
         losses = (start for start, end in self._troubles.emptied if is_lost or any(at < end for at in changes))

@@ -21,6 +21,7 @@ import msgspec
 
 from alert_rules.choices.settings import WATCHDOG
 from alert_rules.runbooks import runbook_pages
+from compose.serve.messages.shared import listed
 from compose.serve.running.process import ServiceProcess, listening
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.http_server import HttpServer, Request, Response
@@ -134,16 +135,30 @@ def _message_of_serve(alerts: list[Alert]) -> list[str]:
     written = [alert for alert in alerts if "effect" in alert.annotations]
     if not written:
         return []
-    lead = next((alert for alert in written if "leads" in alert.annotations), written[0])
+    # As in the templates, an alert that has ended without a recovery decides the title.
+    lead = max(written, key=lambda alert: (_ending(alert) != "RESOLVED", alert.annotations.get("rank", "")))
     fields = lead.annotations
-    more = "" if "leads" in fields else _and_more(alerts)
-    place = f" in {fields['place']}" if "place" in fields else ""
+    title = _headline(lead, written) + (f" in {fields['place']}" if "place" in fields else "")
     if lead.status != "firing":
-        outcome = fields.get("outcome", fields["effect"])
-        return [f"{fields.get('ending', 'EXPIRED')}: {outcome}{more}{place}", fields.get("ended", "")]
-    cause = ": ".join(fields[name] for name in ("example", "cause") if name in fields)
-    title = f"{_state(lead)}: {fields['effect']}{more}{place}"
-    return [title, cause, fields.get("next_step", ""), fields.get("command", "")]
+        return [f"{_ending(lead)}: {title}", fields.get("ended_of_jobs") or fields.get("ended", "")]
+    return [f"{_state(lead)}: {title}", *(fields.get(name, "") for name in ("cause", "next_step", "command"))]
+
+
+def _headline(lead: Alert, alerts: list[Alert]) -> str:
+    """Only the alerts of a shared incident have a rank, and only those about its jobs have a title for several."""
+    fields, kind = lead.annotations, "effect" if lead.status == "firing" else "outcome"
+    own = fields.get(kind) or fields["effect"]
+    if "rank" not in fields:
+        return own + _and_more(alerts)
+    state = lead.labels.get("alertname"), _ending(lead)
+    alike = (each for each in alerts if (each.labels.get("alertname"), _ending(each)) == state)
+    jobs = sorted({each.annotations.get("job", "") for each in alike})
+    of_jobs = fields.get(f"{kind}_of_jobs")
+    return of_jobs.replace("%s", listed(jobs)) if of_jobs and len(jobs) > 1 else own
+
+
+def _ending(alert: Alert) -> str:
+    return "" if alert.status == "firing" else alert.annotations.get("ending", "EXPIRED")
 
 
 def _message_of_rules(alerts: list[Alert]) -> list[str]:

@@ -1,5 +1,5 @@
-"""`outrider serve` sends the alerts of its incidents to every Alertmanager.
+"""`outrider serve` posts the state of its incidents to every Alertmanager, and leaves the messages to them.
 
-`posting` turns the news of the incidents into posts. Each Alertmanager has one `sender`, which sends the posts that its
-`holdings` lack.
+`wanted` gives the alerts that they should have. Each Alertmanager has one `sender`, which posts what its `holdings` lack.
+A person's `answers` are silences in Alertmanager, so either `serve` can take them. The `silencer` extends and lifts them.
 """

@@ -1,99 +1,127 @@
-"""Which posts one Alertmanager has, and which it lacks. Not thread-safe."""
+"""Which alerts one Alertmanager has, and which it lacks. Not thread-safe.
 
-import math
-from collections.abc import Iterable, Mapping, Sequence
+Alertmanager sends an end only if it remembers the page, and if nothing mutes the alert at that moment. So each of its
+processes has an alert as firing before it gets the end, and an end that was muted is posted again.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from alert_rules.alertmanager.routes import incident_wait_seconds
 from compose.alertmanager.api import ListedAlert
-from compose.serve.alertmanager.audience import told_of
+from compose.alertmanager.grouping import AlertGroup, Fingerprint, fingerprint_of
+from compose.serve.alertmanager.bodies import Outgoing, Outgoings
+from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
-from compose.serve.alertmanager.roles import NOTIFIED_SECONDS, Outgoing, outgoing_of
-from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
-from telemetry.alerting.health import Good
-from telemetry.alerting.records import Ending
+from compose.serve.incidents.incident import Incident, Post
+from telemetry.alerting.health import BAD, Good
 from telemetry.watching.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
 LISTED_SECONDS = 3.0
 """A list may lack an alert that was posted this recently, as when another replica answers."""
-INTERVAL_SECONDS = 18.0
-"""The longest `group_interval` of a shared incident."""
-SENDING_SECONDS = 3.0
-"""Alertmanager sends a group that is due within this time, if its receiver works."""
-SETTLE_SECONDS = 90.0
-"""With `group_interval`, the time within which a running Alertmanager has notified an end. It covers a start delay."""
+NOTIFIED_SECONDS = 20.0
+"""Added to the times of a route. It covers a start delay, or the 15 s that the second Alertmanager of a pair waits."""
+KEPT_SECONDS = 900.0
+"""A receiver may be failing, so a restarted Alertmanager gets the end of a whole group again for this long."""
 
 
-class _Sent(NamedTuple):
+@dataclass(slots=True)
+class _Sent:
     at: float
     is_firing: bool
-    content: tuple[object, ...] = ()
+    content: tuple[object, ...]
+    is_swallowed: bool = False
+
+
+class _Groups(NamedTuple):
+    """The groups with a firing alert that notifies, and those with one that is muted."""
+
+    heard: Collection[AlertGroup] = ()
+    muted: Collection[AlertGroup] = ()
 
 
 class Holdings:
-    """The state of the Alertmanager at *url*.
-
-    An end is repeated only if Alertmanager may have lost it, or to correct its text while it waits there. Any other
-    repeat would turn up in the group's next message.
-    """
+    """The state of the Alertmanager at *url*."""
 
     def __init__(self, url: str, posting: Posting) -> None:
         self.url = url
         self.started_at = ""
         """Tells one process of the Alertmanager from the next."""
         self._posting = posting
+        self._mutes = posting.mutes
+        self._groups = _Groups()
         self._listed: set[Fingerprint] = set()
         self._sent: dict[Fingerprint, _Sent] = {}
         self._seen: set[Fingerprint] = set()
         """The alerts that this process has seen there, also before a restart of the Alertmanager."""
-        self._held_since: dict[Fingerprint, float] = {}
-        """The owed alerts that this process of the Alertmanager has."""
+
+    @property
+    def awaits_ends(self) -> bool:
+        """Whether a silence could swallow an end."""
+        posts = (post for _, post in self._posting.posts.values())
+        return any(not post.is_firing and self.url not in post.end_notified_by for post in posts)
 
     def compare(self, started_at: str, listed: Sequence[ListedAlert], now: float) -> None:
-        """Note what the Alertmanager has now."""
+        """Note which alerts the Alertmanager has now."""
         posts = self._posting.posts
-        if started_at != self.started_at:
-            self._sent, self._held_since = {}, {}
+        self._sent = {
+            each: sent for each, sent in self._sent.items() if each in posts and started_at == self.started_at
+        }
         self.started_at = started_at
         # Each step looks up every post here. Its own fingerprint is found without a comparison of the labels.
         fingerprints = (fingerprint_of(alert.labels) for alert in listed)
         self._listed = {posts[each][1].fingerprint if each in posts else each for each in fingerprints}
         self._listed |= {each for each, sent in self._sent.items() if sent.is_firing and now - sent.at < LISTED_SECONDS}
         self._seen = (self._seen | self._listed) & posts.keys()
-        listed_incidents = {posts[fingerprint][0].key for fingerprint in self._listed & posts.keys()}
-        changes = {key: told_of(each).changed_at for key, each in self._posting.feed.table.incidents.items()}
-        before, self._sent = self._sent, {}
-        for fingerprint, (incident, post) in posts.items():
-            sent, changed_at = before.get(fingerprint), changes.get(incident.key, 0.0)
-            if fingerprint in self._listed:
+
+    def note_mutes(self, mutes: Mutes, now: float) -> None:
+        """Note what the Alertmanager mutes now, and what it has had for long enough to notify."""
+        self._mutes = mutes
+        posts = [post for _, post in self._posting.posts.values()]
+        firing = [post for post in posts if post.is_firing]
+        self._groups = _Groups(
+            heard=self._groups_of(post for post in firing if post.fingerprint not in mutes.listed),
+            muted=self._groups_of(post for post in firing if post.fingerprint in mutes.listed),
+        )
+        for post in posts:
+            if post.fingerprint in self._listed:
                 self._note_held(post, now)
-                if sent and sent.is_firing:
-                    self._sent[fingerprint] = sent
-            elif not post.is_firing and self._has_vanished(post):
-                self._follow_end(post, sent, changed_at, now)
-            elif self.url in post.end_notified_by and changed_at > (post.resolved_at or now):
-                post.holders.pop(self.url, None)  # Alertmanager has restarted, and has a later message by now.
-            elif self._has_vanished(post) or (
-                post.is_firing and incident.key in listed_incidents and self._is_unseen(post)
-            ):
-                self._note_missing(incident, post, now)
+            if self._is_held(post) and now >= post.may_end_at.get(self.url, 0.0):
+                post.is_owed = False
+            if post.is_firing and post.fingerprint in self._listed:
+                is_muted = post.fingerprint in mutes.listed
+                if post.is_unheard and not is_muted:
+                    post.is_unheard, post.posted_at = False, now
+                post.muted_since = (post.muted_since or now) if is_muted else 0.0
+            elif not post.is_firing:
+                self._follow_end(post, now)
+
+    def unchecked_receipts(self) -> set[str]:
+        """Return the receipts that an earlier process of the Alertmanager has issued for ends which it may not have sent."""
+        posts = (post for _, post in self._posting.posts.values())
+        return {post.receipts[self.url] for post in posts if self.url in post.receipts and not self._is_held(post)}
+
+    def note_receipt(self, receipt: str, *, is_kept: bool) -> None:
+        """A process that has kept the receipt remembers the page too, or has sent its end."""
+        for _, post in self._posting.posts.values():
+            if post.receipts.get(self.url) == receipt and is_kept:
+                post.holders[self.url] = self.started_at
+                post.end_sent_at.pop(self.url, None)
+            elif post.receipts.get(self.url) == receipt:
+                del post.receipts[self.url]
 
     def lacking(self, present: Present) -> list[Outgoing]:
         """Return copies of the alerts to send, in order."""
-        posting = self._posting
-        thresholds = posting.feed.region_state.alert_store.thresholds
         lacking: list[Outgoing] = []
-        for incident in posting.feed.table.incidents.values():
-            if incident.posts and not self._may_have_been_ended(incident, present):
-                withheld = {post.member for post in incident.posts if self._is_withheld(incident, post, present)}
-                with_roles = outgoing_of(incident, present, thresholds, posting.others.meets_silence)
-                outgoing = (each.without(withheld) for each in with_roles)
-                lacking += (each for each in outgoing if self._lacks(each, present))
+        for incident in self._posting.feed.table.incidents.values():
+            if incident.posts:
+                find = self._for_decider if self._posting.decides(incident) else self._for_standby
+                lacking += find(incident, Outgoings(incident, present), present)
         copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in lacking)
         return sorted(copies, key=lambda each: each.order)
 
@@ -101,139 +129,162 @@ class Holdings:
         """Note that the Alertmanager has accepted these alerts."""
         for each in sent:
             fingerprint = each.post.fingerprint
-            self._sent[fingerprint] = _Sent(now, each.post.is_firing, each.content)
-            if each.post.is_firing:
+            _, post = self._posting.posts.get(fingerprint, (None, each.post))
+            earlier = self._sent.get(fingerprint)
+            if each.is_firing:
+                self._sent[fingerprint] = _Sent(now, True, each.content)
                 self._seen.add(fingerprint)
                 self._listed.add(fingerprint)
-            else:
+                self._note_held(post, now)
+                post.is_late |= each.is_late
+            elif earlier is None or earlier.is_firing or earlier.is_swallowed:
+                self._sent[fingerprint] = _Sent(now, False, each.content, self._mutes.cover(post.labels, now))
                 self._listed.discard(fingerprint)
-            if known := self._posting.posts.get(fingerprint):
-                self._note_held(known[1], now)
+                post.end_sent_at[self.url] = now
+            else:
+                earlier.content = each.content
 
-    def confirm(self, now: float) -> None:
-        """Note that the same process of the Alertmanager still answers. It has notified of the alerts that it has held."""
-        for fingerprint, since in list(self._held_since.items()):
-            if abs(now - since) >= NOTIFIED_SECONDS:
-                del self._held_since[fingerprint]
-                if known := self._posting.posts.get(fingerprint):
-                    known[1].is_owed = False
+    def _for_decider(self, incident: Incident, outgoings: Outgoings, present: Present) -> Iterator[Outgoing]:
+        """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
+        ends, is_whole = [], True
+        for post in incident.posts:
+            sent = self._sent.get(post.fingerprint)
+            if post.is_firing and (post.fingerprint in self._listed or self._may_post_again(incident, post, present)):
+                outgoing = outgoings.firing(post, is_listed=post.fingerprint in self._listed)
+                # All alerts are repeated in the same moment, which takes one request.
+                is_fresh = sent and present.now // RESEND_SECONDS == sent.at // RESEND_SECONDS
+                if not (sent and is_fresh and outgoing.is_listed and sent.content == outgoing.content):
+                    yield outgoing
+            elif post.is_firing:
+                is_whole &= self._is_held(post)
+            elif sent and not sent.is_firing and not sent.is_swallowed:
+                ends += self._corrected(outgoings, post, sent)
+            elif self._is_end_due(post, present.now):
+                if not self._is_true(incident, post, present):
+                    is_whole &= post.fingerprint in self._listed or self._has_successor(incident, post)
+                elif self._needs_page(post):
+                    yield outgoings.late(post)
+                else:
+                    ends.append(outgoings.end(post, is_listed=post.fingerprint in self._listed))
+        yield from ends if is_whole else ()
 
-    def confirm_before_silences(self, listed: Sequence[ListedAlert], silence_starts: Mapping[str, float]) -> None:
-        """Note the first messages that were sent before a silence began. They have waited only for `group_wait`."""
-        wait = incident_wait_seconds(self._posting.feed.table.messages.settings) + SENDING_SECONDS
-        for alert in (each for each in listed if each.status.silenced_by and not each.status.inhibited_by):
-            fingerprint = fingerprint_of(alert.labels)
-            known = self._posting.posts.get(fingerprint)
-            silenced_at = min(silence_starts.get(each, -math.inf) for each in alert.status.silenced_by or ())
-            if known and silenced_at >= self._held_since.get(fingerprint, math.inf) + wait:
-                incident, post = known
-                told = told_of(incident)
-                if incident.shared and told.down.get(post.member) == told.first_at == told.changed_at:
-                    post.is_owed = False
+    def _for_standby(self, incident: Incident, outgoings: Outgoings, present: Present) -> Iterator[Outgoing]:
+        """Do only what the process that decides has left undone, for example because it is cut off from here."""
+        for post in incident.posts:
+            if post.fingerprint not in self._listed:
+                is_open = post.is_firing and incident.members[post.member].is_open
+                if is_open and not self._is_held(post) and post.fingerprint in self._seen:
+                    yield outgoings.firing(post, is_listed=False)
+            elif post.resolved_at is not None:
+                due_at = max(post.resolved_at, post.may_end_at.get(self.url, 0.0)) + NOTIFIED_SECONDS
+                is_good = isinstance(present.health(incident.members[post.member].record), Good)
+                if present.now >= due_at and is_good and post.fingerprint not in self._mutes.listed:
+                    yield outgoings.end(post, is_listed=True)
+            else:
+                signature, sent = (
+                    self._posting.others.signatures.get(post.fingerprint),
+                    self._sent.get(post.fingerprint),
+                )
+                renewed_at = max(signature.at if signature else 0.0, sent.at if sent else 0.0)
+                if renewed_at and abs(present.now - renewed_at) > 2 * RENEWED_SECONDS:
+                    yield outgoings.firing(post, is_listed=True)
 
-    def _follow_end(self, post: Post, sent: _Sent | None, changed_at: float, now: float) -> None:
-        """Forget an end once Alertmanager has surely notified it. The incident's last message was at *changed_at*."""
-        sent = self._sent[post.fingerprint] = sent if sent and not sent.is_firing else _Sent(now, is_firing=False)
-        settle_seconds = SETTLE_SECONDS + self._posting.feed.table.messages.settings.times.group_interval_seconds
-        # After a later message, a repeat of this end would notify again.
-        is_overtaken = changed_at >= sent.at + INTERVAL_SECONDS
-        if now - sent.at >= settle_seconds or is_overtaken:
-            del post.holders[self.url]
-        elif now - sent.at >= NOTIFIED_SECONDS:
-            post.end_notified_by |= {self.url}
+    def _may_post_again(self, incident: Incident, post: Post, present: Present) -> bool:
+        """Return whether to post a firing alert that is not listed. Another process may have ended it, or a file be old."""
+        record = incident.members[post.member].record
+        if self._is_held(post):
+            return present.may_page_again(record) and not self._has_successor(incident, post)
+        return post.is_owed or post.fingerprint in self._seen or present.health(record) is BAD
 
-    def _note_missing(self, incident: Incident, post: Post, now: float) -> None:
-        self._note_held(post, now)  # It was notified, or it would not have been ended.
-        self._posting.note_missing(incident, post, self.url)
-        if not post.is_firing:
-            self._sent[post.fingerprint] = _Sent(now, is_firing=False)
-
-    def _has_vanished(self, post: Post) -> bool:
-        """Return whether this process of the Alertmanager has had a post that it no longer lists."""
-        return post.holders.get(self.url) == self.started_at
-
-    def _is_unseen(self, post: Post) -> bool:
-        """Return whether only this process's file tells of *post*. A peer may have ended it before Alertmanager restarted."""
-        is_confirmed = post.fingerprint in self._seen or post.fingerprint in (self._posting.agreed or ())
-        return bool(self._posting.other_instances) and not post.is_owed and not is_confirmed
-
-    def _note_held(self, post: Post, now: float) -> None:
-        post.holders[self.url] = self.started_at
-        if post.is_owed and post.is_firing:
-            self._held_since.setdefault(post.fingerprint, now)
-
-    def _may_have_been_ended(self, incident: Incident, present: Present) -> bool:
-        """Return whether another process may have sent the end of *incident*, so that posting it would page again."""
-        firing = [post for post in incident.posts if post.is_firing]
-        if not firing or any(post.fingerprint in self._listed for post in firing):
+    def _is_end_due(self, post: Post, now: float) -> bool:
+        if self.url not in post.holders and not (post.is_owed and not post.is_unheard):
             return False
-        if not all(self._has_vanished(post) or self._is_unseen(post) for post in firing):
-            return False
-        is_bad = any(present.may_page_again(incident.members[post.member].record) for post in firing)
-        has_unsent_update = any(post.is_owed and post.holders.get(self.url) == "" for post in incident.posts)
-        return not ((is_bad or has_unsent_update) and self._posting.decides(incident))
+        if post.fingerprint not in self._listed:
+            return not self._mutes.cover(post.labels, now)
+        if post.fingerprint in self._mutes.listed:
+            # If the reason is unknown, only the list of firing alerts can show when it is over.
+            return post.is_unheard or self._mutes.cover(post.labels, now)
+        return not self._is_held(post) or now >= post.may_end_at.get(self.url, 0.0)
 
-    def _is_withheld(self, incident: Incident, post: Post, present: Present) -> bool:
-        """Return whether another process has ended a firing *post*, and no unreported failure calls for it again."""
-        if not post.is_firing or post.fingerprint in self._listed or not self._has_vanished(post):
-            return False
-        return not present.may_page_again(incident.members[post.member].record) or self._has_successor(incident, post)
+    def _needs_page(self, post: Post) -> bool:
+        is_muted = post.fingerprint in self._mutes.listed
+        return not (self._is_held(post) or post.is_unheard or post.end_notified_by or is_muted)
+
+    def _is_true(self, incident: Incident, post: Post, present: Present) -> bool:
+        """An end that comes late must not arrive during the subject's next outage."""
+        member = incident.members[post.member]
+        is_just_decided = abs(present.now - (post.resolved_at or 0.0)) < LISTED_SECONDS
+        if is_just_decided or not member.has_left or (post.is_late and self._is_held(post)):
+            return True
+        return isinstance(present.health(member.record), Good) or present.is_being_replaced(member.record)
+
+    def _corrected(self, outgoings: Outgoings, post: Post, sent: _Sent) -> list[Outgoing]:
+        """If the fault returns while its end waits for the group's turn, the text must say so."""
+        groups = self._mutes.grouping.groups_of(post.fingerprint)
+        if self.url in post.end_notified_by or any(outgoings.now - sent.at >= each.interval_seconds for each in groups):
+            return []  # After a group's turn, it would be one more update.
+        end = outgoings.end(post, is_listed=True)
+        return [end] if end.content != sent.content else []
 
     def _has_successor(self, incident: Incident, post: Post) -> bool:
-        """Return whether an alert of a later incident fires for the subject of *post*."""
+        """Return whether an alert of a later incident has paged for the subject of *post*."""
         later = self._posting.feed.table.incident_of(incident.members[post.member].record)
-        if later is None or later is incident or incident.is_for_team:
+        if later is None or later is incident:
             return False
-        alerts = (each for each in later.posts if each.member == post.member and each.is_firing)
-        return any(each.fingerprint in self._listed for each in alerts)
+        return any(each.member == post.member and each.is_firing and not each.is_owed for each in later.posts)
 
-    def _lacks(self, outgoing: Outgoing, present: Present) -> bool:
-        post, now = outgoing.post, present.now
+    def _is_held(self, post: Post) -> bool:
+        """Return whether this process of the Alertmanager has had *post* as firing."""
+        return post.holders.get(self.url) == self.started_at
+
+    def _note_held(self, post: Post, now: float) -> None:
+        """A new group notifies after its wait. A muted one that Alertmanager has already does so at its next turn."""
+        if self._is_held(post) or (post.holders.get(self.url) == "" and post.fingerprint not in self._sent):
+            return
+        was_muted = post.holders.get(self.url) == ""
+        waits = [0.0]
+        for group in self._mutes.grouping.groups_of(post.fingerprint):
+            is_idle = was_muted or (group in self._groups.muted and group not in self._groups.heard)
+            waits.append(group.interval_seconds if is_idle else group.wait_seconds)
+        post.holders[self.url] = self.started_at
+        post.end_sent_at.pop(self.url, None)
+        post.may_end_at[self.url] = now + max(waits) + NOTIFIED_SECONDS
+
+    def _follow_end(self, post: Post, now: float) -> None:
+        """Note whether an end is swallowed, and forget it once it is of no more use."""
+        # In a group that goes on, a needless end would be one more update.
+        goes_on = any(group in self._groups.heard for group in self._mutes.grouping.groups_of(post.fingerprint))
+        is_sent = self._is_held(post) and self.url in post.end_sent_at and post.fingerprint not in self._listed
+        if goes_on and is_sent and not post.muted_since:  # By a peer, or before a restart of this process.
+            self._sent.setdefault(post.fingerprint, _Sent(post.end_sent_at[self.url], False, ("",)))
         sent = self._sent.get(post.fingerprint)
-        decides = self._posting.decides(outgoing.incident)
-        if not post.is_firing:
-            if not decides:
-                return post.fingerprint in self._listed and self._is_left_over(outgoing, present)
-            if sent is not None and not sent.is_firing:
-                return self._needs_correction(outgoing, sent, now)
-            return self.url in post.holders and self._is_true(outgoing, present)
-        if not decides:
-            return self._is_neglected(post, sent, now)
-        is_named = post.member in told_of(outgoing.incident).down
-        if post.fingerprint not in self._listed and not is_named and not outgoing.member.is_muted:
-            return False  # It would notify now, and not when a message names it.
-        if post.fingerprint not in self._listed and self._has_vanished(post):
-            return not self._is_withheld(outgoing.incident, post, present)
-        # All alerts are repeated in the same moment, which takes one request.
-        return sent is None or sent.content != outgoing.content or now // RESEND_SECONDS != sent.at // RESEND_SECONDS
+        end = sent if sent and not sent.is_firing else None
+        is_notified = self.url in post.end_notified_by
+        if not is_notified and (self._mutes.cover(post.labels, now) or post.fingerprint in self._mutes.listed):
+            post.muted_since = post.muted_since or now
+            post.end_sent_at.pop(self.url, None)
+            if end:
+                end.is_swallowed = True
+        elif post.muted_since:
+            self._note_unmuted(post, now)
+        elif end and not end.is_swallowed and now - end.at >= self._interval_seconds(post) + NOTIFIED_SECONDS:
+            post.end_notified_by |= {self.url}
+        is_unsent = post.is_unheard and post.fingerprint not in self._listed
+        is_old = now - (end.at if end else post.resolved_at or now) >= KEPT_SECONDS
+        if (is_notified or is_unsent) and (goes_on or is_old):
+            post.holders.pop(self.url, None)
 
-    def _needs_correction(self, end: Outgoing, sent: _Sent, now: float) -> bool:
-        """The end of a warning waits for `group_interval`. If its fault returns meanwhile, its text must say so.
+    def _note_unmuted(self, post: Post, now: float) -> None:
+        """Alertmanager forgets a page after twice `repeat_interval`, and has repeated it until the mute began."""
+        repeats = [group.repeat_seconds for group in self._mutes.grouping.groups_of(post.fingerprint)]
+        if any(now >= max(post.posted_at, post.muted_since - seconds) + 2 * seconds for seconds in repeats):
+            post.holders, post.receipts = dict.fromkeys(post.holders, ""), {}
+            self._sent.pop(post.fingerprint, None)
+        post.muted_since = 0.0
 
-        The alert is alone in its group, and Alertmanager never notifies of a group that has only an end that it has sent.
-        """
-        interval = self._posting.feed.table.messages.settings.times.group_interval_seconds
-        return end.is_overtaken and sent.content != end.content and abs(now - sent.at) <= interval
+    def _interval_seconds(self, post: Post) -> float:
+        groups = self._mutes.grouping.groups_of(post.fingerprint)
+        return max((max(group.wait_seconds, group.interval_seconds) for group in groups), default=0.0)
 
-    def _is_true(self, end: Outgoing, present: Present) -> bool:
-        """An end that this Alertmanager gets late must not arrive during the subject's next outage."""
-        is_just_decided = abs(present.now - (end.post.resolved_at or 0.0)) < NOTIFIED_SECONDS
-        if is_just_decided or not end.member.has_left:
-            return True
-        record = end.member.record
-        # The end of a stopped job is sure. But alone, it would close the incident for the jobs that cannot be seen.
-        waits_to_see = bool(end.incident.shared and record.job) and not present.is_seen(record.job)
-        return isinstance(present.health(record), Good) and (not waits_to_see or record.ending is Ending.EXPIRED)
-
-    def _is_left_over(self, end: Outgoing, present: Present) -> bool:
-        """Return whether the process that decides has ended an alert, and has not told this Alertmanager."""
-        has_waited = present.now - (end.post.resolved_at or 0.0) >= NOTIFIED_SECONDS
-        return has_waited and isinstance(present.health(end.member.record), Good)
-
-    def _is_neglected(self, post: Post, sent: _Sent | None, now: float) -> bool:
-        """Return whether the process that decides has not renewed *post*, for example because it is cut off from here."""
-        if post.fingerprint not in self._listed:
-            return post.holders.get(self.url) != self.started_at and post.fingerprint in self._seen
-        signature = self._posting.others.signatures.get(post.fingerprint)
-        renewed_at = max(signature.at if signature else 0.0, sent.at if sent else 0.0)
-        return bool(renewed_at) and abs(now - renewed_at) > 2 * RENEWED_SECONDS
+    def _groups_of(self, posts: Iterable[Post]) -> set[AlertGroup]:
+        return {group for post in posts for group in self._mutes.grouping.groups_of(post.fingerprint)}

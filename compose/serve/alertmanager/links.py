@@ -11,21 +11,22 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from alert_rules.alertmanager.routes import TEAM
 from compose.alertmanager.api import ListedAlert
-from compose.serve.alertmanager.audience import told_of
+from compose.alertmanager.grouping import Fingerprint, fingerprint_of
 from compose.serve.answering.answers import LINK_SECONDS, LINKS_MAX
 from compose.serve.answering.links import SIGNATURE, digest_of, query_in
 from compose.serve.answering.silences import fault_of
 from compose.serve.incidents import news
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.incident import Fingerprint, Incident, Post, fingerprint_of
+from compose.serve.incidents.incident import Incident, Post
 from compose.serve.incidents.news import News
 from compose.serve.incidents.notifications import NotifiedIncident
 from compose.serve.incidents.texts import NotificationWriter
 from compose.serve.messages.fields import began_at
 
-LINK = "incident_url"
+LINK, SHARED_LINK = "incident_url", "shared_url"
 _SIGNATURE_BYTES = 15
 
 
@@ -39,7 +40,7 @@ class IncidentLinks(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 class PostedLinks:
-    """*stored* has the links by their incident's key. The lock of *feed* guards it."""
+    """*stored* has the links by their `link_key`. The lock of *feed* guards it."""
 
     def __init__(self, feed: IncidentFeed, stored: dict[str, IncidentLinks]) -> None:
         self.stored = stored
@@ -47,19 +48,19 @@ class PostedLinks:
         self._feed = feed
         self._learned: set[tuple[str, str]] = set()
 
-    def signed(self, link: str, incident: Incident) -> str:
-        """Return *link* with the signature of *incident*."""
+    def signed(self, link: str, incident: Incident, team: str = "") -> str:
+        """Return *link* with the signature of *incident*, or of the part of it that belongs to *team*."""
         if not self.are_signed:
             return link
         with self._feed.lock:
-            links = self.stored.setdefault(incident.key, IncidentLinks())
+            links = self.stored.setdefault(link_key(incident, team), IncidentLinks())
             if not links.signatures:
                 links.signatures.append(base64.b32encode(secrets.token_bytes(_SIGNATURE_BYTES)).decode().lower())
             links.queries.add(digest_of(query_in(link)))
             return f"{link}&{SIGNATURE}={links.signatures[0]}"
 
     def key_in(self, query: Mapping[str, str]) -> str:
-        """Return the key of the incident whose link has *query*; "" if the link is forged or has expired."""
+        """Return the `link_key` of the link that has *query*; "" if the link is forged or has expired."""
         given = query.get(SIGNATURE, "").encode(errors="replace")
         with self._feed.lock:
             for key, links in self.stored.items() if self.are_signed else ():
@@ -72,8 +73,9 @@ class PostedLinks:
         found = set()
         for alert in listed if self.are_signed else ():
             incident, post = posts.get(fingerprint_of(alert.labels), (None, None))
-            if incident and post and post.is_firing and LINK in alert.annotations:
-                found.add((incident.key, alert.annotations[LINK]))
+            if incident and post and post.is_firing:
+                keys = {LINK: link_key(incident, team_of(incident, post)), SHARED_LINK: incident.key}
+                found |= {(key, alert.annotations[name]) for name, key in keys.items() if name in alert.annotations}
         with self._feed.lock:
             owners = {signature: key for key, links in self.stored.items() for signature in links.signatures}
             for key, link in found - self._learned:
@@ -84,10 +86,22 @@ class PostedLinks:
     def note_ends(self, describer: Describer) -> None:
         """Store what the links of the ended incidents show, because the table soon forgets those."""
         with self._feed.lock:
-            for key, incident in self._feed.table.incidents.items():
-                links = self.stored.get(key)
-                if links and links.ended is None and incident.is_over and not told_of(incident).down:
-                    links.ended = _ended(incident, describer)
+            for key, links in self.stored.items():
+                part = self.part_of(key)
+                if part is not None and any(post.is_firing for post in part.posts):
+                    links.ended = None
+                elif part is not None and links.ended is None:
+                    links.ended = _ended(part, describer)
+
+    def part_of(self, key: str) -> Incident | None:
+        """Return the incident with the members and posts that the links with this `link_key` may show."""
+        incident_key, _, team = key.partition(" ")
+        incident = self._feed.table.incidents.get(incident_key)
+        if incident is None or not team:
+            return incident
+        posts = [post for post in incident.posts if team_of(incident, post) == team]
+        members = {post.member: incident.members[post.member] for post in posts}
+        return msgspec.structs.replace(incident, members=members, posts=posts)
 
     def _learn(self, key: str, query: Mapping[str, str], owners: dict[str, str]) -> None:
         signature = query.get(SIGNATURE, "")
@@ -109,9 +123,19 @@ class PostedLinks:
         now = self._feed.clock.wall()
         ends = sorted((links.ended.told.at, key) for key, links in self.stored.items() if links.ended)
         expired = {key for at, key in ends if abs(now - at) >= LINK_SECONDS} | {key for _, key in ends[:-LINKS_MAX]}
-        lost = {key for key, links in self.stored.items() if not links.ended and key not in self._feed.table.incidents}
+        lost = {key for key, links in self.stored.items() if not links.ended and self.part_of(key) is None}
         for key in expired | lost:
             del self.stored[key]
+
+
+def team_of(incident: Incident, post: Post) -> str:
+    """Return the team that must not see the other jobs of a shared incident, or ""."""
+    return post.labels.get(TEAM, "") if incident.shared else ""
+
+
+def link_key(incident: Incident, team: str) -> str:
+    """Return the key of *incident*, or of the part of it that belongs to *team*."""
+    return f"{incident.key} {team}" if team else incident.key
 
 
 def notified_of(incident: Incident, message: News, describer: Describer) -> NotifiedIncident:
@@ -128,10 +152,7 @@ def notified_of(incident: Incident, message: News, describer: Describer) -> Noti
 
 
 def _ended(incident: Incident, describer: Describer) -> NotifiedIncident | None:
-    told = told_of(incident)
-    last = news.members_of(incident, (name for name, at in told.over.items() if at == told.changed_at))
-    for members in (last, incident.members.values()):
-        over = [member for member in members if member.record.ended_at]
-        if any(not member.is_only_named for member in over):
-            return notified_of(incident, News(over=over), describer)
-    return None
+    ends = [post for post in incident.posts if incident.members[post.member].record.ended_at]
+    last_at = max((post.resolved_at or 0.0 for post in ends), default=0.0)
+    over = news.members_of(incident, {post.member: None for post in ends if post.resolved_at == last_at})
+    return notified_of(incident, News(over=over), describer) if over else None

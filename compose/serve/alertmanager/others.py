@@ -1,4 +1,4 @@
-"""What an Alertmanager's list says beyond this process's own posts: Prometheus' alerts, silences and stamps. Pure."""
+"""What an Alertmanager's list says beyond this process's own posts: Prometheus' alerts, and stamps. Pure."""
 
 import logging
 import math
@@ -10,9 +10,9 @@ import msgspec
 
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
-from compose.alertmanager.api import ListedAlert, Silence
+from compose.alertmanager.api import ListedAlert
+from compose.alertmanager.grouping import Fingerprint, fingerprint_of
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
-from compose.serve.incidents.incident import Fingerprint, Post, fingerprint_of
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertRecord, RecordKey
@@ -40,20 +40,16 @@ class OtherAlerts:
         self.is_of_other_region: Callable[[Fingerprint], bool] = lambda _: False
         self.signatures: dict[Fingerprint, Signature] = {}
         """Those of other processes."""
-        self.silence_ends: Mapping[str, float] = {}
-        """When the silences that people have added end, by their IDs."""
-        self.silences: Sequence[Silence] | None = None
-        """The silences that would hide news, if they have just been read."""
+        self.listed: set[Fingerprint] = set()
         self._table = table
         self._confirmed: dict[RecordKey, _Confirmation] = {}
         self._fallbacks: dict[Fingerprint, list[ListedAlert]] = {}
         self._relayed: dict[Fingerprint, list[ListedAlert]] = {}
-        self._silenced: dict[Fingerprint, Sequence[str]] = {}
         self._unreadable: set[Fingerprint] = set()
 
     def read(self, listed: Sequence[ListedAlert], instance: str) -> Iterator[tuple[ListedAlert, Stamped]]:
         """Take a new list, and yield the alerts that a `serve` of this installation has sent. There can be thousands."""
-        self._silenced = {fingerprint_of(alert.labels): ids for alert in listed if (ids := alert.status.silenced_by)}
+        self.listed = {fingerprint_of(alert.labels) for alert in listed}
         ours = [alert for alert in listed if self._has_external_labels(alert)]
         of_prometheus = [alert for alert in ours if STAMP not in alert.annotations]
         self._fallbacks = self._by_subject(alert for alert in of_prometheus if DECIDED_BY in alert.labels)
@@ -77,22 +73,6 @@ class OtherAlerts:
         self._confirmed = {key: each for key, each in self._confirmed.items() if abs(now - each.at) <= RENEWED_SECONDS}
         counted = (key for key, each in self._confirmed.items() if each.is_page or each.at > math.ceil(answered_at))
         return {key for key in counted if not is_of_process(key)}
-
-    def is_silenced(self, fingerprint: Fingerprint) -> bool:
-        """Return whether a silence matches this alert."""
-        return fingerprint in self._silenced
-
-    def may_be_silenced(self, labels: Mapping[str, str]) -> bool:
-        """Return False if an alert with these *labels* is sure to meet no silence."""
-        return self.silences is None or any(silence.covers(labels) for silence in self.silences)
-
-    def meets_silence(self, post: Post) -> bool:
-        """Return whether a silence that has just been read covers a new *post*."""
-        return post.is_owed and post.is_firing and self.silences is not None and self.may_be_silenced(post.labels)
-
-    def silenced_until(self, fingerprint: Fingerprint) -> float:
-        """Return when the silences of this alert end: 0 if it has none, and never if one could not be read."""
-        return max((self.silence_ends.get(each, math.inf) for each in self._silenced.get(fingerprint, ())), default=0.0)
 
     def fallbacks_of(self, labels: Mapping[str, str]) -> list[ListedAlert]:
         """Return the alerts that Prometheus has sent about the same subject."""

@@ -8,16 +8,16 @@ from functools import partial
 
 from compose.alertmanager.addresses import listed_urls
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager.grouping import Fingerprint
 from compose.serve.access.logins import in_this_process
-from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
-from compose.serve.alertmanager.audience import own_group
+from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.alertmanager.stored import StoredDelivery, decoded_with_links, encoded
+from compose.serve.alertmanager.wanted import own_group
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.incident import Fingerprint
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.sending.threads import repeat_in_thread

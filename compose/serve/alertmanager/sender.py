@@ -2,19 +2,21 @@
 
 import logging
 import math
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
-from compose.serve.alertmanager.answering.silencer import AnswerSilencer
-from compose.serve.alertmanager.bodies import AlertWriter
+from compose.serve.alertmanager.bodies import AlertWriter, Outgoing
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.serve.alertmanager.others import OWN_ALERTS
 from compose.serve.alertmanager.posting import Posting
-from compose.serve.alertmanager.roles import Outgoing
+from compose.serve.alertmanager.receipts import Receipts
+from compose.serve.alertmanager.silencer import AnswerSilencer
 from compose.serve.alertmanager.statuses import Status, Statuses
 from compose.serve.incidents.feed import MEMBERS_PER_SECOND, STEP_SECONDS
+from compose.serve.incidents.incident import Post
 from telemetry.alerting.records import Ending
 from telemetry.shared.clock import Clock
 from telemetry.watching.state.region_clock import SKEW_SECONDS
@@ -56,11 +58,13 @@ class AlertmanagerSender:
         self._host_clock = host_clock
         self._holdings = Holdings(url, posting)
         self._inhibitors = Inhibitors()
+        self._receipts = Receipts(url)
         self._knows_inhibitors = False
+        self._grouping = posting.mutes.grouping
+        self._listed: Sequence[ListedAlert] = ()
         self._statuses = statuses
         self._worked_at = feed.clock.monotonic()
         self._compared_at = -math.inf
-        self._looks_again = False
         self._copied_changes = 0
         self._read_as_decider = False
 
@@ -86,7 +90,7 @@ class AlertmanagerSender:
         is_stale = elapsed - self._compared_at >= max(compare_seconds, size / ALERTS_PER_SECOND) or self.silencer.is_due
         status_seconds = STATUS_SECONDS if size else IDLE_STATUS_SECONDS
         try:
-            if has_news or has_taken_over or is_stale or self.problem or self._looks_again:
+            if has_news or has_taken_over or is_stale or self.problem:
                 self._exchange(has_news=has_news)
             elif elapsed - self._worked_at >= status_seconds:
                 self._probe(status_seconds)
@@ -104,24 +108,38 @@ class AlertmanagerSender:
             posts = self._holdings.lacking(self._posting.present())
             left_behind = [alert for each in posts for alert in self._left_behind(each)]
         writer = self._writer()
-        # An end must not reach a group that lacks its firing alerts.
-        firing = [each for each in posts if each.post.is_firing]
-        ends = [each for each in posts if not each.post.is_firing]
-        self.silencer.keep(self.api, has_ends=bool(ends), is_hung=self._is_hung)
-        ends = [each for each in ends if not self.silencer.hides_end(each.incident, each.post)]
+        firing = [each for each in posts if each.is_firing]
         if left_behind or not posts:
             self.api.post_alerts([writer.end_of_fallback(alert) for alert in left_behind])
         with suppress(AlertmanagerRefused):  # The alerts are then tried alone, and the inhibitors at the next probe.
             firing = self._post_inhibitors(writer, firing)
         refused = self._post_batches(firing, writer)
+        # An end must not reach a group that lacks its firing alerts.
         hollow = {each.incident.key for each, _ in refused}
-        refused += self._post_batches([each for each in ends if each.incident.key not in hollow], writer)
+        ends = [each for each in posts if not each.is_firing and each.incident.key not in hollow]
+        refused += self._post_batches(ends, writer)
         with feed.lock:
             for each, _ in refused:
                 self._posting.note_refusal(each.post.fingerprint)
         self._end_inhibitors(writer)
+        self._add_receipt([each.post for each in ends], writer)
         if refused:
             raise refused[0].error
+
+    def _add_receipt(self, ends: Sequence[Post], writer: AlertWriter) -> None:
+        """Without a receipt, a restart just after an end repeats the page as a late one."""
+        url = self._holdings.url
+        ends = [post for post in ends if url not in post.receipts and not (post.is_unheard or post.end_notified_by)]
+        if not ends or self.silencer.is_pausing:
+            return
+        try:
+            receipt = self._receipts.issue(self.api, ends, self._feed.clock.wall(), writer.now)
+        except AlertmanagerError as error:
+            self.silencer.note_failure(error)
+            return
+        with self._feed.lock:
+            for _, post in filter(None, (self._posting.posts.get(each.fingerprint) for each in ends)):
+                post.receipts[url] = receipt
 
     @property
     def _is_hung(self) -> bool:
@@ -131,10 +149,14 @@ class AlertmanagerSender:
         now = host_time = self._host_clock.wall()
         if self.api.served_at is not None and abs(self.api.served_at - host_time) > SKEW_SECONDS:
             now = self.api.served_at
-        posting = self._posting
-        has_peer = bool(posting.other_instances)
         return AlertWriter(
-            describer=posting.describer(), links=posting.links, now=now, host_time=host_time, has_peer=has_peer
+            describer=self._posting.describer(),
+            links=self._posting.links,
+            thresholds=self._feed.region_state.alert_store.thresholds,
+            now=now,
+            host_time=host_time,
+            served_at=min(now, self.api.served_at or now - SKEW_SECONDS),
+            has_peer=bool(self._posting.other_instances),
         )
 
     def _post_inhibitors(self, writer: AlertWriter, firing: list[Outgoing]) -> list[Outgoing]:
@@ -205,15 +227,13 @@ class AlertmanagerSender:
             self._exchange()
             return
         age = max(0.0, began - status.asked_at)
-        with feed.lock:
-            self._holdings.confirm(feed.clock.wall() - age)
         self._post_inhibitors(self._writer(), [])
         self._worked_at = feed.clock.monotonic() - age
 
     def _status(self, max_age_seconds: float = 0.0) -> Status:
         now = self._feed.clock.monotonic()
         status = self._statuses.get(self._holdings.url, self.api, now, max_age_seconds=max_age_seconds)
-        self._knows_inhibitors = status.knows_inhibitors
+        self._knows_inhibitors, self._grouping = status.knows_inhibitors, status.grouping
         if status.started_at != self._holdings.started_at:
             self._inhibitors.forget_all()
         return status
@@ -234,13 +254,15 @@ class AlertmanagerSender:
             self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
-            present = self._posting.follow()
-            self.silencer.repeat_forgotten(present, self._holdings.started_at)
-            # A new alert of a shared incident may be silenced. Another one must speak for it before the group is sent.
-            self._looks_again = self._posting.decide(present)
+            self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
+            self._holdings.note_mutes(self._posting.mutes, feed.clock.wall())
+            self._posting.decide(self._posting.follow())
+        if self.silencer.keep(self.api, is_hung=self._is_hung):
+            with feed.lock:
+                self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
+                self._holdings.note_mutes(self._posting.mutes, feed.clock.wall())
         self.post()
         with feed.lock:
-            self._holdings.confirm(feed.clock.wall())
             self._posting.links.note_ends(self._posting.describer())
         if refusal is not None:
             raise refusal
@@ -253,22 +275,25 @@ class AlertmanagerSender:
         feed = self._feed
         # In this order, the alerts that a restart in between has lost do not look as if a peer had ended them.
         copied_changes = self._posting.copied_changes
-        listed = self.api.alerts_named(OWN_ALERTS)
+        self._listed = listed = self.api.alerts_named(OWN_ALERTS)
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
-        self.silencer.read_for(self.api, listed, has_news=has_news)
         with feed.lock:
-            unanswered = self.silencer.without_answers(listed)
-            self._holdings.confirm_before_silences(unanswered, self.silencer.other_starts)
-            self._posting.learn(unanswered)
-            self.silencer.note_new_answers()
+            self._posting.learn(listed)
             self._copied_changes = copied_changes
             self._read_as_decider = feed.region_state.peers.decides
             self._holdings.compare(started_at, listed, feed.clock.wall())
+            is_needed = has_news or self._holdings.awaits_ends
+            receipts = self._holdings.unchecked_receipts()
+        self.silencer.read(self.api, listed, is_needed=is_needed)
+        for receipt in receipts:
+            is_kept = self.api.has_silence(receipt)
+            with feed.lock:
+                self._holdings.note_receipt(receipt, is_kept=is_kept)
 
     def _left_behind(self, outgoing: Outgoing) -> list[ListedAlert]:
         """Return the fall-backs that the end of *outgoing* would let notify, although the outage is over."""
         labels = outgoing.post.labels
-        if outgoing.post.is_firing or outgoing.member.record.ending is Ending.EXPIRED:
+        if outgoing.is_firing or outgoing.member.record.ending is Ending.EXPIRED:
             return []
         fallbacks = [alert for alert in self._posting.others.fallbacks_of(labels) if alert.is_muted]
         # The alert of a later outage still inhibits them, and must see them to wait for their end.

@@ -19,7 +19,6 @@ from telemetry.alerting.records import (
     CauseDetails,
     Ending,
     IncidentDetails,
-    RecordKey,
     SharedIncident,
     Subject,
 )
@@ -36,12 +35,11 @@ class Signature(NamedTuple):
 
 
 class Stamped(NamedTuple):
-    """What a stamp says. *unposted* are the members that its message has named, and that have no alert of their own."""
+    """What a stamp says."""
 
     record: AlertRecord
-    announced_at: float
+    posted_at: float
     signature: Signature
-    unposted: tuple[RecordKey, ...] = ()
 
 
 class _Incident(NamedTuple):
@@ -57,7 +55,7 @@ class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
 
     place: tuple[str, str]
     signature: Signature
-    announced_at: float
+    posted_at: float
     alert: str
     subject: Subject
     opened_at: float
@@ -71,7 +69,6 @@ class _Stamp(msgspec.Struct, array_like=True, kw_only=True, tag=1):
     ended_at: float
     ending: Ending | None
     incident: _Incident | None
-    unposted: tuple[RecordKey, ...] = ()
 
 
 _DECODER = msgspec.json.Decoder(_Stamp)
@@ -88,7 +85,7 @@ def stamp_of(stamped: Stamped, description: str, place: tuple[str, str]) -> str:
     stamp = _Stamp(
         place=place,
         signature=stamped.signature,
-        announced_at=round(stamped.announced_at, 1),
+        posted_at=round(stamped.posted_at, 1),
         alert=record.alert,
         subject=record.subject,
         opened_at=record.opened_at,
@@ -101,7 +98,6 @@ def stamp_of(stamped: Stamped, description: str, place: tuple[str, str]) -> str:
         ended_at=record.ended_at,
         ending=record.ending,
         incident=incident,
-        unposted=stamped.unposted,
     )
     return msgspec.json.encode(stamp).decode()
 
@@ -135,7 +131,7 @@ def read_stamp(alert: ListedAlert, place: tuple[str, str]) -> Stamped | None:
             record.incident, record.about, jobs=alert.annotations.get(AFFECTED_JOBS, ""), **stamp.incident._asdict()
         )
         record = replace(record, shared_incident=shared)
-    return Stamped(record, stamp.announced_at, stamp.signature, stamp.unposted)
+    return Stamped(record, stamp.posted_at, stamp.signature)
 
 
 def _without_texts(brief: Brief) -> Brief:

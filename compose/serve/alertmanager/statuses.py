@@ -4,7 +4,8 @@ from typing import NamedTuple
 
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import Alertmanagers
-from compose.serve.alertmanager.answering.listing import SilenceReader
+from compose.alertmanager.grouping import Grouping, grouping_in
+from compose.serve.answering.listing import SilenceReader
 from telemetry.shared.clock import SystemClock
 
 _STARTS_MAX = 64
@@ -18,6 +19,7 @@ class Status(NamedTuple):
     started_at: str
     knows_inhibitors: bool
     """Whether it has a route for them. Otherwise they could notify somebody."""
+    grouping: Grouping
 
 
 class Statuses:
@@ -33,9 +35,8 @@ class Statuses:
         status = self._last.get(url)
         if status is None or abs(now - status.asked_at) >= max_age_seconds:
             process = api.process()
-            status = Status(
-                now, self._newest(url, process.started_at), knows_inhibitors=INHIBITOR in process.config.original
-            )
+            started_at, config = self._newest(url, process.started_at), process.config.original
+            status = Status(now, started_at, knows_inhibitors=INHIBITOR in config, grouping=grouping_in(config))
             self._last[url] = status
         return status
 

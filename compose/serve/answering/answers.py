@@ -32,8 +32,10 @@ class IncidentState(NamedTuple):
     records: list[AlertRecord]
     quiet_until: float
     acknowledgement: Acknowledgement | None = None
-    loses_end: bool = False
-    """Whether a silence in Alertmanager would hide its end."""
+    delays_end: bool = False
+    """Whether a silence in Alertmanager would hold back its end."""
+    obstacle: str = ""
+    """Why it cannot be answered, or ""."""
 
 
 class Answers(Protocol):

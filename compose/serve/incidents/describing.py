@@ -4,9 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from compose.serve.incidents.incident import Incident, Member
-from compose.serve.messages.fields import Message
+from compose.serve.incidents.news import is_named_by_group
+from compose.serve.messages.fields import Message, end_of, job_name, name_of
 from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
 from compose.serve.messages.writer import Messages
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, SharedIncident
 from telemetry.shared.commands import Place
@@ -18,9 +20,8 @@ FRESH_SECONDS = 20.0
 
 def lead_among(members: Sequence[Member], present: Present) -> Member:
     """Return the member with which a message about *members* begins."""
-    with_texts = [member for member in members if not member.is_only_named] or members
-    chosen = lead_of(Mentioned(each.record, each.is_page, present.health(each.record) is BAD) for each in with_texts)
-    return next(member for member in with_texts if member.record is chosen.record)
+    chosen = lead_of(Mentioned(each.record, each.is_page, present.health(each.record) is BAD) for each in members)
+    return next(member for member in members if member.record is chosen.record)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +51,17 @@ class Describer:
         message = self.writer(incident.shared).end(lead.record, [member.record for member in over])
         return self.with_link(message, incident, lead)
 
+    def as_member(self, message: Message, incident: Incident, member: Member) -> Message:
+        """Return the own *message* of a member of a shared incident. Such an incident calls whole jobs over."""
+        record = member.record
+        if message.end and record.alert == JOB_DOWN.name and not is_named_by_group(incident, member):
+            name = job_name(record.job) if message.end.is_recovery else name_of(record)
+            message = replace(message, end=end_of([record], name))
+        if record.incident != incident.group and self.messages.team(record):
+            # `with_link` would name another member, which this team must not see.
+            return replace(message, link=self._message(incident.as_labelled(record)).link)
+        return self.with_link(message, incident, member)
+
     def writer(self, shared: SharedIncident) -> SharedWriter:
         """Return the writer of a shared incident."""
         return SharedWriter(shared=shared, message_of=self._message, restated=self.restated)
@@ -63,7 +75,7 @@ class Describer:
         """Link to *incident*, even if the alert store has given the record of *lead* another number."""
         if lead.record.incident == incident.group:
             return message
-        members = (each for each in incident.members.values() if not each.is_only_named)
+        members = incident.members.values()
         own = next((each.record for each in members if each.record.incident == incident.group), lead.record)
         return replace(message, link=self._message(incident.as_labelled(own)).link)
 

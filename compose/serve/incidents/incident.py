@@ -1,24 +1,17 @@
-"""An incident as it is stored: its members, its answers, and what each audience was told. Times are Unix seconds."""
+"""An incident as it is stored: its members, its answers, and its messages or alerts. Times are Unix seconds."""
 
-from collections.abc import Mapping
 from functools import cached_property
 
 import msgspec
 from msgspec.structs import replace
 
+from compose.alertmanager.grouping import Fingerprint, fingerprint_of
 from telemetry.alerting.alerts import AT_RISK
 from telemetry.alerting.records import AlertRecord, SharedIncident, Subject
 
 ACKNOWLEDGED_SECONDS = 86_400.0
 
 MemberId = str
-Fingerprint = frozenset[tuple[str, str]]
-"""Alertmanager tells alerts apart by all their labels."""
-
-
-def fingerprint_of(labels: Mapping[str, str]) -> Fingerprint:
-    """Return the identity of an alert in Alertmanager."""
-    return frozenset(labels.items())
 
 
 def member_id(record: AlertRecord) -> MemberId:
@@ -43,20 +36,18 @@ class Member(msgspec.Struct, kw_only=True, omit_defaults=True):
     joined_at: float = 0.0
     caused_by: Subject = ()
     """The `cause_of` its record, until that cause is over."""
-    is_only_named: bool = False
-    """Whether the first message names it although its alert has not opened. Its *record* then has no texts."""
     is_relapse: bool = False
     """Whether the incident has called an earlier outage of it over."""
     has_left: bool = False
     """Whether a message has called it over, or none is going to name it. Its next outage is news."""
     is_muted: bool = False
-    """Whether it is silenced or inhibited."""
+    """Whether it is silenced, inhibited or held back. If it recovers meanwhile, it leaves without a first message."""
     unmuted_at: float = 0.0
 
     @property
     def is_open(self) -> bool:
         """Whether it has an open record in the alert store."""
-        return not self.record.ended_at and not self.is_only_named
+        return not self.record.ended_at
 
     def mute(self, now: float, *, is_muted: bool) -> None:
         """Note whether it is muted *now*."""
@@ -76,7 +67,7 @@ class Unconfirmed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 class Told(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """What one audience knows of an incident: when it was told that each member is *down* or *over*."""
+    """What one service of `--notify` knows of an incident: when it was told that each member is *down* or *over*."""
 
     down: dict[MemberId, float] = {}
     over: dict[MemberId, float] = {}
@@ -86,9 +77,6 @@ class Told(msgspec.Struct, kw_only=True, omit_defaults=True):
     is_page: bool = False
     is_late: bool = False
     """Whether the message about *down* has said that the outage is already over."""
-
-    # Only for `--notify`.
-
     keys: tuple[str, ...] = ()
     """A pager has one incident for each key. A message updates the last one, and an end closes all."""
     sent_at: float = 0.0
@@ -122,21 +110,25 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     labels: dict[str, str]
     member: MemberId
     starts_at: float
+    posted_at: float = 0.0
+    """When it became news: at its first post, or at the end of a mute that had covered it from then."""
     resolved_at: float | None = None
     is_owed: bool = False
-    """Whether no Alertmanager has had it for long enough to notify. It does not end before that."""
+    """Whether no Alertmanager has had it for long enough to notify."""
     is_late: bool = False
-    """Whether its message has said that the outage is already over."""
+    """Whether an Alertmanager has got it as firing after its end. Its message says that the outage is over."""
     is_unheard: bool = False
-    """Whether a silence has covered it from its start."""
-    silenced_until: float = 0.0
-    """When its silence ends, if that is known. A restarted Alertmanager lists no alert, and so cannot say."""
-    is_forgotten: bool = False
-    """Whether it was silenced for so long that Alertmanager must notify again before it can send the end."""
+    """Whether it has been silenced or inhibited from its start."""
+    muted_since: float = 0.0
     holders: dict[str, str] = {}
-    """The Alertmanagers that have yet to notify its end, each with the start time of the process that got it."""
+    """The Alertmanagers that need its end, each with the start time of the process that has had it as firing."""
+    may_end_at: dict[str, float] = {}
+    """When each of these processes has had it for long enough to notify."""
+    end_sent_at: dict[str, float] = {}
+    receipts: dict[str, str] = {}
+    """For each Alertmanager that has got its end, the ID of a receipt. `alertmanager/receipts.py` explains it."""
     end_notified_by: frozenset[str] = frozenset()
-    """The *holders* of which one process has had its end for long enough to notify."""
+    """The Alertmanagers that have had its end for long enough to notify."""
 
     @cached_property
     def fingerprint(self) -> Fingerprint:
@@ -161,21 +153,18 @@ class Acknowledgement(msgspec.Struct, frozen=True):
 
 
 class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """The alerts that are notified together, from the first record until every audience has the end."""
+    """The alerts that are notified together, from the first record until everybody has the end."""
 
     key: str
     group: str
     """A record with this group joins the incident, unless that is over."""
     shared: SharedIncident | None = None
     """The cause and the labels of an incident that several jobs can join."""
-    is_for_team: bool = False
-    """Whether it is a team's own copy of a page, whose operators get a shared incident."""
-    after_late: int = 0
-    """The number of late incidents with its *group* that Alertmanager may have had at its first message."""
     members: dict[MemberId, Member] = {}
     told: dict[str, Told] = {}
-    """By audience: the ID of a service of `--notify`, or one for all Alertmanagers."""
+    """With `--notify`: by the ID of the service."""
     posts: list[Post] = []
+    """With Alertmanager."""
     acknowledgement: Acknowledgement | None = None
     was_attempted: bool = False
     """Whether a message was on its way, even if nobody has confirmed it."""
@@ -187,11 +176,11 @@ class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     @property
     def is_announced(self) -> bool:
-        """Whether any audience may have got a message."""
+        """Whether anybody may have got a message."""
         return self.was_attempted or any(told.first_at for told in self.told.values())
 
     def forget(self, name: MemberId) -> None:
-        """Make a member news to every audience."""
+        """Make a member news to every service."""
         for told in self.told.values():
             told.down.pop(name, None)
             told.over.pop(name, None)

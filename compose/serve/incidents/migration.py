@@ -8,9 +8,9 @@ import msgspec
 from msgspec.structs import replace
 
 from alert_rules.choices.settings import Severity
-from alert_rules.queries.dialect import AUDIENCE, FOR_TEAM, INCIDENT, TOGETHER
+from alert_rules.queries.dialect import INCIDENT, TOGETHER
 from compose.serve.incidents.incident import Incident, Member, Post, Told, cause_of, member_id
-from compose.serve.incidents.table import KEY_PREFIX, TEAM_SUFFIX, shared_of
+from compose.serve.incidents.table import KEY_PREFIX, shared_of
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.stored import unpacked
 
@@ -37,18 +37,17 @@ def incidents_of(
     """Yield each incident, and what was said of it. An entry that *is_told* was called down, and not yet over."""
     groups = defaultdict(list)
     for entry, record in zip(entries, unpacked([entry.record for entry in entries]), strict=True):
-        is_for_team = entry.labels.get(AUDIENCE) == FOR_TEAM
+        is_for_team = entry.labels.get("audience") == "team"
         is_shared = TOGETHER in entry.labels and not is_for_team
-        group = entry.labels.get(INCIDENT, "") if is_shared else own_group(record) + TEAM_SUFFIX * is_for_team
+        group = entry.labels.get(INCIDENT, "") if is_shared else own_group(record)
         groups[group, is_shared, is_for_team].append(replace(entry, record=record))
-    for (group, is_shared, is_for_team), members in groups.items():
+    for (group, is_shared, _), members in groups.items():
         first = members[0]
         identity = repr((group, first.starts_at))
         incident = Incident(
             key=KEY_PREFIX + hashlib.sha256(identity.encode()).hexdigest()[:24],
             group=group,
             shared=shared_of(first.record) if is_shared else None,
-            is_for_team=is_for_team,
         )
         told = Told()
         for entry in sorted(members, key=lambda entry: entry.resolved_at is None):

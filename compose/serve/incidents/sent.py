@@ -5,8 +5,7 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from compose.serve.incidents.incident import Incident, Told
-from compose.serve.incidents.news import News, members_of
+from compose.serve.incidents.news import News
 from telemetry.alerting.records import AlertRecord
 from telemetry.shared.clock import Clock
 
@@ -48,26 +47,13 @@ class SentMessages:
         self._records = deque[AlertRecord](maxlen=_UNCOLLECTED_MAX)
         self._exchanges = deque[Exchange](maxlen=_UNCOLLECTED_MAX)
 
-    def add(self, news: News) -> None:
-        """Note a message that has just been sent."""
-        records = [member.record for member in (*news.down, *news.over) if not member.is_only_named]
-        self._exchanges.append(Exchange(records, _kind_of(news), self._clock.wall(), is_page=news.is_page))
-        self._count(news)
-
-    def add_of_peer(self, incident: Incident, told: Told) -> None:
-        """Note the last message of *incident*, which the other process has sent. Only that one counts it."""
-        named = [*told.down, *(name for name, at in told.over.items() if at == told.changed_at)]
-        records = [member.record for member in members_of(incident, named) if not member.is_only_named]
-        kind = MessageKind.FIRST if told.changed_at == told.first_at else MessageKind.UPDATE
-        kind = kind if told.down else MessageKind.END
-        self._exchanges.append(Exchange(records, kind, told.changed_at, is_page=told.is_page))
-
-    def _count(self, news: News) -> None:
-        """Count a message for one alert only, so that the counts add up: the most severe one that has news."""
-        for members in (news.new, news.over, news.down):
-            if opened := [member for member in members if not member.is_only_named]:
-                self._records.append(max(opened, key=lambda member: member.is_page).record)
-                return
+    def add(self, news: News, at: float | None = None, *, is_of_peer: bool = False) -> None:
+        """Note a message that was sent *at* this time, or just now. Only the process that has sent it counts it."""
+        records = [member.record for member in (*news.down, *news.over)]
+        self._exchanges.append(Exchange(records, _kind_of(news), at or self._clock.wall(), is_page=news.is_page))
+        # It counts for one alert only, so that the counts add up: the most severe one that has news.
+        if not is_of_peer and (members := news.new or news.over or news.down):
+            self._records.append(max(members, key=lambda member: member.is_page).record)
 
     def add_answer(self, records: Sequence[AlertRecord], kind: AnswerKind, person: str, at: float) -> None:
         """Note an answer for the timeline. *records* are the open records of the incident."""

@@ -4,7 +4,18 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from compose.serve.messages.fields import AlertEnd, Message, began_at, end_of, headline, job_name, name_of
+from msgspec import structs
+
+from compose.serve.messages.fields import (
+    LATE_AND_OVER,
+    AlertEnd,
+    Message,
+    began_at,
+    end_of,
+    headline,
+    job_name,
+    name_of,
+)
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.incidents import FIRST_LINES_MAX, shortened_line
@@ -22,17 +33,18 @@ class Mentioned(NamedTuple):
     is_page: bool
     is_bad: bool = True
 
+    @property
+    def rank(self) -> str:
+        """The highest comes first: a page before a warning, and a cause before its effects."""
+        record = self.record
+        is_cause = not record.job or record.job == record.culprit
+        merits = self.is_page, self.is_bad, not record.ended_at, is_cause, not record.follows_another_job
+        return "".join(str(int(merit)) for merit in merits)
+
 
 def lead_of(mentioned: Iterable[Mentioned]) -> Mentioned:
-    """Return the one whose effect and cause come first: a page before a warning, and a cause before its effects."""
-
-    def rank(each: Mentioned) -> tuple[bool, bool, bool, bool, bool, Subject]:
-        record = each.record
-        is_cause = not record.job or record.job == record.culprit
-        is_effect = record.follows_another_job
-        return not each.is_page, not each.is_bad, bool(record.ended_at), not is_cause, is_effect, record.subject
-
-    return min(mentioned, key=rank)
+    """Return the one whose effect and cause come first."""
+    return max(sorted(mentioned, key=lambda each: each.record.subject), key=lambda each: each.rank)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,13 +62,13 @@ class SharedWriter:
         message = replace(self.message_of(lead), since=min(map(began_at, down)), is_of_incident=True)
         details = self.shared.details or IncidentDetails()
         is_open_ended = is_first and details.has_more_jobs
-        has_its_cause = lead.shared_incident is not None and lead.incident == self.shared.incident
+        has_its_cause = self._has_its_cause(lead)
         in_title = _alike(lead, down)
         culprit = lead.culprit if has_its_cause and lead.culprit in in_title else ()
         if len(in_title) > 1:
             message = replace(message, effect=_effect(lead, in_title, culprit=culprit, is_open_ended=is_open_ended))
             if lead.definition is JOB_DOWN and not (details.kind and has_its_cause):
-                message = self._as_example(message, lead, down, has_had_cause=bool(details.kind))
+                message = self._as_example(message, lead, down)
         # The warning about a client also names the jobs that it may affect.
         at_risk = details.jobs if is_first and not lead.job and not self.shared.is_page else ()
         affected = _affected(down, at_risk, has_job_in_title=bool(lead.job))
@@ -74,21 +86,49 @@ class SharedWriter:
             message = replace(message, affected=shortened(_affected(over, (), has_job_in_title=True)))
         return replace(message, end=_end(over, lead))
 
-    def _as_example(
-        self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord], *, has_had_cause: bool
-    ) -> Message:
+    def parts(self, member: Mentioned, message: Message, since: float, *, is_late: bool) -> dict[str, str]:
+        """Return what `message.tmpl` needs to begin the message about several jobs with *member*.
+
+        *message* is its own one, and the incident's trouble began at *since*. `%s` stands for the names of the jobs.
+        """
+        record, details = member.record, self.shared.details or IncidentDetails()
+        if not record.job:
+            at_risk = () if self.shared.is_page else details.jobs
+            return {"rank": member.rank, "affected": ", ".join(sorted(map(job_name, at_risk)))}
+        titles, late = record.definition.titles, f"{LATE_AND_OVER} " if is_late else ""
+        effect = "%s were down" if record.is_of_missed_outage else headline(titles.effect, record, "%s", is_plural=True)
+        parts = {"rank": member.rank, "job": job_name(record.job), "effect_of_jobs": late + effect}
+        has_its_cause = self._has_its_cause(record)
+        if has_its_cause and record.culprit == record.job:
+            parts["effect_of_culprit"] = late + headline(titles.effect, record, job_name(record.job))
+        if record.definition is JOB_DOWN and not (details.kind and has_its_cause):
+            parts["step_of_jobs"] = self._step(message, record, are_alike=True)
+            parts["step_of_unlike_jobs"] = self._step(message, record, are_alike=False)
+        if record.ended_at and since:
+            end = end_of([record.with_brief(structs.replace(record.brief, since=since))], "%s", is_plural=True)
+            parts |= {"outcome_of_jobs": end.outcome, "ended_of_jobs": end.detail}
+        return parts
+
+    def _has_its_cause(self, record: AlertRecord) -> bool:
+        return record.shared_incident is not None and record.incident == self.shared.incident
+
+    def _as_example(self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord]) -> Message:
         """One job's error must not read as that of all jobs."""
         other_causes = self._other_causes(message, lead, down)
-        step = "They failed together, cause unknown. Look for something that they share."
-        if lead.is_of_missed_outage:
-            step = "No repair is needed now. Find out why they failed, because that can happen again."
-        elif has_had_cause:
-            step = f"Each has its own error now. For {message.name}: {message.step}"
-        elif lead.details and lead.details.revert_to is not None:
-            step = f"They failed together. For {message.name}: {message.step}"
-        elif other_causes:
-            step = f"They failed at the same time, with different errors. For {message.name}: {message.step}"
+        step = self._step(message, lead, are_alike=not other_causes)
         return replace(message, example=message.name, step=step, other_causes=other_causes)
+
+    def _step(self, message: Message, lead: AlertRecord, *, are_alike: bool) -> str:
+        """Return what to do about jobs without a shared cause. Their errors may or may not be *alike*."""
+        if lead.is_of_missed_outage:
+            return "No repair is needed now. Find out why they failed, because that can happen again."
+        if self.shared.details and self.shared.details.kind:
+            return f"Each has its own error now. For {message.name}: {message.step}"
+        if lead.details and lead.details.revert_to is not None:
+            return f"They failed together. For {message.name}: {message.step}"
+        if are_alike:
+            return "They failed together, cause unknown. Look for something that they share."
+        return f"They failed at the same time, with different errors. For {message.name}: {message.step}"
 
     def _other_causes(self, message: Message, lead: AlertRecord, down: Sequence[AlertRecord]) -> tuple[str, ...]:
         """Return why the other jobs fail. Jobs with the same error share a line."""
@@ -151,13 +191,17 @@ def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, h
 
 
 def _names(jobs: Sequence[Subject], *, is_open_ended: bool = False) -> str:
+    return listed([job_name(job) for job in jobs], is_open_ended=is_open_ended)
+
+
+def listed(names: Sequence[str], *, is_open_ended: bool = False) -> str:
     """Return "a", "a and b", "a, b and c", or "a, b and 5 more"."""
-    *others, last = map(job_name, jobs)
+    *others, last = names
     if not others:
         return last
-    if len(jobs) > NAMES_IN_TITLE:
+    if len(names) > NAMES_IN_TITLE:
         others = others[: NAMES_IN_TITLE - 1]
-        last = f"{'at least ' if is_open_ended else ''}{len(jobs) - len(others)} more"
+        last = f"{'at least ' if is_open_ended else ''}{len(names) - len(others)} more"
     return f"{', '.join(others)} and {last}"
 
 

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from compose.serve.answering import links
 from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered, in_force
 from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of, new_silence
-from compose.serve.incidents import news
 from compose.serve.incidents.incident import Acknowledgement, Incident, Member, member_id
 from compose.serve.incidents.notifications import NotificationState, NotifiedIncident
 from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import KEY_PREFIX, Membership
+from compose.serve.notify import pacing
 from compose.serve.notify.audience import is_told
 from compose.serve.notify.due import DueMessage
 from compose.serve.notify.memory import NotifyMemory
@@ -152,7 +152,7 @@ class NotifyAnswers:
         """An update may be minutes away, and the link must not call a job down that works."""
         deciding = self._memory.deciding()
         told = max(incident.told.values(), key=lambda told: told.sent_at)
-        found = news.present_message(incident, told, deciding.audience, deciding.present) if told.down else None
+        found = pacing.present_message(incident, told, deciding.audience, deciding.present) if told.down else None
         if found is None or not found.down:
             return replace(notified)
         return replace(notified, told=self._memory.written(incident, told, DueMessage(found), deciding))

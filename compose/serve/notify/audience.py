@@ -1,14 +1,14 @@
 """The groups, waits and inhibitions of Outrider's routes, for a service that `serve` notifies itself. Pure."""
 
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Sequence
 
 from alert_rules.alerts.blindness import BLIND
 from alert_rules.choices.settings import Choice
 from compose.serve.answering.silences import LocalSilence
 from compose.serve.incidents.incident import Incident, Member, MemberId, member_id
-from compose.serve.incidents.inhibitions import Inhibitions, inhibitors_of
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.fields import began_at
+from compose.serve.notify.inhibitions import Inhibitions, inhibitors_of
 from telemetry.alerting.alerts import JOBS_UNWATCHED
 from telemetry.alerting.records import AlertRecord
 from telemetry.alerting.thresholds import INFO
@@ -50,10 +50,6 @@ class ServiceAudience:
         rule = self._table.messages.rules.get(member.record.alert)
         # A rule on metrics keeps firing to bridge gaps in its series, which `serve` does not have.
         return rule is None or not rule.is_judged or good_seconds >= rule.keep_firing_seconds
-
-    def receivers(self, incident: Incident, member: Member) -> Collection[Hashable]:  # noqa: ARG002
-        """Return nobody else: a service gets every alert."""
-        return ()
 
     def has_later_page(self, incident: Incident, member: Member) -> bool:
         """Return whether each service that lacks the end of *member* has heard of its next outage only by another page."""

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from alert_rules.choices.settings import Times
 from compose.serve.incidents import news
 from compose.serve.incidents.incident import Incident, MemberId, Told, Unconfirmed, member_id
-from compose.serve.incidents.news import Audience, News
+from compose.serve.incidents.news import News
 from compose.serve.incidents.table import KEY_PREFIX
-from compose.serve.notify import reminders
+from compose.serve.notify import pacing, reminders
+from compose.serve.notify.audience import ServiceAudience
 from compose.serve.notify.reminders import Reminder
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.watching.present import Present
@@ -40,18 +41,14 @@ def _ends_quietly(record: AlertRecord) -> bool:
 class Deciding:
     """One step. Nothing repeats while `serve` *is_starting*, because an outage may have ended while it was stopped."""
 
-    audience: Audience
+    audience: ServiceAudience
     present: Present
     times: Times
     is_starting: bool
-    awaits_jobs: bool = False
-    """Whether `serve` has just started, and is about to evaluate the jobs for the first time."""
 
     def due(self, incident: Incident, told: Told, *, is_pager: bool) -> DueMessage | None:
         """Return the message that is due, if any."""
-        if self.awaits_jobs and not told.down and any(each.is_only_named for each in incident.members.values()):
-            return None  # The last process may have sent it. A copy without these jobs would make them news again.
-        found = news.next_message(incident, told, self.audience, self.present)
+        found = pacing.next_message(incident, told, self.audience, self.present)
         reminder = None
         if (found is None or not found.is_loud) and told.unconfirmed is None:
             reminder = self._reminder(incident, told, is_pager=is_pager)
@@ -59,7 +56,7 @@ class Deciding:
         if is_copy and self._waits_to_see(incident, told):
             return None
         if found is None and (reminder or told.unconfirmed):
-            found = news.present_message(incident, told, self.audience, self.present) if told.down else News()
+            found = pacing.present_message(incident, told, self.audience, self.present) if told.down else News()
         if found is None:
             return None
         if reminder and found.is_page:
@@ -83,7 +80,7 @@ class Deciding:
         earlier = told.unconfirmed
         if earlier is None or earlier.is_loud or abs(self.present.now - told.sent_at) >= reminders.PAGE_GAPS[0]:
             return False
-        return any(news.is_unseen(member, self.present) for member in news.members_of(incident, earlier.over))
+        return any(pacing.is_unseen(member, self.present) for member in news.members_of(incident, earlier.over))
 
     def _with_unconfirmed(self, incident: Incident, found: News, told: Told) -> News:
         """Add what the messages had that may not have arrived, as far as it is still true."""
@@ -114,7 +111,7 @@ def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is
     """Store that the service has, or may have, got the message."""
     sent = due.news
     told.keys = keys_of(incident, told, due)
-    news.note(incident, told, sent, now)
+    pacing.note(incident, told, sent, now)
     earlier = told.unconfirmed
     owed = _unconfirmed_over(told)
     called_over = dict.fromkeys(member_id(member.record) for member in sent.over)

@@ -1,7 +1,6 @@
 """All that `--notify` stores about one region, and one step of its incidents. Not thread-safe."""
 
 import logging
-import math
 import secrets
 from collections.abc import Sequence
 from dataclasses import replace
@@ -11,12 +10,13 @@ import msgspec
 from compose.serve.answering import links
 from compose.serve.answering.answers import LINK_SECONDS, LINKS_MAX
 from compose.serve.answering.silences import LocalSilence, fault_of
-from compose.serve.incidents import news, texts
+from compose.serve.incidents import texts
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.incident import Incident, Told
 from compose.serve.incidents.notifications import Notification, NotifiedIncident
 from compose.serve.messages.fields import began_at
+from compose.serve.notify import pacing
 from compose.serve.notify.audience import ServiceAudience
 from compose.serve.notify.due import Deciding, DueMessage, keys_of, note_sent
 from compose.serve.notify.stored import StoredNotifications
@@ -25,9 +25,6 @@ from telemetry.jobs.visibility import StaleReason
 log = logging.getLogger("outrider.serve")
 
 STARTING_SECONDS = 300.0
-FIRST_EVALUATION_SECONDS = 10.0
-DOUBT_SECONDS = 30.0
-"""A running process writes its file more often than this. After a longer gap, it may have been unable to."""
 UNSENT_MAX = 1_000
 """The most incidents that are over, and of which a service still has to hear."""
 _NOBODY = ""
@@ -51,7 +48,7 @@ class NotifyMemory:
         self._instance = instance
         self._started_at = feed.clock.monotonic()
         now = feed.clock.wall()
-        if stored.running_at and abs(now - stored.running_at) > DOUBT_SECONDS:
+        if stored.running_at:
             for told in (told for incident in self.incidents.values() for told in incident.told.values()):
                 told.is_doubted = bool(told.down)
         if stored.link_secret:  # The last process may have stopped just after a record had opened.
@@ -108,7 +105,7 @@ class NotifyMemory:
             audience.mute(incident, self.silences, present)
             if is_blind:
                 audience.escalate(incident, now)
-            for member in news.unheard(incident, audience, present):
+            for member in pacing.unheard(incident, audience, present):
                 member.has_left = True
             if not self.services and (due := deciding.due(incident, self.told(incident, _NOBODY), is_pager=False)):
                 note_sent(incident, self.told(incident, _NOBODY), due, now, is_confirmed=True)
@@ -119,14 +116,11 @@ class NotifyMemory:
         """Return what decides the messages now."""
         feed = self.feed
         running_seconds = feed.clock.monotonic() - self._started_at
-        workload = feed.region_state.workload
-        has_evaluated = workload is not None and math.isfinite(workload.evaluated_at)
         return Deciding(
             audience=audience or ServiceAudience(feed.table),
             present=feed.present(),
             times=feed.table.messages.settings.times,
             is_starting=running_seconds < STARTING_SECONDS,
-            awaits_jobs=running_seconds < FIRST_EVALUATION_SECONDS and not has_evaluated,
         )
 
     def told(self, incident: Incident, service: str) -> Told:
@@ -148,7 +142,7 @@ class NotifyMemory:
 
     def note_attempt(self, incident: Incident, due: DueMessage, notification: Notification) -> None:
         """Prepare for a message that may arrive: its link must work, and a later outage must be news."""
-        news.release(incident, due.news)
+        pacing.release(incident, due.news)
         shown = msgspec.structs.replace(notification, alerts=())
         since = min(began_at(member.record) for member in incident.members.values())
         link = self.links.setdefault(incident.key, NotifiedIncident(told=shown, opened_at=since))
@@ -189,7 +183,7 @@ def _has_all(incident: Incident, service: str) -> bool:
     """Return whether *service* has the end of every member that has left."""
     told = incident.told.get(service) or Told()
     left = ((name, member) for name, member in incident.members.items() if member.has_left)
-    lacks = (name in told.down or not (name in told.over or each.is_muted or each.is_only_named) for name, each in left)
+    lacks = (name in told.down or not (name in told.over or each.is_muted) for name, each in left)
     is_waiting = not told.first_at and not incident.is_over
     return not any(lacks) and told.unconfirmed is None and not is_waiting
 

@@ -9,10 +9,10 @@ from functools import partial
 
 from alert_rules.model.spec import OUTAGE
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
-from compose.serve.incidents.inhibitions import Inhibitions
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.notify.audience import own_group
+from compose.serve.notify.inhibitions import Inhibitions
 from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotifyService
 from compose.serve.notify.stored import StoredNotifications, decoded

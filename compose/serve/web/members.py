@@ -26,7 +26,6 @@ def shared_numbers(feed: IncidentFeed) -> dict[RecordId, str]:
             for incident in feed.table.incidents.values()
             if incident.shared and not incident.is_over
             for member in incident.members.values()
-            if not member.is_only_named
         }
 
 

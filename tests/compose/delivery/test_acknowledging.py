@@ -1,15 +1,11 @@
 """An answer is a silence in Alertmanager. Each test judges by the notifications of the model."""
 
-from collections import defaultdict
-from itertools import product
-
 import pytest
 
-from alert_rules.alertmanager.configuration import alertmanager_config
 from compose.alertmanager.api import Matcher
 from compose.alertmanager.silence_words import coverage_of
-from compose.serve.alertmanager.answering.groups import group_of
-from compose.serve.alertmanager.answering.upkeep import VALID_SECONDS
+from compose.serve.alertmanager.acknowledging import VALID_SECONDS
+from compose.serve.alertmanager.receipts import RECEIPT
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
 from compose.serve.answering.links import SIGNATURE, query_in
 from compose.serve.answering.silences import SilenceKind, new_silence
@@ -17,8 +13,7 @@ from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import AT_RISK, CLIENT_DOWN, CRASH_LOOPING, JOB_DOWN, QUORUM_LOST
 from telemetry.alerting.records import Brief
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, World
-from tests.harness.alertmanager_model import routes_of
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, TURN, World
 
 REPEAT = 300
 SIGNED = SETTINGS.replace(':4650"}', ':4650", signed_links: true}') + f"repeat_interval: {REPEAT}s\n"
@@ -42,7 +37,7 @@ def answer(world, how="acknowledge", serve=None, receiver="operators"):
 
 
 def silences(world):
-    return world.alertmanager.silences()
+    return [each for each in world.alertmanager.silences() if not each.covers({"alertname": RECEIPT})]
 
 
 @pytest.mark.parametrize("serves", [1, 2])
@@ -67,7 +62,7 @@ def test_the_silence_covers_no_other_alert():
     world = paged("web")
     answer(world)
     [silence], [alert] = silences(world), world.alertmanager.firing()
-    others = [{"exported_job": "web2"}, {"namespace": "x"}, {"decided_by": "prometheus"}, {"region": "eu"}]
+    others = [{"exported_job": "web2"}, {"namespace": "x"}, {"region": "eu"}]
     assert silence.covers(alert.labels)
     assert not any(silence.covers(alert.labels | other) for other in others)
     assert world.wait(30).down("api").wait(PAGE_SECONDS + 4).got() == ["web/", "api/"]
@@ -85,35 +80,43 @@ def test_one_answer_covers_the_groups_of_a_job_that_share_a_message():
 
 
 @pytest.mark.parametrize("how", ["acknowledge", "quiet"])
-def test_the_end_of_another_warning_in_the_same_message_does_not_close_it(how):
+@pytest.mark.parametrize("is_there_first", [True, False])
+def test_the_end_of_another_warning_in_the_same_message_does_not_close_it(how, is_there_first):
     """Alertmanager would send "resolved" for the group, and then no end for the silenced warning."""
     world = World(text=SIGNED).wait(10)
-    world.findings[CLIENT_DOWN]["a"] = Finding(("a",), "It does not answer.")
+    for name in "ab" if is_there_first else "a":
+        world.findings[CLIENT_DOWN][name] = Finding((name,), "It does not answer.")
     answer(world.wait(120), how)
     world.wait(100).findings[CLIENT_DOWN]["b"] = Finding(("b",), "It does not answer.")
-    del world.wait(200).findings[CLIENT_DOWN]["b"]
-    del world.wait(250).findings[CLIENT_DOWN]["a"]
-    sent = world.wait(250).alertmanager.notifications
-    assert [(len(each.firing), len(each.resolved)) for each in sent] == [(1, 0), (2, 0), (1, 1), (0, 1)]
+    del world.wait(100).findings[CLIENT_DOWN]["b"]
+    assert all(each.firing for each in world.wait(150).alertmanager.notifications)
+
+    del world.findings[CLIENT_DOWN]["a"]
+    assert not world.wait(150).alertmanager.notifications[-1].firing
 
 
-@pytest.mark.parametrize("channel", ["webhook: {url: 'http://127.0.0.1/'}", "slack: {api_url_file: /url}"])
-def test_alerts_that_the_routes_group_together_have_one_group(channel):
-    settings = parse_settings(SETTINGS.partition("receivers")[0] + f"receivers: [{{name: a, {channel}}}]")
-    route = alertmanager_config(settings.rules)["route"]
-    values = {
-        "alertname": [JOB_DOWN.name, CRASH_LOOPING.name, AT_RISK.name],
-        "severity": ["critical", "warning"],
-        "exported_job": ["", "a", "b"],
-        "incident": ["", "2"],
-        "about": ["", "x"],
-    }
-    groups = defaultdict(set)
-    for chosen in product(*values.values()):
-        labels = dict(zip(values, chosen, strict=True))
-        [(path, options)] = routes_of(route, labels)
-        groups[path, *(labels.get(name) for name in options["group_by"])].add(group_of(labels))
-    assert {len(found) for found in groups.values()} == {1}
+def by_hand(group_by):
+    world = World(text=SIGNED)
+    route = {"receiver": "operators", "group_by": group_by, "group_wait": "5s", "group_interval": "20s"}
+    world.alertmanager.model.reload(route=route | {"repeat_interval": f"{REPEAT}s"})
+    return world.wait(10)
+
+
+def test_a_route_that_groups_two_jobs_is_acknowledged_as_a_whole():
+    world = by_hand(["alertname"]).down("db", "web").wait(30)
+    answer(world)
+
+    assert world.wait(60).up("web").wait(REPEAT).got() == ["db web/"]
+    assert world.up("db").wait(30).got() == ["db web/", "/db web"]
+
+
+@pytest.mark.parametrize("how", ["acknowledge", "quiet"])
+def test_a_route_that_takes_the_alerts_of_other_programs_has_no_buttons(how):
+    world = by_hand(["cluster"]).down("db").wait(30)
+
+    with pytest.raises(NotAnswered, match="`outrider check` prints the line to add"):
+        answer(world, how)
+    assert not silences(world)
 
 
 def test_a_job_that_joins_pages_and_ends_the_acknowledgement():
@@ -125,13 +128,23 @@ def test_a_job_that_joins_pages_and_ends_the_acknowledgement():
     assert world.wait(REPEAT).got()[2:] == ["a b c/"]
 
 
-def test_an_update_arrives_and_keeps_the_acknowledgement():
+def test_a_recovery_keeps_the_acknowledgement_and_is_named_by_the_end():
     world = paged("a", "b", cause=LOST)
     query = answer(world)
-    world.wait(60).up("a").wait(2 * REPEAT + 100)
-    assert world.got() == ["a b/", "b/a"]
+    world.wait(70).up("a").wait(REPEAT + 50)
+    assert world.got() == ["a b/"]
     assert world.serve.answers.of_link(query).acknowledgement.person == "ada"
-    assert world.up("b").wait(60).got()[2:] == ["/b"]
+    assert world.up("b").wait(60).got()[1:] == ["/a b"]
+
+
+def test_the_end_of_a_teams_job_lifts_the_acknowledgement():
+    world = World(text=SIGNED).wait(10).down("a", cause=LOST, team="shop").down("b", cause=LOST).wait(20)
+    [link] = (each.annotations["incident_url"] for each in world.alertmanager.firing() if "team" not in each.labels)
+    world.serve.answers.acknowledge(world.serve.answers.of_link(query_in(link)).key, "ada")
+
+    world.wait(100).up("a").wait(TURN)
+
+    assert (world.got("shop"), world.got(), silences(world)) == (["a/", "/a"], ["a b/", "b/a"], [])
 
 
 def test_a_rise_to_critical_pages():
@@ -252,12 +265,12 @@ def test_both_processes_list_the_messages_and_the_acknowledgement():
         assert [kind for _, kind in sorted(exchanges)] == ["first", "acknowledged", "update", "end"]
 
 
-def test_only_a_quiet_hour_promises_the_end():
+def test_a_silence_delays_the_end_and_a_quiet_hour_does_not():
     world = paged("web")
     query = answer(world, "quiet")
-    assert not world.serve.answers.of_link(query).loses_end
+    assert not world.serve.answers.of_link(query).delays_end
     world.serve.answers.add(new_silence(SilenceKind.JOB, ("default", "web"), world.now, 600, "ada"))
-    assert world.serve.answers.of_link(query).loses_end
+    assert world.serve.answers.of_link(query).delays_end
 
 
 @pytest.mark.parametrize("how", ["acknowledge", "quiet"])
@@ -268,12 +281,31 @@ def test_the_command_names_the_jobs_of_an_answer(how):
     assert words == "NomadJobDown of jobs default/a, default/b"
 
 
-def test_a_team_acknowledges_only_its_own_copy():
+def test_the_link_of_a_team_neither_shows_nor_acknowledges_the_jobs_of_others():
     world = World(text=SIGNED).wait(10).down("a", cause=LOST, team="shop").down("secret", cause=LOST).wait(20)
-    query = answer(world, receiver="shop")
+    query = link_in(world, "shop")
+
     assert "secret" not in str(world.serve.answers.of_link(query).notified)
-    world.wait(REPEAT + 50)
-    assert (len(world.got("shop")), len(world.got())) == (1, 2)
+    with pytest.raises(NotAnswered, match="another team"):
+        answer(world, receiver="shop")
+    assert world.up("a").wait(20).serve.answers.of_link(query).notified.end.title == "RESOLVED: a works again"
+
+
+def test_a_quiet_hour_holds_back_no_page_of_a_team():
+    world = paged("a", "b", cause=LOST)
+    answer(world, "quiet")
+
+    assert world.wait(100).down("c", cause=LOST, team="shop").wait(PAGE_SECONDS + 1).got("shop") == ["c/"]
+
+
+@pytest.mark.parametrize("how", ["acknowledge", "quiet"])
+def test_the_end_reaches_a_receiver_that_fails_for_two_minutes(how):
+    world = paged("web")
+    answer(world, how)
+    world.wait(100).alertmanager.is_receiver_down = True
+    world.up("web").wait(120).alertmanager.is_receiver_down = False
+
+    assert world.wait(20).got() == ["web/", "/web"]
 
 
 def test_a_quiet_hour_hides_joins_and_relapses_but_not_the_end():
@@ -288,16 +320,6 @@ def test_a_quiet_hour_hides_joins_and_relapses_but_not_the_end():
     state = world.serve.answers.of_link(query)
     assert ([record.job[1] for record in state.records], state.quiet_until > world.now) == (["a"], True)
     assert world.up("other").wait(3_200).got()[3:] == ["/other", "a/"]
-
-
-def test_a_quiet_hour_covers_the_relapse_of_a_job_that_was_only_named():
-    world = paged("a", "b", cause=LOST)
-    [incident] = world.serve.table.incidents.values()
-    incident.posts = [post for post in incident.posts if post.labels["exported_job"] == "a"]
-    answer(world, "quiet")
-    relapse = {"alertname": "NomadJobDown", "cluster": "demo", "region": "global", "namespace": "default"}
-    covered = [any(each.covers(relapse | {"exported_job": job}) for each in silences(world)) for job in "abc"]
-    assert covered == [True, True, False]
 
 
 def test_a_quiet_hour_does_not_hide_the_next_lost_quorum():
@@ -316,7 +338,7 @@ def test_a_quiet_hour_is_one_row_that_a_person_can_end():
     [row] = world.serve.answers.silences()
     assert (row.kind, row.faults) == (SilenceKind.INCIDENT, (("NomadJobDown", "default"),))
     world.serve.answers.end(row.id, "ada")
-    assert not silences(world)
+    assert [each.comment[:12] for each in silences(world)] == ["Acknowledged"]
 
 
 def test_the_maintenance_of_a_job_is_one_row_beside_other_silences():

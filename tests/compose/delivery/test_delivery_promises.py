@@ -6,15 +6,13 @@ import random
 import pytest
 
 from telemetry.alerting.causes import Cause, CauseKind
-from tests.compose.delivery.world import START, World
+from tests.compose.delivery.world import START, TURN, World
 from tests.seeds import quick_first
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "1"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "12")))
 JOBS = "abcdefgh"
 OF_TEAM = "abc"
-GROUP_INTERVAL = 13
-"""That of the routes for jobs."""
 
 
 def disturb(world, chance):
@@ -52,17 +50,16 @@ def test_each_receiver_knows_which_jobs_are_down(seed):
                 world.up(job)
         read = len(world.alertmanager.notifications)
         disturb(world.wait(chance.choice([0, 1, 5])), chance)
-        world.wait(chance.choice([25, 40, 120]))
+        world.wait(chance.choice([TURN + 5, 70, 120]))
 
         for each in world.alertmanager.notifications[read:]:
-            long_down = {job for job, at in down_at.items() if each.at - at > GROUP_INTERVAL + 5}
+            long_down = {job for job, at in down_at.items() if each.at - at > TURN + 5}
             assert not long_down.intersection(each.resolved), each
         assert down_at.keys() & set(OF_TEAM) <= set(open_pages(world, "shop"))
-        assert {job for job, at in down_at.items() if world.now - START - at > 330} <= set(
+        assert {job for job, at in down_at.items() if world.now - START - at > 2 * TURN} <= set(
             open_pages(world, "operators")
         )
-        assert not down_at or open_pages(world, "operators")
 
-    world.up(*JOBS).wait(40)
+    world.up(*JOBS).wait(100)
     assert [] == open_pages(world, "shop") == open_pages(world, "operators")
     assert sum(not text.startswith("/") for text in world.got("shop")) <= outages

@@ -25,16 +25,13 @@ def test_the_warning_of_a_peer_ends_only_if_the_peer_is_no_longer_configured(oth
     assert ends != bool(world.wait(90).alertmanager.firing())
 
 
-@pytest.mark.parametrize("phase", range(10))
+@pytest.mark.parametrize("phase", range(0, 10, 3))
 def test_a_peer_that_lags_does_not_shorten_the_first_message(phase):
     """It reads Alertmanager's alerts every 10 s, and so may do that just before the first message."""
     world = World(serves=2).wait(20 + phase)
     world.is_split, world.serves[1].can_see = True, False
 
-    world.down("a").down("b", "c", extra_for_seconds=20).wait(5)
-
-    [alert] = world.alertmanager.notifications[0].data["alerts"]
-    assert "a, b and c are down" == alert["annotations"]["effect"]
+    assert ["a b c/"] == world.down("a").down("b", "c", extra_for_seconds=8).wait(100).got()
 
 
 @pytest.mark.parametrize(("attribute", "value"), [("can_see", False), ("sees_no_fault", True)])

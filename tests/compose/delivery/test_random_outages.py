@@ -5,7 +5,6 @@ from random import Random
 import pytest
 
 from alert_rules.alertmanager.routes import TEAM
-from alert_rules.queries.dialect import AUDIENCE, FOR_OPERATORS
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import LOST, World, name_of
@@ -39,10 +38,10 @@ def test_every_outage_reaches_its_team_and_is_forgotten_after_its_end(seed):
         take_step(world, random)
 
     firing = [alert.labels for alert in world.wait(330).alertmanager.firing()]
-    of_teams = {name_of(labels) for labels in firing if labels.get(TEAM) and labels.get(AUDIENCE) != FOR_OPERATORS}
+    of_teams = {name_of(labels) for labels in firing if labels.get(TEAM)}
     down = world.findings[JOB_DOWN]
     assert {job for job, finding in down.items() if finding.owner[0]} <= of_teams
     assert bool(down) == bool(firing)
 
     assert [] == world.up(*JOBS).wait(330).alertmanager.firing()
-    assert not any(serve.table.incidents for serve in world.serves)
+    assert not any(serve.table.incidents for serve in world.wait(900).serves)

@@ -94,4 +94,4 @@ def test_an_alertmanager_whose_replicas_answer_in_turn_gets_an_end_once():
 
     assert ["a/", "/a"] == world.down("a").wait(60).up("a").wait(15).got() == world.wait(200).got()
     assert 1 == world.alertmanager.posts.count(("a", False))
-    assert not world.serve.table.incidents
+    assert not world.wait(900).serve.table.incidents

@@ -10,14 +10,14 @@ from compose.serve.alertmanager.stamps import STAMP
 from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertEvidence
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, World, from_prometheus
+from tests.compose.delivery.world import PAGE_SECONDS, SETTINGS, TURN, World, from_prometheus
 
 
 def test_an_outage_pages_and_resolves_once(world):
     assert ["a/"] == world.down("a").wait(PAGE_SECONDS).got()
     assert ["a/", "/a"] == world.wait(200).up("a").wait(15).got() == world.wait(200).got()
     assert [("a", False)] == [post for post in world.alertmanager.posts if not post[1]]
-    assert not any(serve.table.incidents for serve in world.serves)
+    assert not any(serve.table.incidents for serve in world.wait(900).serves)
 
 
 def test_a_page_that_ends_at_once_is_still_sent(world):
@@ -61,7 +61,7 @@ def test_an_alertmanager_that_was_cut_off_gets_the_resolved_when_it_returns():
 @pytest.mark.parametrize("jobs", ["a", "abc"])
 def test_a_serve_without_state_takes_over_the_records(jobs):
     world = World().down(*jobs, evidence=AlertEvidence(("http",), 7), revert_to=3).wait(30)
-    before = [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
+    before = [alert.annotations | {STAMP: "", "rank": ""} for alert in world.alertmanager.firing()]
     world.serve.start(keeps_state=False)
     world.serve.can_see = False
     world.up(*jobs).wait(100)
@@ -69,16 +69,16 @@ def test_a_serve_without_state_takes_over_the_records(jobs):
     assert {AlertEvidence(("http",), 7)} == {
         record.evidence for record in world.serve.region_state.alert_store.open(JOB_DOWN).values()
     }
-    assert before == [alert.annotations | {STAMP: ""} for alert in world.alertmanager.firing()]
+    assert before == [alert.annotations | {STAMP: "", "rank": ""} for alert in world.alertmanager.firing()]
     world.serve.can_see = True
-    assert [f"{' '.join(jobs)}/", f"/{' '.join(jobs)}"] == world.wait(20).got()
+    assert [f"{' '.join(jobs)}/", f"/{' '.join(jobs)}"] == world.wait(TURN).got()
 
 
 def test_a_serve_without_state_does_not_page_again_under_other_labels():
     world = World().down("a", "b", "c").wait(30)
     world.serve.start(keeps_state=False)
 
-    assert ["a b c/", "/a b c"] == world.wait(100).up("a", "b", "c").wait(20).got()
+    assert ["a b c/", "/a b c"] == world.wait(100).up("a", "b", "c").wait(TURN).got()
 
 
 def test_alerts_of_another_installation_are_left_alone():
@@ -117,18 +117,6 @@ def test_a_stored_alert_of_another_release_ends_and_stops_no_page():
     world.serve.start(file=re.sub(rb'(?<!"alertname":")NomadJobDown', b"NomadOfAnotherRelease", world.serve.saved()))
 
     assert {"a/", "/a", "b/"} == set(world.down("b").wait(30).got())
-
-
-def test_a_serve_without_state_takes_over_the_named_jobs_that_have_no_alert():
-    world = World().down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(60)
-    [alert] = world.alertmanager.firing()
-    assert "a and b are down" == alert.annotations["effect"]
-
-    world.serve.start(keeps_state=False)
-
-    assert ["a/"] == world.wait(400).got()
-    assert ["a/", "b/a"] == world.up("a").wait(45).got()
-    assert ["a/", "b/a", "/b"] == world.up("b").wait(30).got()
 
 
 def test_a_serve_without_state_does_not_page_a_team_again():

@@ -10,42 +10,38 @@ from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, START, World, name_of
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, START, TURN, World, name_of
 from tests.compose.notify import world as with_notify
 
 
 @pytest.mark.slow
-def test_200_jobs_that_recover_over_ten_minutes_give_at_most_six_messages(world):
+def test_200_jobs_that_recover_over_ten_minutes_give_one_message_for_each_turn(world):
     jobs = [f"job-{number}" for number in range(200)]
     for first in range(0, 200, 20):
         world.down(*jobs[first : first + 20], team="shop" if first == 100 else "", extra_for_seconds=30).wait(1)
     world.wait(60)
     for job in jobs:
         world.up(job).wait(3)
-    world.wait(15)
+    world.wait(TURN)
 
-    assert 3 <= len(world.got()) <= 6
+    assert 3 <= len(world.got()) <= 2 + 660 // 45
     assert [] == world.alertmanager.firing()
     assert sorted(jobs) == sorted(job for text in world.got() for job in text.partition("/")[2].split())
     assert 2 * 20 == len(world.got("shop"))
 
 
-def test_the_first_update_of_an_incident_comes_within_a_minute_and_its_end_at_once(world):
+def test_the_route_joins_the_changes_of_one_turn(world):
     assert ["a/", "a b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(45).got()
-    assert ["a/", "a b/"] == world.down("c", cause=LOST).up("a").wait(200).got()
-    assert ["b c/a"] == world.wait(100).got()[2:]
-    assert ["/b c"] == world.up("b", "c").wait(20).got()[3:]
+    assert ["b c/a"] == world.down("c", cause=LOST).wait(10).up("a").wait(200).got()[2:]
+    assert ["/b c"] == world.up("b", "c").wait(TURN).got()[3:]
 
 
-def test_a_team_is_notified_at_once_and_sees_only_its_own_job(world):
-    world.down("a", cause=LOST).wait(5).down("b", team="shop", cause=LOST).wait(PAGE_SECONDS)
+def test_a_team_is_notified_at_once_by_the_same_alert_and_sees_only_its_own_job(world):
+    world.down("secret", cause=LOST).wait(5).down("b", team="shop", cause=LOST).wait(PAGE_SECONDS)
 
-    assert (["a/"], ["b/"]) == (world.got(), world.got("shop"))
-    lists = {
-        each.labels.get("audience"): "affected_jobs" in each.annotations
-        for each in world.wait(60).alertmanager.firing()
-    }
-    assert {None: True, "operators": True, "team": False} == lists
+    assert (["secret/"], ["b/"]) == (world.got(), world.got("shop"))
+    alerts = {name_of(each.labels): each for each in world.wait(60).alertmanager.firing()}
+    assert ({"secret", "b"}, False) == (alerts.keys(), "secret" in repr(alerts["b"]))
     assert ["b/", "/b"] == world.up("b").wait(15).got("shop")
 
 
@@ -54,7 +50,7 @@ def test_an_incident_ends_with_its_members_while_its_culprit_has_its_own_page(wo
     world.down("db").wait(60).down("a", "b", cause=cause).wait(60)
 
     assert {None, "default/db"} == {each.labels.get("caused_by") for each in world.alertmanager.firing()}
-    assert ["db/", "a b/", "/a b"] == world.up("a", "b").wait(20).got() == world.wait(700).got()
+    assert ["db/", "a b/", "/a b"] == world.up("a", "b").wait(TURN).got() == world.wait(700).got()
     assert ["/db"] == world.up("db").wait(20).got()[3:]
 
 
@@ -63,7 +59,7 @@ def test_a_job_stays_in_its_incident_while_another_of_its_groups_is_down(world):
     world.findings[JOB_DOWN]["other group"] = Finding(("default", "a", "other"), "It failed.")
 
     assert ["a b/", "a/"] == world.wait(5).up("a").wait(400).got()
-    assert {"/a", "/a b"} == set(world.up("other group", "b").wait(20).got()[2:])
+    assert {"/a", "/a b"} == set(world.up("other group", "b").wait(TURN).got()[2:])
 
 
 def test_a_job_that_an_update_resolved_is_announced_again_within_a_minute(world):
@@ -84,33 +80,23 @@ def test_a_reboot_of_the_monitoring_resolves_an_incident_once_and_not_its_culpri
 
 
 def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(world):
-    world.down("a", "b", "c", cause=LOST).wait(60).up("a", "b").wait(20).down("a").wait(20)
+    world.down("a", "b", "c", cause=LOST).wait(60).up("a", "b").wait(10).down("a", cause=LOST).wait(10)
     world.alertmanager.restart()
     for serve in world.serves:
         serve.start()
 
-    assert ["a", "b", "c"] == sorted(name_of(each.labels) for each in world.wait(3).alertmanager.firing())
-    assert not any(text.startswith("/") for text in world.up("c").wait(400).got())
+    assert ["a b c/", "a c/b", "a/c"] == world.up("c").wait(400).got()
 
 
-def test_a_named_job_is_posted_only_with_an_update(world):
-    world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(400)
+@pytest.mark.parametrize(("lag", "messages"), [(8, ["a b/"]), (20, ["a/", "a b/"])])
+def test_a_first_page_waits_ten_seconds_for_a_pending_job_with_the_same_cause(world, lag, messages):
+    world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=lag)
 
-    assert ["a/"] == world.got()
-    assert ["a/", "a b c/"] == world.down("c", cause=LOST).wait(45).got()
-    assert ["a/", "a b c/", "b c/a"] == world.up("a").wait(400).got()
-
-
-def test_a_named_job_is_posted_for_the_routes_of_an_operator_who_lists_no_receivers():
-    world = World()
-    world.serve.start(text=SETTINGS.partition("receivers:")[0])
-
-    world.wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(25)
-
-    assert ["a", "b"] == sorted(name_of(each.labels) for each in world.alertmanager.firing())
+    assert messages[:1] == world.wait(10 + PAGE_SECONDS).got()
+    assert messages == world.wait(400).got()
 
 
-def test_a_team_gets_its_warning_that_the_first_message_has_named(world):
+def test_a_team_gets_its_warning_that_joins_later(world):
     warnings = world.wait(20).findings[BY_NAME["NomadJobCrashLooping"]]
     warnings["a"] = Finding(("default", "a", "g"), "It fails.", cause=LOST)
     warnings["b"] = Finding(
@@ -145,7 +131,9 @@ def test_a_job_that_relapses_with_a_team_pages_that_team(world):
 
 def test_every_alert_of_an_incident_links_to_it(world):
     """Alertmanager's templates take the link from whichever alert comes first."""
-    world.wait(20).down("a", "b", "c", cause=LOST).wait(100).up("c").wait(60).down("c").wait(100).up("a").wait(400)
+    world.wait(20).down("a", "b", "c", cause=LOST).wait(100).up("c").wait(60).down("c", cause=LOST).wait(100).up(
+        "a"
+    ).wait(400)
 
     links = {alert.annotations["incident_url"] for alert in world.alertmanager.firing()}
     numbers = {alert.labels["incident"] for alert in world.alertmanager.firing()}
@@ -173,22 +161,18 @@ def test_a_changed_variable_stays_the_cause_when_its_evidence_is_gone(present_ca
     world = World().down("a", "b", "c", cause=cause, brief=Brief(step=cause.step)).wait(30)
     world.serve.workload.present_page = lambda subject: Finding(subject, "Exit code 1.", cause=present_cause)
 
-    steps = {
-        each.annotations["next_step"] for each in world.wait(120).alertmanager.firing() if "leads" in each.annotations
-    }
+    first = max(world.wait(120).alertmanager.firing(), key=lambda alert: alert.annotations["rank"])
 
-    assert {"Check the new value of app/db."} == steps
+    assert "Check the new value of app/db." == first.annotations["next_step"]
 
 
 def test_a_message_begins_with_the_job_that_the_variable_has_broken_itself():
     cause = Cause(CauseKind.VARIABLE, "app/db", START, namespace="default")
     world = World().down("db", cause=cause).down("api", "shop", cause=cause._replace(through=("default", "db")))
 
-    leads = [
-        alert.labels["exported_job"] for alert in world.wait(30).alertmanager.firing() if "leads" in alert.annotations
-    ]
+    first = max(world.wait(30).alertmanager.firing(), key=lambda alert: alert.annotations["rank"])
 
-    assert ["db"] == leads
+    assert "db" == first.labels["exported_job"]
 
 
 def group_down(world, group, **fields):
@@ -200,19 +184,25 @@ def group_down(world, group, **fields):
 def test_an_incident_about_one_group_does_not_wait_for_the_page_of_another_one(world):
     group_down(group_down(world, "api", cause=LOST).wait(100), "web").wait(100)
 
-    [end] = world.up("api").wait(20).alertmanager.notifications[2:]
+    [end] = world.up("api").wait(TURN).alertmanager.notifications[2:]
 
     assert ["a (group api) works again"] == [alert.annotations["outcome"] for alert in end.flush.resolved]
 
 
-def test_a_team_is_told_which_group_is_over(world):
+def test_a_team_gets_one_end_when_all_groups_of_its_job_work(world):
     for group in ("web", "api"):
         group_down(world, group, cause=LOST, owner=("shop", "", ""))
 
-    world.wait(100).up("api").wait(30)
+    assert ["a a/"] == world.wait(100).up("api").wait(100).got("shop")
+    assert world.up("web").wait(30).got("shop")[-1].startswith("/a")
 
-    [_, update] = (each for each in world.alertmanager.notifications if each.receiver == "shop")
-    assert ["a (group api)"] == [alert.annotations["name_with_end"] for alert in update.flush.resolved]
+
+def test_a_warning_about_a_job_that_is_down_sends_no_update_until_that_job_serves(world):
+    world.down("a", "b", cause=LOST).wait(60)
+    world.findings[alerts.CRASH_LOOPING]["a"] = Finding(("default", "a", "g"), "It fails.", cause=LOST)
+
+    assert ["a b/"] == world.wait(200).got()
+    assert ["a b/", "a/a b"] == world.up("a", "b").wait(200).got()
 
 
 def test_a_teams_page_keeps_its_link_if_a_record_of_another_incident_takes_its_place():

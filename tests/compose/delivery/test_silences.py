@@ -7,20 +7,20 @@ from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST
 from telemetry.alerting.records import AlertEvidence
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, RULES, SETTINGS, World
+from tests.compose.delivery.world import LOST, SETTINGS, TURN, World
 
 THREE = SETTINGS.replace(
     '4646"}]', '4646"}, {name: s2, address: "127.0.0.2:4646"}, {name: s3, address: "127.0.0.3:4646"}]'
 )
 
 
-def test_a_silence_on_the_first_job_delays_no_other_job(world):
+def test_a_silence_on_the_first_job_hides_no_other_job(world):
     world.alertmanager.silence("a")
 
-    assert ["b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(15).got()
+    assert ["b/"] == world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(TURN).got()
 
 
-def test_a_silenced_job_does_not_use_up_the_early_update(world):
+def test_a_silenced_job_delays_no_update(world):
     world.alertmanager.silence("b")
     world.down("a", cause=LOST).wait(5).down("b", cause=LOST).wait(40)
 
@@ -43,16 +43,6 @@ def test_the_silenced_risk_of_a_server_does_not_cover_another_server(world, miss
     blame(world, *missing, replaces_record=True).wait(1)
 
     assert ["NomadQuorumAtRisk/"] == blame(world, *missing).wait(60).got()
-
-
-def test_a_named_job_repeats_although_the_only_alert_of_its_incident_is_silenced():
-    world = World().wait(20).down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(120)
-    world.alertmanager.silence("a")
-    assert ["a/"] == world.wait(400).got()
-
-    world.now += RULES.times.repeat_interval_seconds
-
-    assert ["a/", "b/"] == world.wait(60).got()
 
 
 @pytest.mark.parametrize("phase", range(0, 12, 3))

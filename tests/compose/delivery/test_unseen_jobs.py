@@ -4,16 +4,16 @@ import pytest
 
 from telemetry.alerting.records import Ending
 from telemetry.jobs.workload import Workload
-from tests.compose.delivery.world import LOST, World
+from tests.compose.delivery.world import LOST, TURN, World
 
 
 def test_an_update_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_page_yet():
-    world = World().down("a", "b", cause=LOST).wait(60).up("a").wait(60)
+    world = World().down("a", "b", cause=LOST).wait(60)
     world.groups.interrupted.add(("default", "a", "g"))
 
-    assert ["a b/"] == world.wait(300).got()
+    assert ["a b/"] == world.up("a").wait(300).got()
     world.groups.interrupted.clear()
-    assert ["a b/", "b/a"] == world.wait(20).got()
+    assert ["a b/", "b/a"] == world.wait(TURN).got()
 
 
 @pytest.mark.parametrize("unevaluated", [None, Workload()], ids=["unread", "just read"])
@@ -31,37 +31,25 @@ def test_a_restart_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_pa
     assert ["a/", "/a"] == world.wait(20).got()
 
 
-def test_an_update_after_a_restart_calls_no_job_over_before_the_jobs_are_read():
-    world = World().down("a", "b", cause=LOST).wait(10).down("c", cause=LOST).wait(5).up("c").wait(1)
+@pytest.mark.parametrize(
+    ("change", "update", "then"),
+    [
+        (lambda world: world, [], "a c/b"),
+        (lambda world: world.end("c", Ending.STOPPED), ["a b/c"], "a/b"),
+        (lambda world: world.down("d", cause=LOST), ["a b c d/"], "a c d/b"),
+    ],
+    ids=["no change", "another job is stopped", "another job joins"],
+)
+def test_a_restart_calls_no_job_over_before_the_jobs_are_read(change, update, then):
+    world = World().down("a", "b", "c", cause=LOST).wait(60)
+    world.groups.interrupted.add(("default", "b", "g"))
+    world.up("b").wait(20).groups.interrupted.clear()
 
     world.serve.start()
     world.serve.region_state.workload = None
-    assert ["a b/"] == world.wait(400).got()
+    assert ["a b c/", *update] == change(world).wait(400).got()
     world.serve.region_state.workload = world.serve.workload
-    assert ["a b/", "a b/c"] == world.wait(20).got()
-
-
-def test_an_update_about_a_stopped_job_waits_until_it_can_call_the_recovered_ones_over():
-    world = World().down("a", "b", "c", cause=LOST).wait(60).up("b").wait(20)
-
-    world.serve.start()
-    world.serve.region_state.workload = None
-    assert ["a b c/"] == world.end("c", Ending.STOPPED).wait(400).got()
-    world.serve.region_state.workload = world.serve.workload
-    assert ["a b c/", "a/b c"] == world.wait(20).got()
-
-
-def test_an_update_about_a_new_job_calls_no_other_job_over_before_the_jobs_are_read():
-    world = World().down("a", "b", cause=LOST).wait(60).up("b").wait(20)
-
-    world.serve.start()
-    world.serve.region_state.workload = None
-    assert ["a b/", "a b c/"] == world.down("c", cause=LOST).wait(45).got() == world.wait(400).got()
-    assert not any(
-        "outcome" in each.annotations and "leads" in each.annotations for each in world.alertmanager.firing()
-    )
-    world.serve.region_state.workload = world.serve.workload
-    assert ["a c/b"] == world.wait(20).got()[2:]
+    assert ["a b c/", *update, then] == world.wait(TURN).got()
 
 
 def test_a_restart_sends_a_stored_recovery_only_once_the_clients_have_had_time_to_report():

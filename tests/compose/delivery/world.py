@@ -11,12 +11,12 @@ import msgspec
 from alert_rules.queries.dialect import INHIBITOR
 from compose.alertmanager.api import AlertmanagerRefused, Matcher, PostedAlert
 from compose.serve.alertmanager import stored
-from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
-from compose.serve.alertmanager.answering.listing import SilenceReader
-from compose.serve.alertmanager.audience import own_group
+from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
+from compose.serve.alertmanager.wanted import own_group
+from compose.serve.answering.listing import SilenceReader
 from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
@@ -33,7 +33,7 @@ from telemetry.watching.state.journal import Journal
 from telemetry.watching.state.saved_state import SavedState, decoded
 from telemetry.watching.state.settings import ExporterSettings
 from tests.compose.delivery.jobs import Groups, MadeUpWorkload
-from tests.harness.alertmanager_model import Alertmanager, Flush
+from tests.harness.alertmanager_model import Alertmanager, Flush, notification_order
 
 SETTINGS = """\
 cluster: demo
@@ -48,6 +48,8 @@ START = 1_800_000_000.0
 LOST = Cause(CauseKind.CLIENTS, "c1", START)
 PAGE_SECONDS = 6
 """One tick of `serve`, and `group_wait`."""
+TURN = 47
+"""One tick of `serve`, and the `group_interval` of a shared incident."""
 
 
 class Notification(NamedTuple):
@@ -82,7 +84,7 @@ def template_data(flush):
         for status, alerts in (("firing", flush.firing), ("resolved", flush.resolved))
         for alert in alerts
     ]
-    alerts.sort(key=lambda alert: sorted(alert["labels"].items()))
+    alerts.sort(key=lambda alert: notification_order(alert["labels"]))
     return {
         "status": "firing" if flush.firing else "resolved",
         "alerts": [alert | {"fingerprint": str(number)} for number, alert in enumerate(alerts)],
@@ -97,6 +99,7 @@ class RecordedAlertmanager:
     def __init__(self, clock, rules=RULES):
         self._clock = clock
         self.model = Alertmanager(rules, clock, self._record)
+        self.is_receiver_down = False
         self.allows_expiry = True
         self.allows_reads = True
         self.status_reads = 0
@@ -109,8 +112,8 @@ class RecordedAlertmanager:
     def restart(self):
         self.model.start()
 
-    def silence(self, job):
-        self.model.silence([Matcher("exported_job", job)], math.inf)
+    def silence(self, job, seconds=math.inf):
+        self.model.silence([Matcher("exported_job", job)], seconds)
 
     def firing(self):
         """Return the firing alerts, without the inhibitors of `serve`."""
@@ -128,6 +131,9 @@ class RecordedAlertmanager:
     def silences(self):
         self._admit(is_read=True)
         return self.model.silences()
+
+    def has_silence(self, silence_id):
+        return self.allows_reads and self.model.has_silence(silence_id)
 
     def add_silence(self, silence):
         return self.model.add_silence(silence)
@@ -149,6 +155,8 @@ class RecordedAlertmanager:
             raise AlertmanagerRefused("403")
 
     def _record(self, flush):
+        if self.is_receiver_down:
+            return False
         notification = Notification(
             at=flush.at - START,
             receiver=flush.receiver,

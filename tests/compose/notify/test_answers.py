@@ -207,7 +207,7 @@ def test_an_acknowledgement_survives_a_restart_and_stops_only_the_repeats(world)
     world.down("a", "b", cause=DRIVER).wait(10)
     world.notifier.answers.acknowledge(linked(world).key, "ada")
 
-    assert ["CRITICAL"] == world.restart().wait(5 * HOUR, step=20).phone.states
+    assert ["CRITICAL"] == world.stop().restart().wait(5 * HOUR, step=20).phone.states
     assert "ada" == linked(world).acknowledgement.person
     assert ["CRITICAL", "resolved"] == world.up("a", "b").wait(60).phone.states
 

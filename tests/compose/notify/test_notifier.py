@@ -77,14 +77,16 @@ def test_a_page_does_not_repeat_for_an_outage_that_ends_after_a_long_stop():
     assert ["CRITICAL", "resolved"] == world.restart().wait(60).up("web").wait(60).phone.states
 
 
-@pytest.mark.parametrize(("is_clean", "gap", "pages"), [(False, 120, 2), (False, 5, 1), (True, 120, 1)])
-def test_a_page_repeats_once_only_after_an_unclean_stop_with_a_gap(is_clean, gap, pages):
+@pytest.mark.parametrize(("is_clean", "gap", "pages"), [(False, 120, 2), (False, 5, 2), (True, 120, 1)])
+def test_a_page_repeats_once_only_after_an_unclean_stop(is_clean, gap, pages):
     world = World().down("web").wait(30)
     if is_clean:
         world.stop()
     world.advance(gap)
 
-    assert ["CRITICAL"] * pages == world.restart().wait(10).phone.states == world.restart().wait(600).phone.states
+    assert (
+        ["CRITICAL"] * pages == world.restart().wait(10).phone.states == world.stop().restart().wait(600).phone.states
+    )
     assert (pages == 2) == ("cannot tell which" in " ".join(world.phone.got[-1].lines))
 
 
@@ -112,14 +114,14 @@ def test_a_corrected_url_gets_the_unsent_messages_and_an_added_one_the_open_page
     world.phone.refuses = True
     world.down("web").wait(60).up("web").wait(60).down("db").wait(10)
     world.services = []
-    world.restart().wait(20)
+    world.stop().restart().wait(20)
     corrected = Recorder("corrected", world)
     added = Recorder("added", world)
 
     world.services = [corrected, world.chat]
-    world.restart().wait(10)
+    world.stop().restart().wait(10)
     world.services.append(added)
-    world.restart().wait(10)
+    world.stop().restart().wait(10)
 
     assert ["CRITICAL", "critical", "resolved"] == corrected.states
     assert ["CRITICAL"] == added.states
@@ -166,13 +168,21 @@ def test_200_jobs_that_recover_over_ten_minutes_send_one_loud_notification():
     assert ["CRITICAL", "critical", "critical", "resolved"] == world.wait(30).phone.states
 
 
-def test_no_update_only_confirms_the_named_jobs():
+def test_a_first_page_waits_for_the_jobs_that_fail_with_the_same_cause():
     world = World()
-    world.down("a", cause=DRIVER).down("b", "c", cause=DRIVER, extra_for_seconds=20).wait(200)
+    world.down("a", cause=DRIVER).down("b", "c", cause=DRIVER, extra_for_seconds=8).wait(200)
 
     assert ["CRITICAL: a, b and c are down"] == [each.title for each in world.phone.got]
     assert [3] == [len(each.alerts) for each in world.chat.got]
     assert ["CRITICAL", "CRITICAL"] == world.down("d", cause=DRIVER).wait(400).phone.states
+
+
+def test_a_job_that_was_pending_at_the_first_page_follows_within_a_minute_and_wakes_nobody():
+    world = World().down("a", cause=DRIVER).down("b", cause=DRIVER, extra_for_seconds=20)
+
+    assert ["CRITICAL"] == world.wait(12).phone.states
+    assert ["CRITICAL", "critical"] == world.wait(48).phone.states
+    assert "New: b" in world.phone.got[-1].lines
 
 
 ENDS = {
@@ -310,15 +320,6 @@ def test_an_open_alert_of_a_later_release_expires_and_holds_back_no_page():
     _, expiry, page = world.phone.got
     assert expiry.title.startswith("EXPIRED")
     assert "CRITICAL: db is down" == page.title
-
-
-def test_a_named_job_whose_alerts_are_turned_off_does_not_read_as_stopped():
-    world = World().wait(20).down("a", cause=DRIVER).down("b", cause=DRIVER, extra_for_seconds=20).wait(8)
-    world.workload.turned_off.add(("default", "b"))
-
-    world.end("b", Ending.TURNED_OFF).wait(60).up("a").wait(60)
-
-    assert ["CRITICAL: a and b are down", "ALERTS OFF: b is still down"] == [each.title for each in world.phone.got]
 
 
 def test_the_link_keeps_its_incident_when_a_member_fails_again_by_itself():

@@ -16,7 +16,6 @@ from compose.serve.notify.schedule import RetrySchedule, Waiting
 from compose.serve.notify.service import NotSent, SendOutcome
 from telemetry.alerting import alerts
 from telemetry.jobs.visibility import StaleReason
-from tests.compose.delivery.world import LOST
 from tests.compose.notify.test_answers import silence
 from tests.compose.notify.test_notifier import fire
 from tests.compose.notify.world import World
@@ -194,16 +193,6 @@ def only_phone():
 
 def titles(service):
     return [each.title for each in service.got]
-
-
-def test_a_named_job_that_recovers_during_the_first_request_stops_no_message():
-    world = only_phone()
-    with slow_requests(world):
-        world.down("a", cause=LOST).down("b", cause=LOST, extra_for_seconds=20).wait(4).up("b").wait(2)
-
-    world.wait(10).down("c", cause=LOST).wait(60)
-
-    assert ["CRITICAL: a and b are down", "CRITICAL: a and c are down"] == titles(world.phone)
 
 
 def test_a_page_that_is_silenced_and_ends_during_its_request_is_resolved():

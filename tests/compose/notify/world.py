@@ -93,6 +93,10 @@ class World(world.World):
         self._has_stop_mark = self.notifier.save()
         return self
 
+    def upgrade(self, file):
+        """Take the *file* of a process that has stopped cleanly. Call `restart` next."""
+        self.file, self._has_stop_mark = file, True
+
     def _store(self, content):
         if self.is_disk_full:
             raise NotWritten("the disk is full")

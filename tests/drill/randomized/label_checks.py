@@ -27,9 +27,6 @@ def findings(
         elif alert.first.job and alert.name != JOB_DOWN and alert.is_page and not _is_raised(record, sight, alert):
             what = "the warning is critical, without that `meta` or without a fault"
             yield Finding(Flaw.LABELS, alert.opened - _DELIVERY, alert.opened, what, alert.subject)
-        if any(notice.is_for_team for notice in alert.notices):
-            what = "the operators' pager got the team's copy of a page"
-            yield Finding(Flaw.LABELS, alert.opened, alert.opened, what, alert.subject)
 
 
 def _of_page(record: Record, truth: GroupTruth, page: PagerAlert) -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from alert_rules.queries.dialect import AUDIENCE, DECIDED_BY, FOR_TEAM
+from alert_rules.queries.dialect import DECIDED_BY
 from compose.lab.local.receiver import read_records
 from tests.drill.randomized.record import CLIENT_DOWN, CRITICAL, FLAPPING, WARNING, Notice
 
@@ -34,7 +34,6 @@ def notice_of(labels: Mapping[str, str], annotations: Mapping[str, str], at: flo
         group=labels.get("task_group", ""),
         text="" if job else " ".join(annotations.get(part, "") for part in ("summary", "description")),
         is_fall_back=DECIDED_BY in labels,
-        is_for_team=labels.get(AUDIENCE) == FOR_TEAM,
         client=labels.get("instance", "") if labels["alertname"] == CLIENT_DOWN else "",
         is_flapping=any(FLAPPING in text for text in annotations.values()),
     )

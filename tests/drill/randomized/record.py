@@ -327,8 +327,6 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     """Whether its text says so."""
     is_fall_back: bool = False
     """Whether Prometheus decided it in place of `serve`."""
-    is_for_team: bool = False
-    """Whether it is the team's copy of a page in a shared incident."""
 
     @property
     def is_shared(self) -> bool:

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from tests.drill.judge.violations import Breach
 from tests.drill.randomized import blindness
 from tests.drill.randomized.cascades import check_story
-from tests.drill.randomized.findings import Flaw
 from tests.drill.randomized.judgement import judge
 from tests.drill.randomized.plan import Abilities, draw
 from tests.drill.randomized.record import OPERATORS, WARNING, Kind, Message
@@ -96,13 +95,9 @@ def test_a_dead_client_excuses_no_false_resolved():
     assert RESOLVED in broken(acts=acts, **fields)
 
 
-@pytest.mark.parametrize(
-    ("closed", "is_for_team", "expected"), [(299, False, []), (310, False, [ENDLESS]), (299, True, [Flaw.LABELS])]
-)
-def test_a_shared_incident_reaches_the_pager_once_and_ends_within_100_s(closed, is_for_team, expected):
-    notices = paged(
-        "NomadJobDown", 142, closed, key='{}:{about="x"}', job=WEB.key, group="frontend", is_for_team=is_for_team
-    )
+@pytest.mark.parametrize(("closed", "expected"), [(299, []), (310, [ENDLESS])])
+def test_a_shared_incident_ends_within_100_s(closed, expected):
+    notices = paged("NomadJobDown", 142, closed, key='{}:{about="x"}', job=WEB.key, group="frontend")
 
     assert expected == broken(notices, lives=OUTAGE, messages=TRUE_PAGE)
 

@@ -83,7 +83,7 @@ class WarningSubjects:
                 possible=terms.outages(possible),
                 obstacles=Obstacles(
                     blind=self._sight.blind,
-                    # Limit 8: Alertmanager holds the end of an inhibited warning.
+                    # docs/on-call/ends.md: the end of an inhibited warning waits.
                     undelivered=inhibited if subject.topic == CLIENT_DOWN else Spans(),
                 ),
             )

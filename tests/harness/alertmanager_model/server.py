@@ -208,6 +208,10 @@ class Alertmanager:
         self._answer()
         return self._silences.listed(self._now())
 
+    def has_silence(self, silence_id):
+        self._answer()
+        return self._silences.knows(silence_id)
+
     def add_silence(self, silence):
         self._answer()
         return self._silences.post(silence, self._now())

@@ -36,7 +36,7 @@ class Silences:
     def post(self, silence, now):
         """Add or update *silence*, and return its id. An update that would change the past makes a new silence."""
         _validate(silence, now)
-        if silence.id and not self._knows(silence.id):
+        if silence.id and not self.knows(silence.id):
             raise refusal(404, "unknown silence")
         self._move_expired(now)
         old = self._unexpired.get(silence.id)
@@ -54,7 +54,7 @@ class Silences:
 
     def expire(self, silence_id, now):
         """End a silence. It is no error if it has expired already."""
-        if not self._knows(silence_id):
+        if not self.knows(silence_id):
             raise refusal(self._version.unknown_silence_status, "unknown silence")
         if silence := self._unexpired.pop(silence_id, None):
             self._expired[silence_id] = min(silence.ends_at, now)
@@ -63,7 +63,7 @@ class Silences:
         self._move_expired(now)
         self._expired = {key: ended_at for key, ended_at in self._expired.items() if now < ended_at + RETENTION}
 
-    def _knows(self, silence_id):
+    def knows(self, silence_id):
         return silence_id in self._unexpired or silence_id in self._expired
 
     def _move_expired(self, now):

@@ -1,12 +1,12 @@
 """The product's incidents, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
 from compose.alertmanager.api import AlertmanagerError
-from compose.serve.alertmanager import audience, stored
-from compose.serve.alertmanager.answering.answers import AlertmanagerAnswers
-from compose.serve.alertmanager.answering.listing import SilenceReader
+from compose.serve.alertmanager import stored, wanted
+from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
 from compose.serve.alertmanager.statuses import Statuses
+from compose.serve.answering.listing import SilenceReader
 from compose.serve.incidents.feed import STEP_SECONDS, IncidentFeed
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.notify import stored as notifications
@@ -35,7 +35,7 @@ class Direct:
 
     def __init__(self, process, file, installation, alertmanager):
         incidents, self._links = stored.decoded_with_links(file) if file else ((), {})
-        self.table = IncidentTable(installation.messages, incidents, audience.own_group)
+        self.table = IncidentTable(installation.messages, incidents, wanted.own_group)
         self.feed = IncidentFeed(table=self.table, region_state=process.region_state, clock=process.clock)
         posting = Posting(self.feed, reaches_alertmanager=lambda: not self._sender.failing_seconds, links=self._links)
         posting.links.are_signed = True

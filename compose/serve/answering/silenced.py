@@ -1,20 +1,20 @@
-"""Writes a person's answer as silences, and reads it back. Pure."""
+"""Writes a person's answer as silences in Alertmanager, and reads it back. Pure."""
 
 import math
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from alert_rules.alertmanager.routes import TEAM
 from alert_rules.choices.settings import Severity
-from alert_rules.queries.dialect import AUDIENCE, CAUSED_BY, CLUSTER, DECIDED_BY, FOR_TEAM, INCIDENT, REGION
+from alert_rules.queries.dialect import CLUSTER, HELD_BACK_BY, INCIDENT, REGION
 from alert_rules.queries.matchers import alternatives
 from compose.alertmanager.api import Matcher, Silence
+from compose.alertmanager.grouping import Fingerprint, fingerprint_of
 from compose.alertmanager.silence_words import ACKNOWLEDGED_BY, QUIET_BY
-from compose.serve.alertmanager.audience import told_of
-from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, Member, fingerprint_of
-from compose.serve.incidents.news import members_of
+from compose.serve.incidents.incident import Acknowledgement
 from compose.serve.messages.writer import Messages
 from telemetry.watching.state.region_clock import SKEW_SECONDS
 
@@ -24,11 +24,9 @@ _PERSON_AND_TIME = r"(?P<person>.*?) at (?P<time>\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)
 _ACKNOWLEDGED = re.compile(rf"{ACKNOWLEDGED_BY}{_PERSON_AND_TIME}\. {re.escape(_EXTENDED)}", re.DOTALL)
 _QUIET = re.compile(rf"{QUIET_BY}{_PERSON_AND_TIME}: (?P<title>.*)", re.DOTALL)
 _JOB, _GROUP = "exported_job", "task_group"
-_DISTINGUISHING = (AUDIENCE, CAUSED_BY, DECIDED_BY)
-"""Another alert about the same subject can have one of these labels in addition."""
+_HELD_BACK = Matcher(HELD_BACK_BY, "outrider")
 
 Matchers = tuple[Matcher, ...]
-LabelWriter = Callable[[Incident, Member], Mapping[str, str]]
 
 
 class SilencedAnswer(NamedTuple):
@@ -74,36 +72,25 @@ def quiet_comment(person: str, now: float, title: str) -> str:
     return f"{QUIET_BY}{person} at {_time(now)}: {title}"
 
 
-def alerts_of(incident: Incident, labels_of: LabelWriter) -> list[Mapping[str, str]]:
-    """Return the labels of each alert that a person has heard of. A shared incident does not post all at once.
-
-    Its ended alerts count too. If its receiver was failing, their "resolved" would otherwise go out alone.
-    """
-    if not incident.shared:
-        return [post.labels for post in incident.posts if post.is_firing]
-    told = told_of(incident)
-    named = members_of(incident, (*told.down, *told.over))
-    return [*(post.labels for post in incident.posts), *(labels_of(incident, member) for member in named)]
+def matchers_of(alerts: Sequence[Mapping[str, str]]) -> Matchers:
+    """Return the matchers of an acknowledgement. There is one for each label of the *alerts*."""
+    names = sorted(set[str]().union(*alerts))
+    return tuple(_any_of(name, {labels.get(name, "") for labels in alerts}) for name in names)
 
 
-def acknowledged_matchers(incident: Incident, labels_of: LabelWriter) -> Matchers:
-    """Return the matchers of the alerts of *incident*. There is one for each of their labels."""
-    alerts = alerts_of(incident, labels_of)
-    names = set(_DISTINGUISHING).union(*alerts)
-    if incident.shared:
-        names.remove(CAUSED_BY)  # A member loses its cause when that is over, and its alert does not.
-    return tuple(_any_of(name, {labels.get(name, "") for labels in alerts}) for name in sorted(names))
+def as_held_back(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the labels that the silences of a quiet hour match, if it holds back an alert with *labels*."""
+    return {**labels, _HELD_BACK.name: _HELD_BACK.value}
 
 
-def quiet_matchers(incident: Incident, labels_of: LabelWriter, messages: Messages) -> list[Matchers]:
-    """Return the matchers of the silences that cover *incident*, the jobs that join it, and each relapse."""
-    alerts = alerts_of(incident, labels_of)
+def quiet_matchers(alerts: Sequence[Mapping[str, str]], shared: str, messages: Messages) -> list[Matchers]:
+    """Return the matchers for a relapse of the *alerts*, and for a job without a team that joins the *shared* incident."""
     label = messages.settings.dialect.label
     place = _selected(
         alerts[0], {label(CLUSTER), label(REGION), *messages.external_labels.keys() - messages.own_labels}
     )
-    limits = [Matcher(DECIDED_BY, ""), Matcher(AUDIENCE, FOR_TEAM, is_equal=incident.is_for_team)]
-    if not told_of(incident).is_page:
+    limits = [_HELD_BACK]
+    if all(labels.get("severity") != Severity.CRITICAL.value for labels in alerts):
         limits.append(Matcher("severity", Severity.CRITICAL.value, is_equal=False))
     # One silence for each alert and namespace. A single one would also match a job's namesake in another namespace.
     jobs_by_fault = defaultdict[Fingerprint, set[str]](set)
@@ -111,8 +98,8 @@ def quiet_matchers(incident: Incident, labels_of: LabelWriter, messages: Message
         names = {"alertname", *messages.subject_names.get(labels["alertname"], ())} - {_JOB, _GROUP}
         jobs_by_fault[place | _selected(labels, names)].add(labels.get(_JOB, ""))
     found = [(*_equal_to(fault), _any_of(_JOB, jobs), *limits) for fault, jobs in jobs_by_fault.items()]
-    if incident.shared:
-        found.append((*_equal_to(place), Matcher(INCIDENT, incident.shared.incident), *limits))
+    if shared:
+        found.append((*_equal_to(place), Matcher(INCIDENT, shared), Matcher(TEAM, ""), *limits))
     return found
 
 

@@ -15,7 +15,7 @@ class Inhibitions:
         self._paging = defaultdict[str, set[str]](set)
         for incident in incidents:
             for member in incident.members.values():
-                if not member.has_left and not member.is_only_named:
+                if not member.has_left:
                     self.firing.add(member.record.alert)
                     if member.is_page:
                         self._paging[member.record.alert].add(incident.key)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Silence
 from compose.alertmanager.silence_words import Coverage, CoverageKind, coverage_of
-from compose.serve.alertmanager.answering.silenced import SilencedAnswer, answer_in
+from compose.serve.answering.silenced import SilencedAnswer, answer_in
 from compose.serve.answering.silences import LocalSilence, SilenceKind
 from compose.settings.file import Settings
 from telemetry.alerting.records import Subject

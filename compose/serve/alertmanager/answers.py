@@ -2,7 +2,6 @@
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import chain
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -20,26 +19,21 @@ from compose.alertmanager.maintenance import (
     plan_unlisted,
 )
 from compose.alertmanager.silence_words import affects
-from compose.serve.alertmanager.answering import silenced
-from compose.serve.alertmanager.answering.groups import AlertGroups
-from compose.serve.alertmanager.answering.listing import ShownSilence, SilenceList, SilenceReader, shown_silences
-from compose.serve.alertmanager.answering.silenced import SilencedAnswer, moment
-from compose.serve.alertmanager.answering.upkeep import Upkeep
-from compose.serve.alertmanager.audience import told_of
+from compose.serve.alertmanager.acknowledging import Acknowledging
 from compose.serve.alertmanager.links import notified_of
-from compose.serve.alertmanager.others import OWN_ALERTS
 from compose.serve.alertmanager.posting import Posting
+from compose.serve.answering import silenced
 from compose.serve.answering.answers import HAS_ENDED, QUIET_SECONDS, IncidentState, NotAnswered
+from compose.serve.answering.listing import ShownSilence, SilenceList, SilenceReader, shown_silences
+from compose.serve.answering.silenced import SilencedAnswer, moment
 from compose.serve.answering.silences import LocalSilence, SilenceKind, fault_of
 from compose.serve.incidents import news
-from compose.serve.incidents.incident import Acknowledgement, Fingerprint, Incident, Member, fingerprint_of, member_id
+from compose.serve.incidents.incident import Acknowledgement, Incident, Member, Post, member_id
 from compose.serve.incidents.news import News
 from compose.serve.incidents.sent import AnswerKind
 from compose.serve.incidents.table import Membership
 from compose.settings.file import Settings
-from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord
-from telemetry.watching.present import Present
 
 log = logging.getLogger("outrider.serve")
 
@@ -113,45 +107,28 @@ class AlertmanagerAnswers:
 
     def acknowledge(self, key: str, person: str) -> None:
         """Stop the repeats of an incident's present outage, for a day at most. Raises NotAnswered."""
-        known = self._fresh()
-        listed = self._listed_without_peer()
-        with self._feed.lock:
-            state, incident = self._open(key, known)
-            if listed is not None and self._may_have_been_ended(incident, listed):
-                raise NotAnswered(HAS_ENDED)  # The silence would hide the end that waits in Alertmanager.
-            now = self.now()
-            comment = silenced.acknowledged_comment(person, now)
-            upkeep = self._upkeep(known)
-            lacking = [each for each in upkeep.groups.answered_with(incident) if not self._given(each, known, upkeep)]
-            added = [upkeep.new_acknowledgement(each, person, comment) for each in lacking]
-        if added:
-            self._change(added=added)
-            self._note(state, AnswerKind.ACKNOWLEDGED, person, now)
+        self._acknowledge(key, person, self._fresh())
 
     def undo_acknowledgement(self, key: str, person: str) -> None:
         """Let an incident repeat again. Raises NotAnswered."""
         known = self._fresh()
         with self._feed.lock:
-            state, incident = self._open(key, known)
-            together = self._upkeep(known).groups.answered_with(incident)
-            given = [answer.silence for each in together for answer in _acknowledgements_of(each, known)]
+            state, part = self._open(key, known)
+            given = [answer.silence for answer in _acknowledgements_of(part, known)]
         if given:
             self._change(ended=given)
             self._note(state, AnswerKind.UNDONE, person, self.now())
 
     def quiet(self, key: str, person: str) -> None:
-        """Silence an incident for the next hour. Raises NotAnswered."""
+        """Acknowledge an incident, and hold back new alerts about its jobs for an hour. Raises NotAnswered."""
         known = self._fresh()
+        state, part = self._acknowledge(key, person, known)
         with self._feed.lock:
-            state, incident = self._open(key, known)
-            upkeep = self._upkeep(known)
-            together = upkeep.groups.answered_with(incident)
-            messages = self._feed.table.messages
-            found = (silenced.quiet_matchers(each, self._posting.labels, messages) for each in together)
-            wanted = dict.fromkeys(chain.from_iterable(found))
-            starts_at = moment(upkeep.earliest_start(incident))
+            shared = part.shared.incident if part.shared and key == part.key else ""
+            alerts = [post.labels for post in part.posts]
+            wanted = silenced.quiet_matchers(alerts, shared, self._feed.table.messages)
         now = self.now()
-        ends_at = moment(now + known.ahead_seconds + QUIET_SECONDS)
+        starts_at, ends_at = (moment(now + known.ahead_seconds + seconds) for seconds in (0.0, QUIET_SECONDS))
         comment = silenced.quiet_comment(person, now, state.notified.told.subject)
         added = [
             Silence(matchers=matchers, starts_at=starts_at, ends_at=ends_at, created_by=person, comment=comment)
@@ -193,20 +170,18 @@ class AlertmanagerAnswers:
         now = self.now()
         return [row.shown for row in self._recent().rows if now < row.shown.ends_at]
 
-    def _listed_without_peer(self) -> set[Fingerprint] | None:
-        """Return the firing alerts if another `serve` does not answer, and so may decide too. None if they are unknown."""
-        if not self._posting.other_instances or self._feed.region_state.peers.answering(self.now()):
-            return None
-        try:
-            return {fingerprint_of(alert.labels) for alert in self._api.alerts_named(OWN_ALERTS)}
-        except AlertmanagerError:
-            return None
-
-    def _may_have_been_ended(self, incident: Incident, listed: set[Fingerprint]) -> bool:
-        present = self._posting.present()
-        firing = [post for post in incident.posts if post.is_firing]
-        is_bad = any(present.health(member.record) is BAD for member in incident.members.values())
-        return not is_bad and not any(post.is_owed or post.fingerprint in listed for post in firing)
+    def _acknowledge(self, key: str, person: str, known: _OfRegion) -> tuple[IncidentState, Incident]:
+        with self._feed.lock:
+            state, part = self._open(key, known)
+            if state.acknowledgement:
+                return state, part
+            if state.obstacle:
+                raise NotAnswered(f"nothing was changed, because {state.obstacle}")
+            now = self.now()
+            silence = self._acknowledging(known).new_silence(part, _firing(part), person)
+        self._change(added=[silence])
+        self._note(state, AnswerKind.ACKNOWLEDGED, person, now)
+        return state, part
 
     def _recent(self) -> _OfRegion:
         return self._of_region(self._reader.recent(self._api))
@@ -259,67 +234,63 @@ class AlertmanagerAnswers:
         except NotListedError:
             return plan_unlisted(self._settings, silence.subject[0], where)
 
-    def _upkeep(self, known: _OfRegion) -> Upkeep:
-        return Upkeep(
-            present=self._posting.present(),
-            groups=AlertGroups(self._feed.table.incidents.values()),
-            labels_of=self._posting.labels,
-            times=self._settings.rules.times,
-            ahead_seconds=known.ahead_seconds,
-        )
+    def _acknowledging(self, known: _OfRegion) -> Acknowledging:
+        return Acknowledging(self._posting.wanted(self._posting.present()), known.ahead_seconds)
 
     def _open(self, key: str, known: _OfRegion) -> tuple[IncidentState, Incident]:
-        state, incident = self._state(key, known), self._feed.table.incidents.get(key)
-        if state is None or incident is None or state.notified.end or told_of(incident).is_late:
+        part = self._posting.links.part_of(key)
+        if part is None or not _firing(part):
             raise NotAnswered(HAS_ENDED)
-        return state, incident
+        return self._state_of_open(key, part, known), part
 
     def _state(self, key: str, known: _OfRegion) -> IncidentState | None:
-        incident = self._feed.table.incidents.get(key)
-        if incident is not None and any(post.is_firing for post in incident.posts):
-            return self._state_of_open(incident, known)
+        part = self._posting.links.part_of(key)
+        if part is not None and _firing(part):
+            return self._state_of_open(key, part, known)
         describer = self._posting.describer()
         self._posting.links.note_ends(describer)
         links = self._posting.links.stored.get(key)
         if links is None or links.ended is None:
             return None
-        incidents = (each for each in self._feed.table.incidents.values() if not each.is_for_team)
+        incidents = self._feed.table.incidents.values()
         members = ((each, member) for each in incidents for member in each.members.values() if member.is_open)
         relapses = [(each, member) for each, member in members if fault_of(member.record) in links.ended.faults]
         records = [member.record for _, member in relapses]
         return IncidentState(key, replace(links.ended), records, self._quiet_until(relapses, known))
 
-    def _state_of_open(self, incident: Incident, known: _OfRegion) -> IncidentState:
-        upkeep = self._upkeep(known)
-        together = upkeep.groups.answered_with(incident)
-        members = [(each, member) for each in together for member in each.members.values()]
-        members = [(each, member) for each, member in members if member.is_open and not member.has_left]
-        given = [self._given(each, known, upkeep) for each in together]
-        ordinary = (part for row in known.rows if row.shown.kind is not SilenceKind.INCIDENT for part in row.parts)
-        describer = self._posting.describer()
+    def _state_of_open(self, key: str, part: Incident, known: _OfRegion) -> IncidentState:
+        acknowledging, describer = self._acknowledging(known), self._posting.describer()
+        posted = news.members_of(part, {post.member: None for post in _firing(part)})
+        members = (member for each in self._with_other_groups(part) for member in each.members.values())
+        down = [member for member in members if member.is_open and not member.has_left] or posted
+        failing = [member for member in down if not (part.shared and describer.present.seems_to_work(member.record))]
+        ordinary = (each for row in known.rows if row.shown.kind is not SilenceKind.INCIDENT for each in row.parts)
         return IncidentState(
-            key=incident.key,
-            notified=notified_of(incident, self._present_message(incident, members, describer.present), describer),
-            records=[member.record for _, member in members],
-            quiet_until=self._quiet_until(members, known),
-            acknowledgement=given[0] if all(given) else None,
-            loses_end=any(part.covers(post.labels) for part in ordinary for post in incident.posts),
+            key=key,
+            notified=notified_of(part, News(down=failing or down), describer),
+            records=[member.record for member in down if member.is_open],
+            quiet_until=self._quiet_until([(part, member) for member in down], known),
+            acknowledgement=self._given(part, known, acknowledging),
+            delays_end=any(silence.covers(post.labels) for silence in ordinary for post in part.posts),
+            obstacle=acknowledging.obstacle_to(_firing(part)),
         )
 
-    def _present_message(self, incident: Incident, open_members: Sequence[Membership], present: Present) -> News:
-        """An update may be minutes away, and the link must not call a job down that works."""
-        told = told_of(incident)
-        if incident.shared and not told.is_late:
-            message = news.present_message(incident, told, self._posting.audience(present), present)
-            if message and message.down:
-                return message
-        posted = news.members_of(incident, sorted({post.member for post in incident.posts if post.is_firing}))
-        return News(down=[member for _, member in open_members] or posted, is_late=told.is_late)
+    def _with_other_groups(self, part: Incident) -> list[Incident]:
+        """The groups of a job share a message, but each has its own incident unless that is a shared one."""
+        if part.shared:
+            return [part]
 
-    def _given(self, incident: Incident, known: _OfRegion, upkeep: Upkeep) -> Acknowledgement | None:
+        def faults(incident: Incident) -> set[tuple[object, ...]]:
+            return {(fault_of(each.record), each.record.owner) for each in incident.members.values()}
+
+        own = faults(part)
+        others = (each for each in self._feed.table.incidents.values() if not each.shared and each is not part)
+        return [part, *(each for each in others if _firing(each) and faults(each) == own)]
+
+    def _given(self, part: Incident, known: _OfRegion, acknowledging: Acknowledging) -> Acknowledgement | None:
         now = self.now() + known.ahead_seconds
-        for answer in _acknowledgements_of(incident, known):
-            if now < answer.silence.ends_at.timestamp() and upkeep.applies(answer, incident):
+        for answer in _acknowledgements_of(part, known):
+            if now < answer.silence.ends_at.timestamp() and acknowledging.applies(answer):
                 return answer.acknowledgement
         return None
 
@@ -334,11 +305,18 @@ class AlertmanagerAnswers:
         return min(ends, default=0.0)
 
     def _silenced_until(self, incident: Incident, member: Member, known: _OfRegion) -> float:
-        labels = self._posting.labels(incident, member)
+        record = incident.as_labelled(member.record)
+        labels = silenced.as_held_back(
+            self._feed.table.messages.labels(record, self._posting.instance, member.caused_by)
+        )
         covering = (row for row in known.rows if any(part.covers(labels) for part in row.parts))
         return max((row.shown.ends_at for row in covering), default=0.0)
 
 
 def _acknowledgements_of(incident: Incident, known: _OfRegion) -> list[SilencedAnswer]:
     given = (answer for answer in known.answers if not answer.is_quiet)
-    return [answer for answer in given if any(answer.silence.covers(post.labels) for post in incident.posts)]
+    return [answer for answer in given if any(answer.silence.covers(post.labels) for post in _firing(incident))]
+
+
+def _firing(incident: Incident) -> list[Post]:
+    return [post for post in incident.posts if post.is_firing]

@@ -1,0 +1,201 @@
+"""Gives the alerts that Alertmanager should have: one for each member, from its joining until it is good. Pure."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from alert_rules.alertmanager.routes import TEAM
+from alert_rules.alerts import INHIBITING
+from alert_rules.choices.settings import Severity
+from alert_rules.model.spec import OUTAGE
+from alert_rules.queries.dialect import ABOUT, CAUSED_BY, DECIDED_BY, INCIDENT
+from compose.alertmanager.grouping import AlertGroup, Fingerprint
+from compose.serve.alertmanager.mutes import Mutes
+from compose.serve.alertmanager.others import OtherAlerts
+from compose.serve.incidents import news
+from compose.serve.incidents.incident import Incident, Member, MemberId, Post, member_id
+from compose.serve.incidents.table import Membership, awaits_company
+from compose.serve.messages.writer import Messages, cause_label
+from telemetry.alerting.alerts import AT_RISK
+from telemetry.alerting.records import AlertRecord
+from telemetry.watching.present import Present
+
+FALLBACK_SECONDS = 75.0
+"""How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
+LATE = "late"
+"""Ends the label `incident` of an outage that was over before it could be posted. It then shares no page's group."""
+
+
+def own_group(record: AlertRecord) -> str:
+    """Return the group of a record that is in no shared incident. Only Alertmanager's routes know its company."""
+    return repr((record.alert, *record.subject))
+
+
+@dataclass(slots=True)
+class AlertChanges:
+    """How the alerts of one incident differ from those that it should have."""
+
+    new: list[Post] = field(default_factory=list)
+    ended: list[Post] = field(default_factory=list)
+    left: list[Member] = field(default_factory=list)
+    held_back: list[Member] = field(default_factory=list)
+    """They get no alert for now, and none afterwards if they recover meanwhile."""
+
+    def __bool__(self) -> bool:
+        return bool(self.new or self.ended or self.left or self.held_back)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wanted:
+    """One moment. *posts* are those of the whole region, and *instance* names this `serve`."""
+
+    messages: Messages
+    instance: str
+    present: Present
+    others: OtherAlerts
+    mutes: Mutes
+    posts: Mapping[Fingerprint, tuple[Incident, Post]]
+
+    def changes_of(self, incident: Incident) -> AlertChanges:
+        """Return what must change. A member whose health is unknown keeps what it has."""
+        changes = AlertChanges()
+        if awaits_company(incident, self.present):
+            return changes
+        firing = defaultdict[MemberId, list[Post]](list)
+        for post in incident.posts:
+            if post.is_firing:
+                firing[post.member].append(post)
+        lacking, staying = [], []
+        for name, member in incident.members.items():
+            posts = firing.get(name, [])
+            if member.has_left:
+                changes.ended += posts
+            elif self._is_over(incident, member, posts):
+                changes.ended += posts
+                changes.left.append(member)
+                if not member.is_muted and all(self._has_outlasted_mute(post, member) for post in posts):
+                    changes.new.append(self._late_post((incident, member)))
+            elif kept := [post for post in posts if not self._is_obsolete(post, member)]:
+                changes.ended += (post for post in posts if not any(post is each for each in kept))
+                staying += kept
+            else:
+                changes.ended += posts
+                lacking.append(member)
+        self._add_alerts(changes, incident, lacking, staying)
+        return changes
+
+    def labels(self, incident: Incident, member: Member) -> dict[str, str]:
+        """Return the labels that a new alert about *member* gets."""
+        return self.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+
+    def _add_alerts(
+        self, changes: AlertChanges, incident: Incident, lacking: Sequence[Member], staying: list[Post]
+    ) -> None:
+        down = [member for member in lacking if news.is_down(incident, member, self.present)]
+        if not down:
+            return
+        heard = [post for post in staying if post.fingerprint not in self.mutes.by_person]
+        implied = news.implied_by(incident, (incident.members[post.member] for post in heard))
+        reached = {group for post in heard for group in self._groups_of(post)} if implied else set()
+        for member in down:
+            post = self._new_post((incident, member))
+            adds_nothing = news.is_implied(member, implied) and reached.issuperset(self._groups_of(post))
+            if adds_nothing or self._is_held_back(post, member):
+                if not member.is_muted:
+                    changes.held_back.append(member)
+            elif not self._follows_late_page(post):
+                changes.new.append(post)
+
+    def _groups_of(self, post: Post) -> Sequence[AlertGroup]:
+        return self.mutes.grouping.groups_of(post.fingerprint)
+
+    def _is_held_back(self, post: Post, member: Member) -> bool:
+        """Nothing holds back a page about a lost quorum or leader. The end of a mute must not page for a job that works."""
+        if (member.is_muted or post.is_unheard) and self.present.seems_to_work(member.record):
+            return True
+        return member.record.alert not in OUTAGE and self.mutes.hold_back(post.labels, self.present.now)
+
+    def _has_outlasted_mute(self, post: Post, member: Member) -> bool:
+        """Return whether Alertmanager has lost a muted alert, and its mute may have been over before the outage."""
+        is_lost = post.is_unheard and post.fingerprint not in self.others.listed
+        return is_lost and not self.mutes.cover(post.labels, member.record.ended_at)
+
+    def _follows_late_page(self, post: Post) -> bool:
+        """Alertmanager would take *post* for the alert whose message has just said that the outage is over."""
+        _, earlier = self.posts.get(post.fingerprint, (None, None))
+        return earlier is not None and earlier.is_late and not earlier.end_notified_by
+
+    def _new_post(self, membership: Membership) -> Post:
+        """Fire in the group of an alert that has notified already, so that a pager opens no second incident."""
+        record, labels, now = membership[1].record, self.labels(*membership), self.present.now
+        earlier = None if record.ended_at else self.others.earlier(record, labels, self.instance)
+        if earlier is None:
+            return self._first_post(record, labels)
+        labels = {name: value for name, value in earlier.labels.items() if name != DECIDED_BY}
+        return Post(labels=labels, member=member_id(record), starts_at=earlier.starts_at.timestamp(), posted_at=now)
+
+    def _late_post(self, membership: Membership) -> Post:
+        labels = self.labels(*membership)
+        labels[INCIDENT] = "-".join(filter(None, (labels.get(INCIDENT), LATE)))
+        post = self._first_post(membership[1].record, labels)
+        post.resolved_at = self.present.now
+        post.is_unheard |= self.mutes.hold_back(self.labels(*membership), self.present.now)
+        return post
+
+    def _first_post(self, record: AlertRecord, labels: dict[str, str]) -> Post:
+        now = self.present.now
+        return Post(
+            labels=labels,
+            member=member_id(record),
+            starts_at=record.opened_at,
+            posted_at=now,
+            is_owed=True,
+            is_unheard=self.mutes.cover(labels, now),
+        )
+
+    def _is_obsolete(self, post: Post, member: Member) -> bool:
+        """Return whether *post* must end although its member is not over."""
+        record = member.record
+        if post.is_unheard and post.fingerprint in self.mutes.listed and self.present.seems_to_work(record):
+            return True
+        if not member.is_open:
+            return False
+        blamed = post.labels.get(CAUSED_BY, "")
+        if post.fingerprint in self.mutes.by_person and blamed not in {"", cause_label(record, member.caused_by)}:
+            return True  # The silence may cover only a cause that is over.
+        if record.opened_at <= post.posted_at:
+            return False  # New settings neither end nor repeat a page.
+        if record.alert == AT_RISK.name and blamed and not set(member.caused_by) <= set(blamed.split(",")):
+            return True
+        has_begun_to_fail = record.evidence.usual_share is not None and post.labels.get(ABOUT, "") != record.about
+        owner = (
+            self.messages.severity(record),
+            self.messages.team(record) or self.messages.external_labels.get(TEAM, ""),
+        )
+        return has_begun_to_fail or owner != (post.labels.get("severity"), post.labels.get(TEAM, ""))
+
+    def _is_over(self, incident: Incident, member: Member, posts: Sequence[Post]) -> bool:
+        record = member.record
+        if not record.ended_at:
+            return False
+        if self.present.is_being_replaced(record):
+            return True  # If the replacement fails, that is a new outage.
+        if not news.is_good(incident, member, self.present):
+            return False
+        listed = [post for post in posts if post.fingerprint in self.others.listed]
+        return all(news.good_seconds_of(member, self.present) >= self._end_wait_seconds(post) for post in listed)
+
+    def _end_wait_seconds(self, post: Post) -> float:
+        """An alert that inhibits alerts of Prometheus must last until Prometheus has seen the recovery too."""
+        alert = post.labels.get("alertname", "")
+        rule, times = self.messages.rules.get(alert), self.messages.settings.times
+        has_fallback = bool(self.others.fallbacks_of(post.labels))
+        # The group of a warning may be about to send it for the first time.
+        is_fresh = self.present.now - post.posted_at < times.group_interval_seconds
+        is_unsent = post.is_unheard or (is_fresh and post.labels.get("severity") != Severity.CRITICAL.value)
+        if rule is None or (is_unsent and not has_fallback):
+            return 0.0
+        lag = times.delay_seconds + times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
+        wait = max(rule.keep_firing_seconds, lag if alert in INHIBITING else 0.0)
+        # The fall-back's own `keep_firing_for` begins only when Prometheus has seen the recovery.
+        return max(FALLBACK_SECONDS, 2 * wait) if has_fallback else wait
