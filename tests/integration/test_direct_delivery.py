@@ -1,5 +1,6 @@
 """`serve` sends to a real Alertmanager. No reader runs, so each test tells the alert store which jobs are down."""
 
+import re
 import threading
 import time
 from contextlib import ExitStack
@@ -42,6 +43,8 @@ receivers:
   - {{name: shop, teams: [shop], webhook: {{url: "{fakes}/shop"}}}}
   - {{name: typo, teams: [typo], webhook: {{url: "{fakes}/mistyped"}}}}
 """
+B_AND_C = "(ns/b and ns/c|ns/c and ns/b)"
+"""A template cannot sort, and the label of b's team can change the order of the alerts."""
 
 
 class Chain:
@@ -122,18 +125,18 @@ def test_an_incident_survives_a_restart_of_alertmanager_and_the_loss_of_the_stat
         assert chain.message(1).startswith("CRITICAL: ns/a and ns/b are down\n")
         time.sleep(4)  # The end of a younger alert would wait for the next update.
         chain.down("bc")
-        assert chain.message(2).startswith("CRITICAL: ns/b and ns/c are down\n")
+        assert re.match(f"CRITICAL: {B_AND_C} are down\n", chain.message(2))
         assert "*New:* ns/c (group g)\n*Over:* ns/a\n" in chain.message(2)
         time.sleep(1)  # Alertmanager logs a notification after the receiver's answer.
     with chain.alertmanager():
-        wait_until(lambda: len(get(chain.port, "alerts")) == 3, 60, "the alerts are back")
+        wait_until(lambda: len(get(chain.port, "alerts")) == 2, 60, "the alerts are back")
         time.sleep(3)  # The repeated end leaves its group.
         chain.stop()
         chain.start("new state")
         wait_until(lambda: len(chain.alert_store.open(JOB_DOWN)) == 2, 60, "the records are taken over")
         wait_until(lambda: chain.down("") or not chain.alert_store.open(JOB_DOWN), 60, "the records end")
 
-        assert chain.message(3).startswith("RESOLVED: ns/b and ns/c work again")
+        assert re.match(f"RESOLVED: {B_AND_C} work again", chain.message(3))
         wait_until(lambda: len(chain.found.to("/shop")) > 1, 60, "the team is notified")
         assert [["firing"], ["resolved"]] == [
             [alert["status"] for alert in each.body["alerts"]] for each in chain.found.to("/shop")
