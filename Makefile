@@ -5,9 +5,6 @@ BIN := .venv/bin
 LOCKS := compose/requirements
 RUNS := .venv/runs
 TESTS := .venv/tests
-LOWEST := .venv/lowest
-LOWEST_TESTS := tests/compose/lowest_versions.py tests/integration/test_both_pages.py tests/integration/test_standalone.py \
-	tests/telemetry/apis tests/agent/http/test_http_server.py
 VERSION := 1.11.3
 # Some shells export a NAME, which must not choose a proof.
 NAME :=
@@ -48,9 +45,6 @@ test: lint programs ## Run lint, the fast tests and one end-to-end test. Of one 
 
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
 	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)
-
-test-lowest: lowest-venv programs ## Run the main job on the lowest versions that pyproject.toml allows. Other tests: ARGS=tests/agent
-	@$(LOWEST)/bin/python -m pytest -rs -m "not proof" $(or $(ARGS),$(LOWEST_TESTS))
 
 gate: $(TESTS) programs newer-tools ## Run the proofs that a release needs, in two hours at most. A part: ONLY=faults
 	@$(BIN)/python -m tests.gate $(ONLY)
@@ -105,14 +99,6 @@ $(RUNS): $(LOCKS)/agent.lock $(LOCKS)/build.lock pyproject.toml
 $(TESTS): $(LOCKS)/dev.lock $(LOCKS)/build.lock pyproject.toml
 	@compose/make-venv "$(PYTHON)" .venv dev
 	@touch $(RUNS) $@
-
-lowest-venv: $(LOWEST)/ready
-
-# pytest and its plugins come from .venv, which Python searches after the lowest versions.
-$(LOWEST)/ready: $(LOCKS)/lowest.lock $(TESTS)
-	@compose/make-venv $(BIN)/python $(LOWEST) lowest
-	@packages=$$(cd $(LOWEST) && echo lib/python*/site-packages) && echo "$$PWD/.venv/$$packages" >$(LOWEST)/$$packages/tests.pth
-	@touch $@
 
 # Unpack Prometheus and Alertmanager into .outrider/tools, unless they are there.
 tools: $(RUNS)

@@ -95,7 +95,7 @@ class Grafana:
         try:
             listed = sorted(answer.json(), key=lambda each: (not each.get("isDefault"), each["name"]))
             return [DataSource(each["name"], each["uid"]) for each in listed if each["type"] == "prometheus"]
-        except (ValueError, LookupError, TypeError, AttributeError):
+        except ValueError, LookupError, TypeError, AttributeError:
             raise self._stranger(path) from None
 
     def has_series(self, source: DataSource, selector: str) -> bool:
@@ -104,7 +104,7 @@ class Grafana:
         answer = self._send("GET", path, None)
         try:
             return bool(answer.json()["data"]["result"])
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             raise GrafanaError(f"status {answer.status_code}: {self._shown(answer)}") from None
 
     def _ask_or_raise(self, method: str, path: str, body: Any) -> dict[str, Any]:

@@ -164,7 +164,7 @@ def version_of(program: Path) -> tuple[int, int] | None:
     """Return the major and minor version of Prometheus or Alertmanager; None if the program does not say."""
     try:
         finished = subprocess.run([program, "--version"], capture_output=True, text=True, timeout=20, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     found = _VERSION.search(finished.stdout + finished.stderr)
     return None if found is None else (int(found[1]), int(found[2]))

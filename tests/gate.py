@@ -295,7 +295,10 @@ def table(results):
         rows.append((step.name, each.outcome, f"{each.minutes:.1f}", each.commit, each.details))
         rows += [(FAULT + name, outcome, "", "", details) for name, outcome, details in each.faults]
     widths = [*(max(len(row[column]) for row in rows) for column in range(4)), 0]
-    lines = [f"| {' | '.join(map(str.ljust, (cell.replace('|', '/') for cell in row), widths))} |" for row in rows]
+    lines = [
+        f"| {' | '.join(map(str.ljust, (cell.replace('|', '/') for cell in row), widths, strict=False))} |"
+        for row in rows
+    ]
     passed = sum(each.outcome in {OK, LIMIT} for each in results.values())
     minutes = elapsed_minutes(results)
     total = f"{passed} of {len(results)} steps passed, in {minutes:.0f} minutes on {os.cpu_count()} cores."

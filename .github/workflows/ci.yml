@@ -15,9 +15,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The runner's own user is not root, and the tests of drivers, mounts and networks need root.
-    # Debian 12 also has the oldest supported Python, Prometheus and Alertmanager. `--init` reaps orphaned tasks.
+    # Debian 12 also has the oldest supported Prometheus and Alertmanager. `--init` reaps orphaned tasks.
     container:
-      image: debian:12
+      image: python:3.15-slim-bookworm
       options: --privileged --cgroupns=host --init
     env:
       LANG: C.UTF-8
@@ -27,7 +27,7 @@ jobs:
         run: |
           apt-get update
           apt-get install --yes --no-install-recommends ca-certificates curl gcc git iproute2 iptables libc6-dev make \
-            netcat-openbsd openssl procps python3 python3-venv
+            netcat-openbsd openssl procps python3
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
@@ -48,6 +48,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - name: Build the wheel, and compare its version with the tag
         run: |
           python3 -m venv "$RUNNER_TEMP/venv"

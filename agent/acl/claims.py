@@ -48,7 +48,7 @@ def static_keys(config: AuthConfig) -> list[Any]:
             x509.load_pem_x509_certificate(pem).public_key() if b"CERTIFICATE" in pem else load_pem_public_key(pem)
             for pem in map(str.encode, config.public_keys)
         ]
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError("JWTValidationPubKeys must be public keys or certificates in PEM") from None
 
 

@@ -90,7 +90,7 @@ def verified(text: str, state: State) -> dict[str, Any] | None:
             {"verify_exp": False, "verify_nbf": False, "verify_iat": False},
             audience=AUDIENCE,
         )
-    except (jwt.PyJWTError, RecursionError):
+    except jwt.PyJWTError, RecursionError:
         return None
 
 
@@ -103,7 +103,7 @@ def public_key(key: RootKey) -> dict[str, str]:
 
 
 @functools.lru_cache(maxsize=64)
-def _private(der: bytes) -> "RSAPrivateKey":
+def _private(der: bytes) -> RSAPrivateKey:
     from cryptography.hazmat.primitives import serialization
     from cryptography.hazmat.primitives.asymmetric import rsa
 

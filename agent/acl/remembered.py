@@ -39,7 +39,7 @@ class RememberedRights:
             except PermissionDenied:
                 self._known.pop((region, token), None)
                 raise
-            except (RetryElsewhere, RetryLater):
+            except RetryElsewhere, RetryLater:
                 if known is None:
                     raise
             self._known[region, token] = known._replace(asked_at=now)
@@ -57,5 +57,5 @@ async def _resolve(caller: Caller, token: str, region: str) -> WhoResponse:
     except PermissionDenied as denied:
         try:
             return await caller.call(WHO_AM_I, Request(region, auth_token=token), 1.0)
-        except (RetryElsewhere, RetryLater):
+        except RetryElsewhere, RetryLater:
             raise denied from None

@@ -37,7 +37,7 @@ class AllocDir:
     root: Path
 
     @classmethod
-    def of(cls, alloc_dir: Path, alloc_id: AllocID) -> "AllocDir":
+    def of(cls, alloc_dir: Path, alloc_id: AllocID) -> AllocDir:
         """Return the directories of *alloc_id* below the client's *alloc_dir*."""
         return cls(alloc_dir / alloc_id)
 

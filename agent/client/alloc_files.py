@@ -75,14 +75,14 @@ class AllocFiles:
                 raise RequestRefused(f"{path} is no file", 400)
             return os.pread(descriptor, limit, offset)
 
-    def hold(self, path: str) -> "HeldFile":
+    def hold(self, path: str) -> HeldFile:
         """Return a file that stays readable when it is renamed or removed."""
         with self._opened(path) as descriptor:
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise RequestRefused(f"{path} is no file", 400)
             return HeldFile(os.dup(descriptor))
 
-    def logs(self, task: str, stream: str) -> "TaskOutput":
+    def logs(self, task: str, stream: str) -> TaskOutput:
         """Return the output of the task *task* on *stream*, stdout or stderr."""
         if stream not in STREAMS:
             raise RequestRefused('Must provide log type parameter: "stdout" or "stderr"', 400)

@@ -108,7 +108,7 @@ async def _run(order: getter.Order, seconds: float) -> str:
     return answer[:-1].decode(errors="replace") if answer else f"its process ended with exit code {code}"
 
 
-def _start(channel: socket.socket) -> "subprocess.Popen[bytes]":
+def _start(channel: socket.socket) -> subprocess.Popen[bytes]:
     # It stays in the agent's session, because some kernels apply `nice` only within one.
     with channel:
         return subprocess.Popen(

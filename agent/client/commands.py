@@ -43,5 +43,5 @@ def succeeds(*command: str) -> bool:
     """Return whether *command* works on this host; blocks."""
     try:
         return subprocess.run(command, stdin=DEVNULL, capture_output=True, timeout=10, check=False).returncode == 0
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False

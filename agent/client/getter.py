@@ -217,7 +217,7 @@ def _local_repository(address: str, order: Order) -> Path:
 
 
 @contextlib.contextmanager
-def _git(*words: str, protocols: str = "") -> Iterator["subprocess.Popen[bytes]"]:
+def _git(*words: str, protocols: str = "") -> Iterator[subprocess.Popen[bytes]]:
     """Run git, and wait for it at the end; raises OSError with its last messages unless it succeeds."""
     env = {"PATH": os.environ.get("PATH", os.defpath), "GIT_ALLOW_PROTOCOL": protocols, **_NO_PROMPTS}
     lines: list[bytes] = []
@@ -245,7 +245,7 @@ def _git(*words: str, protocols: str = "") -> Iterator["subprocess.Popen[bytes]"
         raise MemoryError if "fatal: Out of memory" in output else OSError(f"git ended with exit code {code}: {output}")
 
 
-def _has_ended(process: "subprocess.Popen[bytes]") -> bool:
+def _has_ended(process: subprocess.Popen[bytes]) -> bool:
     with contextlib.suppress(subprocess.TimeoutExpired):
         process.wait(0.1)
     return process.returncode is not None

@@ -261,7 +261,7 @@ class Preparation:
 
         try:
             seconds = await asyncio.to_thread(timed)
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             self._context.on_hook(self._alloc, hook, None)
             raise
         self._context.on_hook(self._alloc, hook, seconds)

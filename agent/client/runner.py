@@ -165,7 +165,7 @@ class AllocRunner:
         """Return the handles of the running tasks, by name."""
         return {name: life.handle for name, life in self._lives.items() if life.handle is not None}
 
-    def start(self, after: Sequence["AllocRunner"] = ()) -> None:
+    def start(self, after: Sequence[AllocRunner] = ()) -> None:
         """Start the tasks, once the allocations *after* have ended."""
         self._predecessors = after
         if not self._tasks:

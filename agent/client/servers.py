@@ -5,15 +5,12 @@ Source: Nomad, client/servers/manager.go.
 
 import logging
 import random
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from agent.client.settings import DEFAULT_RPC_PORT
 from agent.errors import NotLeader, OutriderError, RetryElsewhere, UnknownOutcome, Unreachable
 from agent.rpc.methods import Method, Request, Response
 from telemetry.shared.clock import Clock
-
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
 
 ATTEMPT_MIN_SECONDS = 1.0
 """The minimum timeout for one server while there are others to try."""
@@ -24,7 +21,9 @@ SERVERS_MAX = 64
 class Wire(Protocol):
     """How a pool reaches a server: `agent.rpc.client.RpcClient`, or a simulated network."""
 
-    async def call(self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](
+        self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float
+    ) -> R:
         """Return the answer of the server at *address*."""
 
     def is_connected(self, address: str) -> bool:
@@ -70,7 +69,7 @@ class ServerPool:
         """Also ask *addresses*, which a discovery found, until the leader sends its list."""
         self.refresh(list(dict.fromkeys((*addresses, *self._servers))))
 
-    async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Return the first answer; raises a server's error, or Unreachable if none could be asked in time.
 
         A write without an answer is not repeated here (UnknownOutcome); the next call starts with another server.

@@ -59,7 +59,7 @@ class TaskIdentities:
         """Return whether the file from before the agent's restart is enough, so that the task needs no server."""
         try:
             return not identity.ttl and not identity.env and bool(self._files.read(_path(identity), _JWT_BYTES_MAX))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
 
     async def _signed(self, identity: Identity, post: Callable[[Event], None]) -> str:

@@ -157,7 +157,7 @@ class Placing:
     def _inside(self, name: str) -> str:
         """Return the path of an entry below the wanted folder; "" if it is elsewhere."""
         parts, depth = _parts(name), len(self._wanted)
-        if len(parts) <= depth or not all(map(fnmatchcase, parts, self._wanted)):
+        if len(parts) <= depth or not all(map(fnmatchcase, parts, self._wanted, strict=False)):
             return ""
         if self._found not in ([], parts[:depth]):
             raise ValueError(f'several folders of the archive match "{"/".join(self._wanted)}"; name one')

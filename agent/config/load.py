@@ -114,7 +114,7 @@ class LoadedConfig:
     config: AgentConfig
     files: tuple[Path, ...]
     warnings: tuple[str, ...]
-    tls: "Tls | None" = None
+    tls: Tls | None = None
 
 
 def load(
@@ -181,7 +181,7 @@ def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list
 
 def _read_tls(
     config: AgentConfig, settings: Mapping[str, Setting], whole: Position
-) -> "tuple[Tls | None, list[Problem], list[str]]":
+) -> tuple[Tls | None, list[Problem], list[str]]:
     """Read the files of the tls block; return them, their problems with the keys' positions, and warnings."""
     from agent.tls.contexts import Tls  # noqa: PLC0415 - an agent without TLS loads no library for it
     from agent.tls.material import read_material  # noqa: PLC0415

@@ -47,7 +47,7 @@ class Reading:
     later: dict[str, Position] = field(default_factory=dict)
     ignored: list[str] = field(default_factory=list)
 
-    def merge(self, other: "Reading") -> None:
+    def merge(self, other: Reading) -> None:
         """Merge *other* over this, as each setting's Merge says; values without an effect are listed in `ignored`."""
         for path, new in other.settings.items():
             old = self.settings.get(path)

@@ -71,7 +71,7 @@ class BlockSpec:
     name: str
     why: str
     keys: tuple[Key, ...] = ()
-    blocks: tuple["BlockSpec", ...] = ()
+    blocks: tuple[BlockSpec, ...] = ()
     state: KeySupport = KeySupport.WORKING
     labelled: bool = False
     whole: bool = False
@@ -80,12 +80,12 @@ class BlockSpec:
     """Whether writing the block, even empty, turns something on."""
 
     @property
-    def entries(self) -> "tuple[Key | BlockSpec, ...]":
+    def entries(self) -> tuple[Key | BlockSpec, ...]:
         """Keys, then inner blocks, in the order of the schema."""
         keys: tuple[Key | BlockSpec, ...] = self.keys
         return keys + self.blocks
 
-    def find(self, name: str) -> "Key | BlockSpec | None":
+    def find(self, name: str) -> Key | BlockSpec | None:
         """Return the key or inner block of that name."""
         return next((entry for entry in self.entries if entry.name == name), None)
 

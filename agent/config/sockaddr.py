@@ -60,7 +60,7 @@ _FLAGS: Mapping[str, Callable[[Interface], bool]] = {
     "global unicast": lambda each: each.is_forwardable,
     "link-local unicast": lambda each: each.ip.ip.is_link_local,
     "loopback": lambda each: "loopback" in each.flags or each.ip.ip.is_loopback,
-    **{name: lambda each, name=name: name in each.flags for name in _INTERFACE_FLAGS},  # type: ignore[misc]
+    **{name: lambda each, name=name: name in each.flags for name in _INTERFACE_FLAGS},
 }
 _ORDERS: Mapping[str, Callable[[Interface], Any]] = {
     "address": lambda each: (each.ip.version, each.ip.ip),

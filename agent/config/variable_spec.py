@@ -47,7 +47,7 @@ def _of_json(text: str, filename: str) -> list[tuple[str, object, Position]]:
     except json.JSONDecodeError as error:
         place = Position(filename, error.lineno, error.colno)
         raise HclError(place, f"the text is not JSON ({error.msg}); for HCL, add -in=hcl") from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         found = None
     if not isinstance(found, dict):
         raise HclError(Position(filename), 'expected a JSON object such as {"Path": "a", "Items": {"key": "value"}}')

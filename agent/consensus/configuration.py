@@ -32,7 +32,7 @@ class ConfiguredServer(msgspec.Struct, frozen=True, array_like=True, forbid_unkn
     voter: bool
 
     @classmethod
-    def of(cls, peer: Peer, *, voter: bool) -> "ConfiguredServer":
+    def of(cls, peer: Peer, *, voter: bool) -> ConfiguredServer:
         """Convert *peer* to a configuration entry."""
         return cls(peer.server_id, peer.name, peer.raft_address, peer.rpc_address, voter)
 
@@ -68,7 +68,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
                 return server
         return None
 
-    def with_server(self, peer: Peer, *, voter: bool) -> "Configuration":
+    def with_server(self, peer: Peer, *, voter: bool) -> Configuration:
         """Return this configuration with *peer* added, or its vote changed.
 
         Raises RequestRefused if another server has the same address, because two servers must not answer as one. Also
@@ -93,7 +93,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
             raise RequestRefused(f"the Raft configuration holds {len(kept)} servers already")
         return Configuration((*kept, ConfiguredServer.of(peer, voter=voter)))
 
-    def without(self, peer: Peer) -> "Configuration":
+    def without(self, peer: Peer) -> Configuration:
         """Return this configuration without *peer*; raises RequestRefused when no voter would be left."""
         gone = self.of(peer)
         left = Configuration(tuple(server for server in self.servers if server != gone))

@@ -31,7 +31,7 @@ class Timing:
     hurry_seconds: tuple[float, float] = (0.05, 0.25)
     """The election timeout of a follower whose leader closed its connection."""
 
-    def scaled(self, multiplier: float) -> "Timing":
+    def scaled(self, multiplier: float) -> Timing:
         """Return these times multiplied, for slow networks (Nomad's raft_multiplier)."""
         return Timing(
             self.append_seconds * multiplier,

@@ -64,7 +64,7 @@ class RaftSettings:
     ids: Mapping[str, str] = field(default_factory=dict)  # the server ids at `peers`, where they are known
     deferred: bool = False  # the peers are not known yet: `start` does nothing, and `form` begins
 
-    def with_peers(self, peers: Mapping[str, str] | None) -> "RaftSettings":
+    def with_peers(self, peers: Mapping[str, str] | None) -> RaftSettings:
         """Return these settings with the peers that a bootstrap found, as `Replicator.form` takes them."""
         return dataclasses.replace(
             self, peers=tuple(peers or ()), ids=peers or {}, joining=peers is None, deferred=False

@@ -55,7 +55,7 @@ class TlsStream:
                 with view[sent:] as rest:
                     try:
                         sent += self._secured.send(rest)
-                    except (ssl.SSLWantWriteError, ssl.SSLWantReadError):
+                    except ssl.SSLWantWriteError, ssl.SSLWantReadError:
                         break
         if data and not sent:
             raise BlockingIOError

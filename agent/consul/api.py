@@ -4,7 +4,7 @@ import base64
 import math
 import ssl
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import aiohttp
@@ -21,7 +21,6 @@ CONNECTIONS_MAX = 64
 BLOCKING_MAX, POLLING_MAX = 48, 8
 """The connections that templates may use. The rest is for registrations, checks and joining, which never wait for a
 template."""
-T = TypeVar("T")
 
 
 class ConsulError(OutriderError):
@@ -59,7 +58,7 @@ class ConsulApi:
         """Close the connections."""
         await self._session.close()
 
-    async def get(self, path: str, kind: type[T], **query: str) -> T:
+    async def get[T](self, path: str, kind: type[T], **query: str) -> T:
         """Return what is at *path*; raises ConsulError."""
         return _decoded((await self._ask("GET", path, query))[0], kind, path)
 
@@ -112,7 +111,7 @@ async def _body(answer: aiohttp.ClientResponse, bytes_max: float) -> bytes:
     return b"".join(parts)
 
 
-def _decoded(body: bytes, kind: type[T], path: str) -> T:
+def _decoded[T](body: bytes, kind: type[T], path: str) -> T:
     try:
         return msgspec.json.decode(body, type=compiled(kind))
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:

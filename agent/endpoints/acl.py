@@ -121,7 +121,7 @@ class AclEndpoint:
         folder = config.server.data_dir or (config.data_dir and config.data_dir / "server")
         try:
             return decode_saved(Path(folder, RESET_FILE).read_bytes()).strip() if folder else ""
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return ""
 
     async def _at_home(self, method: Method[Any, Any], request: Request) -> Response:

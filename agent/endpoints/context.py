@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -25,9 +25,6 @@ from agent.rpc.records import Asked, Found
 from agent.state.store import State, Table
 from telemetry.metrics.recorder import Recorder
 from telemetry.shared.clock import Clock
-
-R = TypeVar("R", bound=Response)
-T = TypeVar("T", bound=Identified)
 
 ALL_NAMESPACES = "*"
 
@@ -78,7 +75,7 @@ class Context:
         """Return Unix nanoseconds."""
         return int(self.clock.wall() * 1e9)
 
-    def fresh(self, response: R, index: int) -> R:
+    def fresh[R: Response](self, response: R, index: int) -> R:
         """Return *response* with its index and its freshness."""
         status = self.status()
         return msgspec.structs.replace(
@@ -88,7 +85,7 @@ class Context:
             known_leader=status.leader is not None,
         )
 
-    async def read(self, request: Request, tables: tuple[Table, ...], build: Callable[[State], R]) -> R:
+    async def read[R: Response](self, request: Request, tables: tuple[Table, ...], build: Callable[[State], R]) -> R:
         """Answer a read. With `min_query_index`, wait until one of *tables* has passed it or the time is over.
 
         The answer's index is at least 1: with 0, a watcher's next request would not wait.
@@ -119,7 +116,7 @@ class Context:
         return self.fresh(Response(), result.index)
 
 
-def asked_of(state: State, kind: type[T], request: Request) -> list[T]:
+def asked_of[T: Identified](state: State, kind: type[T], request: Request) -> list[T]:
     """Return the records with the prefix of *request*, in its namespace or in all of them."""
     return [each for each in state.all(kind, request.prefix) if request.namespace in {ALL_NAMESPACES, each.namespace}]
 

@@ -6,7 +6,7 @@ election.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -43,8 +43,6 @@ RETRY_SECONDS = 0.05
 RPC_TIMEOUT_SECONDS = 10.0
 """The deadline of a call from the network, in addition to the wait that it asks for. Callers have their own."""
 
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
 
 _TIMERS = {
     **{call: (metric, "") for call, metric in LATENCIES.items()},
@@ -75,19 +73,19 @@ class Dispatch:
         answer: Response = await self._route(method, request, RPC_TIMEOUT_SECONDS)
         return answer
 
-    async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Answer *request*, or forward it to the leader; raises as `rpc.caller.Caller.call`."""
         count_call(self._context.recorder, method, request)
         return await self._route(method, request, timeout_seconds)
 
-    async def _route(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def _route[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         if request.region != self._context.region:
             return await self._regions.call(method, request, timeout_seconds)
         if not _wants_leader(method, request):
             return await self._here(method, request)
         return await self._at_leader(method, request, timeout_seconds)
 
-    async def _at_leader(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def _at_leader[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         clock = self._context.clock
         deadline = clock.monotonic() + timeout_seconds
         wait_until = clock.monotonic() + request.max_query_time_seconds
@@ -125,7 +123,7 @@ class Dispatch:
             left = max(0.0, wait_until - clock.monotonic())
             request = msgspec.structs.replace(request, max_query_time_seconds=left)
 
-    async def _once(self, method: Method[Q, R], request: Q, remaining_seconds: float) -> R:
+    async def _once[Q: Request, R: Response](self, method: Method[Q, R], request: Q, remaining_seconds: float) -> R:
         if self._context.leads():
             return await self._as_leader(method, request)
         leader = self._context.status().leader
@@ -138,7 +136,7 @@ class Dispatch:
         # Never abandon a write to retry it: waiting for its outcome is more informative.
         return await (self._while_it_leads(leader, call) if method.access is Access.READ else call)
 
-    async def _as_leader(self, method: Method[Q, R], request: Q) -> R:
+    async def _as_leader[Q: Request, R: Response](self, method: Method[Q, R], request: Q) -> R:
         """Answer as the leader; raises NotLeader for a read if the leadership cannot be confirmed.
 
         Leadership is confirmed when a blocking query arrives. A change during the wait is committed and newer, so it
@@ -153,7 +151,7 @@ class Dispatch:
             answer = await self._handler(method)(msgspec.structs.replace(request, min_query_index=0))
         return answer
 
-    async def _while_it_leads(self, leader: Peer, call: Coroutine[Any, Any, R]) -> R:
+    async def _while_it_leads[R: Response](self, leader: Peer, call: Coroutine[Any, Any, R]) -> R:
         """Return the result of *call*; raises Unreachable once *leader*, which may be paused, no longer leads."""
         answer = asyncio.create_task(call, name="dispatch: forwarded read")
         try:
@@ -167,7 +165,7 @@ class Dispatch:
         finally:
             answer.cancel()
 
-    async def _here(self, method: Method[Q, R], request: Q) -> R:
+    async def _here[Q: Request, R: Response](self, method: Method[Q, R], request: Q) -> R:
         variant = getattr(request, "operation", "one" if getattr(request, "key", "") else "all")
         timer = _TIMERS.get(f"{method.name}/{variant}") or _TIMERS.get(method.name)
         started = self._context.clock.monotonic()
@@ -179,7 +177,7 @@ class Dispatch:
                 self._context.recorder.observe(timer[0], elapsed * 1000, expansion=timer[1])
         return answer
 
-    def _handler(self, method: Method[Q, R]) -> Callable[[Q], Awaitable[R]]:
+    def _handler[Q: Request, R: Response](self, method: Method[Q, R]) -> Callable[[Q], Awaitable[R]]:
         handler: Callable[[Q], Awaitable[Any]] = self._handlers[method.name]
         return handler
 

@@ -1,7 +1,6 @@
 """Jobs: registration, stopping, and queries. Source: nomad/job_endpoint.go."""
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import msgspec
 
@@ -30,8 +29,6 @@ from agent.rpc import records as r
 from agent.scheduler.versions import is_constraint
 from agent.state.jobs import spec_changed
 from agent.state.store import State, Table
-
-Part = TypeVar("Part", Job, TaskGroup, Task)
 
 CHECKED_IN_LOOP_BYTES_MAX = 32 * 1024
 """A larger job is checked in a thread: it takes milliseconds, in which no heartbeat is answered."""
@@ -273,7 +270,7 @@ def _as_stored(job: Job, state: State) -> Job:
     return old
 
 
-def _without_empty(part: Part) -> Part:
+def _without_empty[Part: (Job, TaskGroup, Task)](part: Part) -> Part:
     """Return a job, group or task with None for its empty maps and lists, and for those of its parts."""
     data = stored(part)
     inner = {name: list(map(_without_empty, data[name])) for name in ("task_groups", "tasks") if name in data}

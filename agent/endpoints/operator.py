@@ -13,7 +13,8 @@ from agent.endpoints.health import others
 from agent.errors import NotFound, RequestRefused, UnknownOutcome
 from agent.model.command import UpdateAutopilot
 from agent.rpc import methods as m
-from agent.rpc.caller import Caller, R
+from agent.rpc.caller import Caller
+from agent.rpc.methods import Response
 from agent.state.fsm import CHANGED_STATUS
 
 CHANGE_SECONDS = 5.0
@@ -200,7 +201,7 @@ class OperatorEndpoint:
         del request
         return self._fresh(self._health())
 
-    def _fresh(self, response: R) -> R:
+    def _fresh[R: Response](self, response: R) -> R:
         return self._context.fresh(response, self._context.state.index)
 
 

@@ -6,8 +6,8 @@ import msgspec
 
 from agent.errors import RequestRefused, RetryElsewhere, UnknownOutcome
 from agent.gossip.members import MemberView, Status
-from agent.rpc.caller import Q, R, Remote
-from agent.rpc.methods import Method
+from agent.rpc.caller import Remote
+from agent.rpc.methods import Method, Request, Response
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock
 
@@ -24,7 +24,7 @@ class Regions:
         self._clock = clock
         self._failed_at: dict[str, float] = {}
 
-    async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Ask the region's servers in turn; raises as `Caller.call`, and RequestRefused if none can be reached."""
         addresses = self._servers(request.region)
         if not addresses or request.from_region:

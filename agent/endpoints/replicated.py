@@ -3,7 +3,6 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from agent.endpoints.preparation import Preparation
@@ -29,8 +28,6 @@ from telemetry.catalogue import fsm as fsm_metrics
 from telemetry.catalogue.metric import Metric
 from telemetry.metrics.recorder import Recorder
 from telemetry.shared.clock import Clock
-
-K = TypeVar("K")
 
 _PREFIX = "nomad_nomad_fsm_"
 
@@ -184,7 +181,7 @@ class ReplicatedState:
                 _set(self._nodes, alloc.node_id)
 
 
-def _set(events: WeakValueDictionary[K, asyncio.Event], key: K) -> None:
+def _set[K](events: WeakValueDictionary[K, asyncio.Event], key: K) -> None:
     event = events.pop(key, None)
     if event is not None:
         event.set()

@@ -4,14 +4,11 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from agent.errors import Overloaded
 
 WAITING_BYTES_MAX = 32 * 1024 * 1024
 """The maximum total input size of queued calls. Decoded, it takes up to ten times as much memory."""
-
-T = TypeVar("T")
 
 
 class Turns:
@@ -22,7 +19,7 @@ class Turns:
         self._pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix=name)
         self._waiting_bytes = 0
 
-    async def run(self, size_bytes: int, work: Callable[[Callable[[], bool]], T]) -> T:
+    async def run[T](self, size_bytes: int, work: Callable[[Callable[[], bool]], T]) -> T:
         """Return the result of *work*, whose input has *size_bytes*; raises Overloaded if too much is waiting.
 
         *work* gets a function that says whether its caller still waits. If the caller leaves early, it never starts.

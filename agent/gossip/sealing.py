@@ -36,7 +36,7 @@ class Purpose(IntEnum):
 class Keyring:
     """The gossip keys. The first (primary) key encrypts, and every key decrypts. Without keys, gossip is plaintext."""
 
-    def __init__(self, keys: "list[bytes] | tuple[bytes, ...]" = ()) -> None:
+    def __init__(self, keys: list[bytes] | tuple[bytes, ...] = ()) -> None:
         self._ciphers: dict[bytes, AESGCM] = {}
         for key in keys:
             self.install(key)

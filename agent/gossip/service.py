@@ -85,7 +85,7 @@ class KeyringAnswers:
     keys: dict[str, int] = field(default_factory=dict)
     primary_keys: dict[str, int] = field(default_factory=dict)
 
-    def add(self, name: str, told: "wire.KeyringAnswer | str") -> None:
+    def add(self, name: str, told: wire.KeyringAnswer | str) -> None:
         """Count the answer of the member *name*, or why there is none."""
         if isinstance(told, str) or told.error:
             self.messages[name] = told if isinstance(told, str) else told.error
@@ -269,7 +269,7 @@ class Gossip:
             answers.add(view.name, answer)
         return answers
 
-    async def _ask_keyring(self, view: MemberView, operation: str, key: bytes) -> "wire.KeyringAnswer | str":
+    async def _ask_keyring(self, view: MemberView, operation: str, key: bytes) -> wire.KeyringAnswer | str:
         ask = wire.KeyringAsk(self._rng.getrandbits(61), operation, key)
         if view.name == self._settings.name:
             return self._do_keyring(ask)

@@ -144,7 +144,7 @@ class Block(msgspec.Struct, frozen=True, gc=False):
 
     type: str
     labels: tuple[str, ...]
-    body: "Body"
+    body: Body
     position: Position
 
 

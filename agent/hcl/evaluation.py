@@ -121,7 +121,7 @@ class Scope:
         """Return whether *name* is defined here, rather than only on the client at run time."""
         return name in {"var", "local"} or any(name == loop for loop, _ in self.loops)
 
-    def inside(self, *loops: tuple[str, Value]) -> "Scope":
+    def inside(self, *loops: tuple[str, Value]) -> Scope:
         """Return the scope of a loop's body, with further names."""
         return Scope(
             self.variables, self.local, self.done, self.busy, (*self.loops, *loops), self.effort, self.functions
@@ -425,7 +425,7 @@ def _arithmetic(operator: str, a: float, b: float, link: ast.Binary) -> int | fl
                 result = int(math.fmod(a, b)) if isinstance(a, int) and isinstance(b, int) else math.fmod(a, b)
     except ZeroDivisionError:
         raise HclError(link.right.position, "found a division by zero") from None
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         if b == 0:
             raise HclError(link.right.position, "found a division by zero") from None
         raise HclError(link.position, "found a number too large") from None

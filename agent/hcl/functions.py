@@ -15,9 +15,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 from itertools import dropwhile
-from typing import TypeAlias
 
-Value: TypeAlias = "str | int | float | bool | list[Value] | dict[str, Value] | None"
+type Value = str | int | float | bool | list[Value] | dict[str, Value] | None
 
 MAX_TEXT_CHARACTERS = 1024 * 1024
 MAX_ITEMS = 100_000
@@ -105,7 +104,7 @@ def equal(left: Value, right: Value) -> bool:
     if isinstance(left, bool) or isinstance(right, bool):
         return left is right
     if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(equal, left, right))
+        return len(left) == len(right) and all(map(equal, left, right, strict=True))
     if isinstance(left, dict) and isinstance(right, dict):
         return left.keys() == right.keys() and all(equal(value, right[key]) for key, value in left.items())
     return left == right
@@ -250,7 +249,7 @@ def _index(values: Value, wanted: Value) -> Value:
 def _decode_json(text: Value) -> Value:
     try:
         decoded: Value = json.loads(to_text(text), parse_constant=_no_constant)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ValueError("the text is no JSON") from None
     return decoded
 
@@ -262,7 +261,7 @@ def _no_constant(name: str) -> Value:
 def _decode_base64(text: Value) -> Value:
     try:
         return base64.b64decode(to_text(text), validate=True).decode()
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         raise ValueError("the text is no base64 of UTF-8") from None
 
 
@@ -336,7 +335,7 @@ def _pow(base: Value, exponent: Value) -> Value:
         raise ValueError("the numbers are too large")
     try:
         result = float(number) ** float(power)
-    except (OverflowError, ZeroDivisionError):
+    except OverflowError, ZeroDivisionError:
         raise ValueError("there is no such number") from None
     if isinstance(result, complex) or not math.isfinite(result):
         raise ValueError("there is no such number")

@@ -33,7 +33,7 @@ class Kind(Enum):
 class Piece:
     """An interpolation inside a string: its tokens, ended by END, and its text with braces."""
 
-    tokens: tuple["Token", ...]
+    tokens: tuple[Token, ...]
     source: str
 
 

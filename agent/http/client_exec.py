@@ -43,7 +43,7 @@ async def execute(api: AgentApi, request: web.Request) -> Reply:
     socket = web.WebSocketResponse(heartbeat=30.0)
     try:
         words = msgspec.json.decode(request.query.get("command", ""), type=list[str])
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         words = []
     if not words or not socket.can_prepare(request):
         raise RequestRefused('exec needs a WebSocket, and a command such as ["ls", "-l"]', 400)

@@ -6,7 +6,7 @@ Source: encoding/json; bodies recorded from Nomad 2.0.5.
 import asyncio
 import json
 import re
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from aiohttp import web
@@ -14,8 +14,6 @@ from aiohttp import web
 from agent.errors import RequestRefused
 from agent.model import bounds
 from telemetry.shared.compiled import compiled
-
-T = TypeVar("T", bound=msgspec.Struct)
 
 BODY_TIMEOUT_SECONDS = 30.0
 """The deadline for receiving a body; a job is a few kilobytes."""
@@ -57,13 +55,13 @@ async def read_body(request: web.Request) -> bytes:
         raise RequestRefused(message, 408) from error
 
 
-async def optional_body(request: web.Request, kind: type[T]) -> T:
+async def optional_body[T: msgspec.Struct](request: web.Request, kind: type[T]) -> T:
     """Return the body as a *kind*, which has its defaults if the body is empty; raises as `decode_body`."""
     body = await read_body(request)
     return kind() if body.strip() in {b"", b"null"} else decode_body(body, kind)
 
 
-def decode_body(body: bytes, kind: type[T]) -> T:
+def decode_body[T: msgspec.Struct](body: bytes, kind: type[T]) -> T:
     """Return *body* as a *kind*; null means the zero value, as in Go. `http.unread` warns of unknown fields.
 
     Raises RequestRefused with status 400 that names the field.
@@ -75,13 +73,13 @@ def read_json(body: bytes) -> Any:
     """Parse *body* and drop null members; raises RequestRefused with status 400."""
     try:
         document = _without_nulls(_bounded(_FAST.decode(body), len(body)), DEPTH_MAX)
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+    except msgspec.DecodeError, RecursionError, UnicodeDecodeError:
         document = _without_nulls(_bounded(_slowly(body), len(body)), DEPTH_MAX)
     try:
         msgspec.msgpack.encode(document)  # RPC and the log cannot encode every JSON value
     except OverflowError:
         raise RequestRefused("the body has a number of more than 64 bits; send it as a string", 400) from None
-    except (UnicodeEncodeError, RecursionError):
+    except UnicodeEncodeError, RecursionError:
         raise RequestRefused("the body has half a UTF-16 pair, such as \\ud800, or is nested too deeply", 400) from None
     return document
 
@@ -106,7 +104,7 @@ def _slowly(body: bytes) -> Any:
         raise RequestRefused("the body is not JSON in UTF-8 of a sensible depth", 400) from error
 
 
-def read_as(said: Any, kind: type[T]) -> T:
+def read_as[T: msgspec.Struct](said: Any, kind: type[T]) -> T:
     """Return what `read_json` gave as a *kind*; raises as `decode_body`."""
     try:
         return msgspec.convert(said, compiled(kind))

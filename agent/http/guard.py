@@ -83,7 +83,7 @@ class Door:
         for task in self._handshakes:
             task.cancel()
 
-    def handshake_began(self, task: "asyncio.Task[None]") -> None:
+    def handshake_began(self, task: asyncio.Task[None]) -> None:
         """Keep *task* until it is done."""
         self._handshakes.add(task)
         task.add_done_callback(self._handshakes.discard)
@@ -97,7 +97,7 @@ class Door:
         if reason != CLOSED:
             self._refusals.tell(asyncio.get_running_loop().time(), address, reason)
 
-    def enter(self, connection: "GuardedConnection", transport: asyncio.BaseTransport, client: str) -> bool:
+    def enter(self, connection: GuardedConnection, transport: asyncio.BaseTransport, client: str) -> bool:
         """Accept *connection* from *client*, or return False if there are too many."""
         per_client = self.limits.connections_per_client_max
         if len(self._open) >= self.limits.connections_max or 0 < per_client <= self._per_client[client]:

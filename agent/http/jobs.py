@@ -22,7 +22,7 @@ from agent.http.bodies import (
     validate_body,
 )
 from agent.http.decode import decode_body, read_as, read_body, read_json
-from agent.http.query import CALL_TIMEOUT_SECONDS, Query, R, ask, boolean, number, read_query
+from agent.http.query import CALL_TIMEOUT_SECONDS, Query, ask, boolean, number, read_query
 from agent.http.reply import (
     Reply,
     Route,
@@ -43,6 +43,7 @@ from agent.model.job import Job
 from agent.model.records import JobSource
 from agent.rpc import methods as m
 from agent.rpc import records as r
+from agent.rpc.methods import Response
 from agent.scheduler.job_diff import job_diff
 
 NO_JOB = "job not found"
@@ -260,7 +261,7 @@ async def validate(api: AgentApi, request: web.Request) -> Reply:
     return json_reply(validate_body(response.problem, response.warnings))
 
 
-async def _ask(api: AgentApi, request: web.Request, method: m.Method[m.JobSpecificRequest, R]) -> R:
+async def _ask[R: Response](api: AgentApi, request: web.Request, method: m.Method[m.JobSpecificRequest, R]) -> R:
     """Ask the servers about the job in the path."""
     return await ask(
         api, method, read_query(api, request), job_id=request.match_info["job_id"], all=boolean(request.query, "all")

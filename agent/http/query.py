@@ -6,7 +6,7 @@ Source: Nomad, command/agent/http.go (parse) and nomad/rpc.go (blocking queries)
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from aiohttp import web
 
@@ -15,9 +15,6 @@ from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.model.base import DEFAULT_NAMESPACE
 from agent.rpc.methods import Method, Request, Response
-
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
 
 CALL_TIMEOUT_SECONDS = 10.0
 """Deadline of a call, in addition to its wait: twice the five seconds that a server waits for a leader, so that the
@@ -87,7 +84,7 @@ def check_index(request: web.Request) -> int | None:
     return int(text) if text else None
 
 
-async def ask(api: AgentApi, method: Method[Q, R], query: Query, **about: Any) -> R:
+async def ask[Q: Request, R: Response](api: AgentApi, method: Method[Q, R], query: Query, **about: Any) -> R:
     """Call *method* with the options of *query*, and with its own fields in *about*."""
     return await api.caller.call(method, method.request(**query.options(), **about), CALL_TIMEOUT_SECONDS)
 

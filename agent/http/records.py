@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote
 from aiohttp import web
 
 from agent.http.api import AgentApi
-from agent.http.query import R, ask, read_query
+from agent.http.query import ask, read_query
 from agent.http.reply import Handler, Reply, by_index, json_reply, one_reply, paged, read_headers, write_reply
 from agent.rpc.methods import Method, Response
 from agent.rpc.records import Asked, Found
@@ -16,7 +16,7 @@ Finds = Method[Asked, Found[Any]]
 Body = Callable[[Any], Any]
 
 
-async def about(api: AgentApi, request: web.Request, method: Method[Asked, R]) -> R:
+async def about[R: Response](api: AgentApi, request: web.Request, method: Method[Asked, R]) -> R:
     """Ask the servers about what the path names."""
     return await ask(api, method, read_query(api, request), key=request.match_info.get("key", ""))
 

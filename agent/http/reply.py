@@ -8,7 +8,7 @@ import operator
 from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 from urllib.parse import unquote
 
 import msgspec
@@ -26,9 +26,6 @@ TEXT = "text/plain; charset=utf-8"
 PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores"
 
 _ENCODER = msgspec.json.Encoder()
-
-Item = TypeVar("Item")
-Aged = TypeVar("Aged", AllocStub, Evaluation)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +107,7 @@ def read_reply(response: Response, value: Any) -> Reply:
     return json_reply(value, headers=read_headers(response))
 
 
-def one_reply(
+def one_reply[Item](
     response: Response, found: Item | None, unknown: str, body: Callable[[Item], Any] = lambda item: item
 ) -> Reply:
     """Return the *body* of what was *found*, or 404 with the text *unknown* for None."""
@@ -140,7 +137,7 @@ def indented(body: bytes) -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[Item]):
+class Page[Item]:
     """Part of a list, and the token for the next part; empty at the end."""
 
     items: Sequence[Item]
@@ -151,7 +148,9 @@ class Page(Generic[Item]):
         return {"X-Nomad-Nexttoken": self.next_token} if self.next_token else {}
 
 
-def filtered(items: Sequence[Item], query: Query, shown: Callable[[Item], Any] = lambda item: item) -> Sequence[Item]:
+def filtered[Item](
+    items: Sequence[Item], query: Query, shown: Callable[[Item], Any] = lambda item: item
+) -> Sequence[Item]:
     """Return the *items* that the filter of *query* keeps; *shown* has their fields."""
     if not query.filter:
         return items
@@ -159,7 +158,7 @@ def filtered(items: Sequence[Item], query: Query, shown: Callable[[Item], Any] =
     return [item for item in items if kept(msgspec.to_builtins(shown(item)))]
 
 
-def paged(
+def paged[Item](
     items: Sequence[Item],
     token: Callable[[Item], str],
     query: Query,
@@ -195,7 +194,9 @@ def by_namespace(token: str) -> tuple[str, str]:
     return namespace, unquote(id_)
 
 
-def by_age(response: Response, items: Sequence[Aged], query: Query, body: Callable[[Aged], Any]) -> Reply:
+def by_age[Aged: (AllocStub, Evaluation)](
+    response: Response, items: Sequence[Aged], query: Query, body: Callable[[Aged], Any]
+) -> Reply:
     """Return the page of *items* that *query* asks for, oldest first, or newest first with `?reverse=true`."""
     ordered = sorted(items, key=lambda item: (item.create_index, item.id), reverse=query.reverse)
     page = paged(

@@ -52,7 +52,7 @@ def _of_body(review: Review, route: Names, body: bytes) -> bytes:
         document = msgspec.json.decode(body)
         review.body(route.body, document)
         return msgspec.json.encode(document) if review.is_respelt else b""
-    except (msgspec.MsgspecError, RecursionError, UnicodeError, OverflowError):
+    except msgspec.MsgspecError, RecursionError, UnicodeError, OverflowError:
         return b""  # the handler says what is wrong with it
 
 

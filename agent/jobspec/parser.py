@@ -74,7 +74,7 @@ def _parse_json(text: str, filename: str) -> Job:
     except json.JSONDecodeError as error:
         place = Position(filename, error.lineno, error.colno)
         raise HclError(place, f"found no JSON: {error.msg[:1].lower()}{error.msg[1:]}") from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise HclError(Position(filename, 1, 1), "found JSON nested too deeply or with a number too long") from None
     job = decoded.get("Job", decoded)
     if not isinstance(job, dict) or not isinstance(job.get("ID", job.get("Name")), str):

@@ -47,7 +47,7 @@ class Inner:
     """A block inside a block. `label` is the JSON field that takes the label, "" where there is none."""
 
     json_name: str
-    spec: "JobBlock"
+    spec: JobBlock
     many: Many = Many.ONE
     label: str = ""
 

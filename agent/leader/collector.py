@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from typing import TypeVar
 
 from agent.errors import OutriderError
 from agent.leader.garbage import Ages, dead_jobs, ended, expired_tokens, lost_nodes, old_deployments
@@ -12,8 +11,6 @@ from agent.model.records import Deployment
 
 IDS_MAX = 1000
 """The maximum number of ids in one command, which every server applies in one go."""
-
-T = TypeVar("T")
 
 
 class Collector:
@@ -81,6 +78,6 @@ class Collector:
             await around.propose(ChangeRecords(around.new_id(), around.now_ns(), remove=keys))
 
 
-def _parts(ids: Sequence[T]) -> Iterator[list[T]]:
+def _parts[T](ids: Sequence[T]) -> Iterator[list[T]]:
     for at in range(0, len(ids), IDS_MAX):
         yield list(ids[at : at + IDS_MAX])

@@ -2,7 +2,6 @@
 
 import heapq
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from agent.errors import NotLeader, Overloaded
 from agent.model.plan import Plan
@@ -10,11 +9,9 @@ from agent.model.plan import Plan
 DEPTH_MAX = 4096
 """Exceeds the number of workers. A deeper queue means that a caller submits plans without waiting for results."""
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
-class PendingPlan(Generic[T]):
+class PendingPlan[T]:
     """A plan, the time when it came (seconds, monotonic), and the future of its submitter."""
 
     plan: Plan
@@ -22,7 +19,7 @@ class PendingPlan(Generic[T]):
     answer: T
 
 
-class PlanQueue(Generic[T]):
+class PlanQueue[T]:
     """A priority queue. Not thread-safe; pure."""
 
     def __init__(self) -> None:

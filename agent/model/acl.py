@@ -2,7 +2,7 @@
 
 import base64
 import hashlib
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -20,10 +20,7 @@ class AclRecord(Record, frozen=True, kw_only=True):
     hash: str | None = None
 
 
-A = TypeVar("A", bound=AclRecord)
-
-
-def hashed(record: A) -> A:
+def hashed[A: AclRecord](record: A) -> A:
     """Return *record* with its hash."""
     bare = msgspec.structs.replace(record, hash=None, create_index=0, modify_index=0)
     digest = hashlib.sha256(msgspec.msgpack.encode(bare, order="deterministic")).digest()

@@ -228,7 +228,7 @@ class AllocStub(Model, frozen=True):
     modify_time: int
 
     @classmethod
-    def of(cls, alloc: Allocation) -> "AllocStub":
+    def of(cls, alloc: Allocation) -> AllocStub:
         """Return the list stub for *alloc*."""
         job = alloc.job
         return cls(

@@ -3,18 +3,16 @@
 Source: Nomad, job specification.
 """
 
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 import msgspec
 
 from agent.model.base import Model
 from telemetry.shared.compiled import compiled
 
-B = TypeVar("B")
-
 SECOND_NS = 1_000_000_000
 
-Unread: TypeAlias = object
+type Unread = object
 """Data that this agent stores and returns, and never looks into."""
 
 
@@ -323,7 +321,7 @@ class Spread(Block, frozen=True):
     spread_target: list[SpreadTarget] | None = None
 
 
-def read(kind: type[B], value: Any) -> B:
+def read[B](kind: type[B], value: Any) -> B:
     """Return the block in the plain data *value*; its defaults if the data is empty or does not fit."""
     try:
         # Registration stores an identity as it was posted, with its empty members.
@@ -335,7 +333,7 @@ def read(kind: type[B], value: Any) -> B:
     return block
 
 
-def read_all(kind: type[B], values: Any) -> list[B]:
+def read_all[B](kind: type[B], values: Any) -> list[B]:
     """Return the blocks in the plain data *values*; none if the data is not a list."""
     return [read(kind, value) for value in values] if isinstance(values, list) else []
 

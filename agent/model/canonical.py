@@ -9,7 +9,7 @@ Source: Nomad, Job.Canonicalize; api/tasks.go, Canonicalize and Merge; bodies of
 import re
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -33,8 +33,6 @@ from agent.model.stored import stored
 from telemetry.shared.compiled import compiled
 
 Body = Mapping[str, Any]
-B = TypeVar("B", bound=Model)
-P = TypeVar("P", RestartPolicy, ReschedulePolicy)
 
 PRIORITY_DEFAULT = 50
 _DAY_NS = 86_400 * SECOND_NS
@@ -131,7 +129,7 @@ def _inheriting(group: TaskGroup, body: Body, job_type: str, posted: Body) -> Ta
     )
 
 
-def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
+def _policy[P: (RestartPolicy, ReschedulePolicy)](kind: type[P], default: P | None, *given: Body) -> P | None:
     """Return *default* overridden by the *given* blocks; later blocks win."""
     if not any(given):
         return default
@@ -235,7 +233,7 @@ def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
     )
 
 
-def completed(kind: type[B], value: Any, where: str, fill: Callable[[B], B] = lambda block: block) -> Any:
+def completed[B: Model](kind: type[B], value: Any, where: str, fill: Callable[[B], B] = lambda block: block) -> Any:
     """Return the plain data of a posted block, with its defaults and its unknown keys.
 
     *fill* adds the defaults that depend on other values. Raises ValueError that names *where* the block is malformed.
@@ -246,7 +244,9 @@ def completed(kind: type[B], value: Any, where: str, fill: Callable[[B], B] = la
     return block | {key: value[key] for key in value if key not in block} if isinstance(value, dict) else block
 
 
-def completed_all(kind: type[B], values: Any, where: str, fill: Callable[[B], B] = lambda block: block) -> Any:
+def completed_all[B: Model](
+    kind: type[B], values: Any, where: str, fill: Callable[[B], B] = lambda block: block
+) -> Any:
     """Return the plain data of a posted list of blocks, each as `completed` returns it."""
     if not values:
         return None
@@ -255,7 +255,7 @@ def completed_all(kind: type[B], values: Any, where: str, fill: Callable[[B], B]
     return [completed(kind, value, where, fill) for value in values]
 
 
-def _as_posted(kind: type[B], value: Any, where: str) -> Any:
+def _as_posted[B: Model](kind: type[B], value: Any, where: str) -> Any:
     """Return *value* unchanged if it is valid; raises as `completed`.
 
     More keys would give an unchanged job a new version.
@@ -265,7 +265,7 @@ def _as_posted(kind: type[B], value: Any, where: str) -> Any:
     return value
 
 
-def _checked(kind: type[B], value: Any, where: str) -> B:
+def _checked[B: Model](kind: type[B], value: Any, where: str) -> B:
     try:
         return msgspec.convert(blocks.given(value), compiled(kind))
     except msgspec.ValidationError as error:

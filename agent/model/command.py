@@ -7,7 +7,7 @@ with a default is compatible; any other change needs a new tag.
 import zlib
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 import msgspec
 
@@ -28,8 +28,6 @@ UNPACKED_BYTES_MAX = 8 * 1024 * 1024
 
 PART_BYTES_MAX = 256 * 1024
 """The most that `parts` puts into one command: half a log entry, which leaves room for the command's other fields."""
-
-T = TypeVar("T")
 
 
 class Command(Model, frozen=True, tag_field="C"):
@@ -336,7 +334,7 @@ def _shared_job(data: bytes) -> Job:
     return msgspec.msgpack.decode(data, type=compiled(Job))
 
 
-def parts(items: Sequence[T]) -> Iterator[list[T]]:
+def parts[T](items: Sequence[T]) -> Iterator[list[T]]:
     """Split *items*, in order, into lists that each fit in a command. An oversized item gets its own list.
 
     A plan may place thousands of allocations, and the log takes half a megabyte at a time.

@@ -8,14 +8,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from difflib import get_close_matches
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 
 from agent.model.job import Job
 from telemetry.shared.compiled import compiled
-
-C = TypeVar("C", bound=msgspec.Struct)
 
 Block = dict[str, Any] | list[dict[str, Any]]
 """HCL gives a list for `name { … }`, and an object for `name = { … }`."""
@@ -131,7 +129,7 @@ DRIVERS: Mapping[str, DriverKeys] = {
 }
 
 
-def read_config(kind: type[C], config: Mapping[str, Any]) -> C:
+def read_config[C: msgspec.Struct](kind: type[C], config: Mapping[str, Any]) -> C:
     """Return the keys of *config* that work; raises ValueError that names a key that fails the task."""
     keys = next((each for each in DRIVERS.values() if each.config is kind), DriverKeys(kind, isolated=True))
     working, _, unsafe = _sorted_out(keys, config)

@@ -74,7 +74,7 @@ class Evaluation(Model, frozen=True):
     modify_time: int = 0
 
     @classmethod
-    def of(cls, job: Job, trigger: Trigger, eval_id: str, now_ns: int, deployment_id: str = "") -> "Evaluation":
+    def of(cls, job: Job, trigger: Trigger, eval_id: str, now_ns: int, deployment_id: str = "") -> Evaluation:
         """Return a pending evaluation of *job*."""
         return cls(
             id=EvalID(eval_id), namespace=job.namespace, job_id=job.id, type=job.type, priority=job.priority,

@@ -2,15 +2,12 @@
 
 from collections import Counter
 from collections.abc import Iterable
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 from agent.model.alloc import PortMapping
 from agent.model.blocks import NEEDS_CONSUL, NOMAD_PROVIDER, VAULT_IDENTITY, Identity, Network, Port, Service, Update
 from agent.model.job import Task, TaskGroup
-
-P = TypeVar("P", Port, PortMapping)
 
 
 def rolling(group: TaskGroup) -> Update | None:
@@ -54,7 +51,7 @@ def _qualified(network: Network, task: str, labels: set[str]) -> Network:
     )
 
 
-def ports_seen_by(name: str, group: TaskGroup | None, ports: Iterable[P]) -> list[P]:
+def ports_seen_by[P: (Port, PortMapping)](name: str, group: TaskGroup | None, ports: Iterable[P]) -> list[P]:
     """Return *ports*, plus aliases under the labels that the task *name* may use for ports in `resources`.
 
     As in Nomad, those are LABEL for its own ports, and TASK_LABEL for the ports of other tasks.

@@ -230,7 +230,7 @@ class Job(Model, frozen=True, dict=True, gc=True):
         periodic, dispatch = (own.partition(f"/{kind}-")[2].partition("/")[0] for kind in ("periodic", "dispatch"))
         return self.started_by, periodic, dispatch
 
-    def only(self, name: str) -> "Job":
+    def only(self, name: str) -> Job:
         """Return the job without its other groups: all that an allocation of the group *name* needs."""
         return msgspec.structs.replace(self, task_groups=[group for group in self.task_groups if group.name == name])
 

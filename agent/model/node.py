@@ -227,7 +227,7 @@ class NodeStub(Model, frozen=True, omit_defaults=True):
     attributes: dict[str, str] | None = None
 
     @classmethod
-    def of(cls, node: Node, *, resources: bool = False, os: bool = False) -> "NodeStub":
+    def of(cls, node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
         """Return the list stub for *node*."""
         return cls(
             address=node.http_addr.rpartition(":")[0], id=node.id, name=node.name, datacenter=node.datacenter,

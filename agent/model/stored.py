@@ -11,7 +11,7 @@ the wrong shape is empty. Registration refuses such data, so only old jobs have 
 """
 
 from types import NoneType, UnionType
-from typing import Any, TypeAlias, TypeVar, Union, get_args, get_origin
+from typing import Any, TypeAlias, TypeVar, get_args, get_origin
 
 import msgspec
 
@@ -19,12 +19,11 @@ from agent.model.base import Model
 from agent.model.blocks import read, read_all
 
 T = TypeVar("T")
-M = TypeVar("M", bound=Model)
-
 # msgspec decodes a union with Any as plain data, so no stored value stops a decoder. mypy still checks each use of T.
-One: TypeAlias = T | Any | None
-Many: TypeAlias = list[T] | Any
-ByName: TypeAlias = dict[str, T] | Any
+# A `type` statement would hide the union at run time.
+One: TypeAlias = T | Any | None  # noqa: UP040
+Many: TypeAlias = list[T] | Any  # noqa: UP040
+ByName: TypeAlias = dict[str, T] | Any  # noqa: UP040
 
 
 class _Typed:
@@ -48,10 +47,10 @@ class _Typed:
         return read_all(self._kind, data) if self._container is list else read(self._kind, data)
 
 
-def typed_blocks(kind: type[M]) -> type[M]:
+def typed_blocks[M: Model](kind: type[M]) -> type[M]:
     """Give the `One`, `Many` and `ByName` fields of *kind* their typed attributes. The cache needs `dict=True`."""
     for name, annotation in kind.__annotations__.items():
-        if get_origin(annotation) in {Union, UnionType} and Any in get_args(annotation):
+        if isinstance(annotation, UnionType) and Any in get_args(annotation):
             setattr(kind, name, _Typed(vars(kind)[name], get_args(annotation)[0]))
     return kind
 

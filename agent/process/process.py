@@ -356,7 +356,7 @@ class AgentProcess:
         return regions_of(await self._members(), self.region)
 
     @property
-    def gossip(self) -> "Gossip | None":
+    def gossip(self) -> Gossip | None:
         """The gossip of the agent's server; None on a client."""
         return self._gossip
 

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Generic, TypeVar
 
 from agent.model.base import DEFAULT_NAMESPACE, Model
 
@@ -48,12 +47,8 @@ class Access(Enum):
     """The server that was asked."""
 
 
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
-
-
 @dataclass(frozen=True, slots=True)
-class Method(Generic[Q, R]):
+class Method[Q: Request, R: Response]:
     """One remote procedure: `Endpoint.Name` with the types of its request and response."""
 
     name: str

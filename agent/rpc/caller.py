@@ -2,20 +2,17 @@
 
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
 from agent.rpc.methods import Method, Request, Response
 
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
-
 
 class Caller(Protocol):
     """Carries requests: a server answers them or forwards them, a client asks its servers."""
 
-    async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Return the answer of *method* to *request*.
 
         Raises what the far side raised (NoClusterLeader, NotFound, RequestRefused, UnknownOutcome, Overloaded), and
@@ -34,7 +31,9 @@ class Dispatcher(Protocol):
 class Remote(Protocol):
     """Sends a call to another server."""
 
-    def call(self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float) -> Coroutine[Any, Any, R]:
+    def call[Q: Request, R: Response](
+        self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float
+    ) -> Coroutine[Any, Any, R]:
         """Return the answer of the server at *address*."""
 
 
@@ -45,7 +44,9 @@ class WithToken:
     inner: Caller
     token: Callable[[], str]
 
-    def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> Coroutine[Any, Any, R]:
+    def call[Q: Request, R: Response](
+        self, method: Method[Q, R], request: Q, timeout_seconds: float
+    ) -> Coroutine[Any, Any, R]:
         """As `Caller.call`."""
         if not request.auth_token and (token := self.token()):
             request = msgspec.structs.replace(request, auth_token=token)

@@ -9,7 +9,7 @@ import ipaddress
 import logging
 from collections import OrderedDict
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 import grpc.aio
@@ -23,9 +23,6 @@ from agent.tls.contexts import Tls, TlsKeeper
 from agent.tls.identity import TlsRole, name_of
 from agent.tls.refusals import Refusals
 from telemetry.metrics.recorder import Recorder
-
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
 
 CHANNELS_MAX = 64
 """The most addresses with an open channel; the least recently used one is closed first. A cluster has a handful of
@@ -118,7 +115,9 @@ class RpcClient:
         channel = self._channels.get(address)
         return channel is not None and channel.get_state() is grpc.ChannelConnectivity.READY
 
-    async def call(self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
+    async def call[Q: Request, R: Response](
+        self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float
+    ) -> R:
         """Return the answer of the server at *address*.
 
         *timeout_seconds* covers connecting and answering, in addition to the wait that the request asks for. Raises the
@@ -148,8 +147,8 @@ class RpcClient:
         except RequestRefused as error:
             raise _lost(method, f"{address}: {method.name}: {error}") from error
 
-    async def _exchange(
-        self, channel: "grpc.aio.Channel", address: str, method: Method[Q, R], data: bytes, seconds: float
+    async def _exchange[Q: Request, R: Response](
+        self, channel: grpc.aio.Channel, address: str, method: Method[Q, R], data: bytes, seconds: float
     ) -> bytes:
         if self._uses_trunks and len(data) < trunk.BATCH_BYTES:
             if channel not in self._trunks or self._trunks[channel].ended:
@@ -159,7 +158,7 @@ class RpcClient:
         answer: bytes = await channel.unary_unary(wire.path_of(method.name))(data, timeout=seconds)
         return answer
 
-    async def _close(self, channel: "grpc.aio.Channel", grace_seconds: float) -> None:
+    async def _close(self, channel: grpc.aio.Channel, grace_seconds: float) -> None:
         if (stream := self._trunks.pop(channel, None)) is not None:
             await stream.close(grace_seconds)
         await channel.close(grace=grace_seconds or None)
@@ -187,7 +186,7 @@ class RpcClient:
             return  # the next call reports it
         channel.get_state(try_to_connect=True)
 
-    async def _channel(self, address: str, deadline: float) -> "grpc.aio.Channel":
+    async def _channel(self, address: str, deadline: float) -> grpc.aio.Channel:
         """Return the channel to *address*, a new one if there is none; raises Unreachable as `look` does."""
         channel = self._channels.get(address)
         if channel is None and self._tls is not None and not self._tls.current.settings.verify_server_hostname:
@@ -209,7 +208,7 @@ class RpcClient:
             self._refusals.tell(loop.time(), address, error.reason)
             raise
 
-    def _open(self, address: str, server_name: str) -> "grpc.aio.Channel":
+    def _open(self, address: str, server_name: str) -> grpc.aio.Channel:
         if self._tls is None:
             channel = grpc.aio.insecure_channel(address, options=_OPTIONS)
         else:
@@ -222,7 +221,7 @@ class RpcClient:
             self._retire(*self._channels.popitem(last=False), CLOSE_GRACE_SECONDS)
         return channel
 
-    async def _retire_after_one_connection(self, address: str, channel: "grpc.aio.Channel") -> None:
+    async def _retire_after_one_connection(self, address: str, channel: grpc.aio.Channel) -> None:
         """Retire *channel* once its connection has ended or failed, so that the next call looks the name up again.
 
         gRPC reconnects to the IP address that it knows. If another server has that address by then, gRPC stays with it.
@@ -259,7 +258,7 @@ class RpcClient:
         except Unreachable:
             return  # certificates are not the reason; the caller got the error
 
-    def _retire(self, address: str, channel: "grpc.aio.Channel", grace_seconds: float) -> None:
+    def _retire(self, address: str, channel: grpc.aio.Channel, grace_seconds: float) -> None:
         self._spawn(self._close(channel, grace_seconds), f"rpc-close-{address}")
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
@@ -276,7 +275,7 @@ def _has_host_name(address: str) -> bool:
     return False
 
 
-async def _connects(channel: "grpc.aio.Channel") -> bool:
+async def _connects(channel: grpc.aio.Channel) -> bool:
     """Wait until *channel* is ready, or return False once an attempt has failed."""
     while (state := channel.get_state(try_to_connect=True)) is not grpc.ChannelConnectivity.READY:
         if state in {grpc.ChannelConnectivity.TRANSIENT_FAILURE, grpc.ChannelConnectivity.SHUTDOWN}:
@@ -285,7 +284,7 @@ async def _connects(channel: "grpc.aio.Channel") -> bool:
     return True
 
 
-async def _connected(channel: "grpc.aio.Channel", address: str, method: Method[Any, Any], deadline: float) -> None:
+async def _connected(channel: grpc.aio.Channel, address: str, method: Method[Any, Any], deadline: float) -> None:
     """Wait until *channel* is ready; raises Unreachable once an attempt has failed, or at *deadline*."""
     if channel.get_state(try_to_connect=True) is grpc.ChannelConnectivity.READY:
         return
@@ -297,7 +296,7 @@ async def _connected(channel: "grpc.aio.Channel", address: str, method: Method[A
         raise Unreachable(f"{address}: not connected within the deadline of {method.name}") from error
 
 
-def _translated(error: "grpc.aio.AioRpcError", address: str, method: Method[Any, Any]) -> Exception:
+def _translated(error: grpc.aio.AioRpcError, address: str, method: Method[Any, Any]) -> Exception:
     """Return the error for the caller when *error* came after the call was sent."""
     body = next((value for key, value in error.trailing_metadata() or () if key == wire.ERROR_KEY), None)
     if isinstance(body, bytes):

@@ -21,11 +21,11 @@ _NAMES_KEY = "x509_subject_alternative_name"
 """Where gRPC keeps the names of a peer's certificate."""
 
 
-def server_credentials(keeper: TlsKeeper) -> "grpc.ServerCredentials":
+def server_credentials(keeper: TlsKeeper) -> grpc.ServerCredentials:
     """Return a server's credentials: mutual TLS, with the newest files at each handshake."""
     used = keeper.current
 
-    def newest() -> "grpc.ServerCertificateConfiguration | None":
+    def newest() -> grpc.ServerCertificateConfiguration | None:
         # gRPC calls this at each handshake; None means "unchanged".
         nonlocal used
         current = keeper.current
@@ -37,13 +37,13 @@ def server_credentials(keeper: TlsKeeper) -> "grpc.ServerCredentials":
     return grpc.dynamic_ssl_server_credentials(_configuration(used), newest, require_client_authentication=True)
 
 
-def channel_credentials(tls: Tls) -> "grpc.ChannelCredentials":
+def channel_credentials(tls: Tls) -> grpc.ChannelCredentials:
     """Return a caller's credentials; a channel keeps them as long as it lives."""
     material = tls.material
     return grpc.ssl_channel_credentials(material.authority, material.key, material.certificate)
 
 
-def _configuration(tls: Tls) -> "grpc.ServerCertificateConfiguration":
+def _configuration(tls: Tls) -> grpc.ServerCertificateConfiguration:
     material = tls.material
     return grpc.ssl_server_certificate_configuration(((material.key, material.certificate),), material.authority)
 

@@ -1,6 +1,6 @@
 """The remote procedures about deployments, services, variables, volumes, namespaces and node pools; as in `rpc.methods`."""
 
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from agent.model.records import (
     Deployment,
@@ -17,8 +17,6 @@ from agent.model.records import (
 )
 from agent.rpc.methods import Access, AllocListResponse, Method, NodeUpdateResponse, Request, Response
 
-R = TypeVar("R", bound=Record)
-
 
 class Asked(Request, frozen=True, kw_only=True):
     """A request for the record `key`: an id, a name or a path. Lists use `prefix`."""
@@ -26,7 +24,7 @@ class Asked(Request, frozen=True, kw_only=True):
     key: str = ""
 
 
-class Found(Response, Generic[R], frozen=True, kw_only=True):
+class Found[R: Record](Response, frozen=True, kw_only=True):
     """Records."""
 
     records: list[R] = []
@@ -34,7 +32,7 @@ class Found(Response, Generic[R], frozen=True, kw_only=True):
     """A conditional write did nothing; `records` has the current value."""
 
 
-class Put(Request, Generic[R], frozen=True, kw_only=True):
+class Put[R: Record](Request, frozen=True, kw_only=True):
     """A record to write; `operation` selects the kind of write, if there are several."""
 
     record: R

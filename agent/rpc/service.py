@@ -166,7 +166,7 @@ class RpcServer:
             self._server = None
 
     def _handler(self, method: Method[Any, Any]) -> _Handler:
-        async def handle(data: bytes, context: "grpc.aio.ServicerContext[bytes, bytes]") -> bytes:
+        async def handle(data: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:
             try:
                 return await self._answer(method, data, self._names(context), context.peer())
             except OutriderError as error:
@@ -177,7 +177,7 @@ class RpcServer:
 
         return handle
 
-    async def _serve_trunk(self, _calls: object, context: "grpc.aio.ServicerContext[bytes, bytes]") -> None:
+    async def _serve_trunk(self, _calls: object, context: grpc.aio.ServicerContext[bytes, bytes]) -> None:
         names, peer = self._names(context), context.peer()
 
         async def answer(call: trunk.Frame) -> trunk.Frame:
@@ -211,7 +211,7 @@ class RpcServer:
         finally:
             self._running -= 1
 
-    def _names(self, context: "grpc.aio.ServicerContext[bytes, bytes]") -> tuple[str, ...]:
+    def _names(self, context: grpc.aio.ServicerContext[bytes, bytes]) -> tuple[str, ...]:
         return names_of_peer(context.auth_context()) if self._tls is not None else ()
 
     def _admit(self, method: Method[Any, Any], names: tuple[str, ...], peer: str) -> None:

@@ -64,14 +64,14 @@ class _Outbox:
                 self._has_items.clear()
             try:
                 await stream.write(_ENCODER.encode(batch))
-            except (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+            except grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError:
                 return
 
 
 class Trunk:
     """The calling end. Once `ended` is set, it takes no more calls."""
 
-    def __init__(self, channel: "grpc.aio.Channel") -> None:
+    def __init__(self, channel: grpc.aio.Channel) -> None:
         self.ended = False
         self._stream = channel.stream_stream(PATH)()
         self._outbox = _Outbox()

@@ -7,7 +7,6 @@ the same fields. So a caller need not know which server answered. The gRPC statu
 import functools
 from collections.abc import Callable
 from enum import Enum
-from typing import TypeVar
 
 import grpc
 import msgspec
@@ -31,8 +30,6 @@ ERROR_KEY = "outrider-error-bin"
 
 REFUSAL, BUG = "refusal", "bug"
 """Tags of a trunk answer: a REFUSAL's body is an `ErrorBody`, and a BUG's is text."""
-
-T = TypeVar("T", bound=msgspec.Struct)
 
 
 class ErrorKind(Enum):
@@ -80,7 +77,7 @@ _ERROR_DECODER = msgspec.msgpack.Decoder(ErrorBody)
 
 
 @functools.cache
-def _decoder(kind: type[T]) -> "msgspec.msgpack.Decoder[T]":
+def _decoder[T: msgspec.Struct](kind: type[T]) -> msgspec.msgpack.Decoder[T]:
     return msgspec.msgpack.Decoder(compiled(kind))
 
 
@@ -96,7 +93,7 @@ def encode(value: Request | Response) -> bytes:
     return data
 
 
-def decode(kind: type[T], data: bytes) -> T:
+def decode[T: msgspec.Struct](kind: type[T], data: bytes) -> T:
     """Decode *data* as *kind*; raises RequestRefused (400) if it is invalid."""
     try:
         value: T = _decoder(kind).decode(data)

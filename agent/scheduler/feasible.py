@@ -43,7 +43,7 @@ class GroupNeeds:
     volumes: tuple[blocks.Volume, ...] = ()
 
     @classmethod
-    def of(cls, job: Job, group: TaskGroup) -> "GroupNeeds":
+    def of(cls, job: Job, group: TaskGroup) -> GroupNeeds:
         """Return the requirements of *group* in *job*."""
         of_job, of_group = job.constraints or [], group.constraints or []
         of_tasks = [constraint for task in group.tasks for constraint in task.constraints or []]

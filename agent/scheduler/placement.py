@@ -50,10 +50,10 @@ class GroupAsk:
     task_resources: dict[str, Resources]
     shared: Resources
     total: Resources
-    by_core_mhz: dict[int, "GroupAsk"] | None = field(default=None, compare=False)
+    by_core_mhz: dict[int, GroupAsk] | None = field(default=None, compare=False)
     """The results of `on`; None if no task asks for cores."""
 
-    def on(self, node: Node) -> "GroupAsk":
+    def on(self, node: Node) -> GroupAsk:
         """Return an allocation's needs on *node*, with reserved cores converted to that node's MHz."""
         if self.by_core_mhz is None:
             return self
@@ -75,13 +75,13 @@ class GroupAsk:
         return needs, tasks, self.total.cpu, self.total.memory_mb, self.total.disk_mb
 
     @classmethod
-    def of(cls, job: Job, group: TaskGroup) -> "GroupAsk":
+    def of(cls, job: Job, group: TaskGroup) -> GroupAsk:
         """Return what one allocation of *group* in *job* needs."""
         tasks = {task.name: task.resources or Resources() for task in group.tasks}
         return cls._summed(group, GroupNeeds.of(job, group), tasks)
 
     @classmethod
-    def _summed(cls, group: TaskGroup, needs: GroupNeeds, tasks: dict[str, Resources]) -> "GroupAsk":
+    def _summed(cls, group: TaskGroup, needs: GroupNeeds, tasks: dict[str, Resources]) -> GroupAsk:
         disk_mb = group.ephemeral_disk.size_mb if group.ephemeral_disk else 0
         phases = _phases(group)
         cpu = max(sum(tasks[name].cpu for name in phase) for phase in phases)

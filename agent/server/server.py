@@ -368,7 +368,7 @@ class ServerAgent:
             config=self._config,
         )
 
-    def _handlers(self) -> "dict[Any, Any]":
+    def _handlers(self) -> dict[Any, Any]:
         context = self.context
         jobs, keyring, acl = JobEndpoint(context), KeyringEndpoint(context), AclEndpoint(context, lambda: self.caller)
         return {

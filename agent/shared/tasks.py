@@ -28,7 +28,7 @@ class Tasks:
         self.failures = 0
         """Failures since the start; each is a bug."""
 
-    def spawn(self, name: str, run: Callable[[], Awaitable[None]], *, restart: bool = False) -> "asyncio.Task[None]":
+    def spawn(self, name: str, run: Callable[[], Awaitable[None]], *, restart: bool = False) -> asyncio.Task[None]:
         """Run *run* as a task called *name* until it ends or `cancel` is called; with *restart*, again after a failure.
 
         Failures are logged with *name*, and counted in outrider_task_failures_total under the part of *name* before the

@@ -4,7 +4,7 @@ A draft keeps all indexes, counters and summaries in step with the tables, so th
 lives for one command: `finish()` returns the new state and the changes, and a refused command drops it.
 """
 
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -17,10 +17,8 @@ from agent.model.node import Node
 from agent.model.records import Record, ServiceRegistration
 from agent.state.indexes import wants_every_node
 from agent.state.maps import Map, MapMutation
-from agent.state.store import JOB_VERSIONS_MAX, NO_IDS, NO_RECORDS, REQUESTS_MAX, Changes, Ids, R, State, Table
+from agent.state.store import JOB_VERSIONS_MAX, NO_IDS, NO_RECORDS, REQUESTS_MAX, Changes, Ids, State, Table
 from agent.state.usage import NOTHING, alloc_usage
-
-K = TypeVar("K")
 
 _SUMMARY_FIELD: dict[str, str] = {
     ClientStatus.PENDING: "starting",
@@ -74,7 +72,7 @@ class Draft:
 
     # --- records
 
-    def get(self, kind: type[R], key: str) -> R | None:
+    def get[R: Record](self, kind: type[R], key: str) -> R | None:
         """Return one record, or None."""
         return cast("R | None", self._records.get(kind.table, NO_RECORDS).get(key))
 
@@ -448,7 +446,7 @@ def _job_key(alloc: Allocation | None) -> JobKey | None:
     return (alloc.namespace, alloc.job_id) if alloc else None
 
 
-def _move(index: MapMutation[K, Ids], old: K | None, new: K | None, id_: str) -> None:
+def _move[K](index: MapMutation[K, Ids], old: K | None, new: K | None, id_: str) -> None:
     """Move *id_* from the entry *old* of an index to the entry *new*; None means no entry."""
     if old == new:
         return
@@ -462,7 +460,7 @@ def _move(index: MapMutation[K, Ids], old: K | None, new: K | None, id_: str) ->
         index[new] = index.get(new, NO_IDS).set(id_, True)
 
 
-def _add(counters: MapMutation[K, int], key: K, by: int) -> None:
+def _add[K](counters: MapMutation[K, int], key: K, by: int) -> None:
     value = counters.get(key, 0) + by
     if value:
         counters[key] = value

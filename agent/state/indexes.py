@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterable
-from typing import TypeVar
 
 from agent.model.alloc import Allocation
 from agent.model.base import JobKey
@@ -12,8 +11,6 @@ from agent.model.records import Record
 from agent.state.maps import Map
 from agent.state.store import Ids
 from agent.state.usage import NOTHING, Usage, alloc_usage
-
-K = TypeVar("K")
 
 _ON_EVERY_NODE = frozenset({JobType.SYSTEM, JobType.SYSBATCH})
 
@@ -70,5 +67,5 @@ def wants_every_node(job: Job) -> bool:
     return job.type in _ON_EVERY_NODE and not job.stop and not job.is_template
 
 
-def _frozen(index: dict[K, dict[str, bool]]) -> Map[K, Ids]:
+def _frozen[K](index: dict[K, dict[str, bool]]) -> Map[K, Ids]:
     return Map({key: Map(ids) for key, ids in index.items()})

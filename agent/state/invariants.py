@@ -2,15 +2,12 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
 
 from agent.model.base import JobKey
 from agent.state.draft import LIVE_FIELDS, summary_field
 from agent.state.indexes import index_jobs, index_records
 from agent.state.store import JOB_VERSIONS_MAX, REQUESTS_MAX, Ids, State
 from agent.state.usage import NOTHING, Usage, alloc_usage
-
-K = TypeVar("K")
 
 _ENDED = ("complete", "failed", "lost")
 
@@ -36,7 +33,7 @@ def check(state: State) -> None:
         assert 0 < index <= state.index, f"index of {table}: {index} with the state at {state.index}"
 
 
-def _same(index: Mapping[K, Ids], wanted: Iterable[tuple[K, str]], name: str) -> None:
+def _same[K](index: Mapping[K, Ids], wanted: Iterable[tuple[K, str]], name: str) -> None:
     expected: dict[K, set[str]] = {}
     for key, id_ in wanted:
         expected.setdefault(key, set()).add(id_)

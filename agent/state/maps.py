@@ -7,15 +7,11 @@ reaches the state. The garbage collector cannot see into a map, so a value must 
 
 from collections.abc import ItemsView, Iterable, Iterator, Mapping, MutableMapping, ValuesView
 from operator import itemgetter
-from typing import Any, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from rpds import HashTrieMap
 
-K = TypeVar("K")
-V = TypeVar("V")
-T = TypeVar("T")
-
-_EMPTY: "HashTrieMap[Any, Any]" = HashTrieMap()
+_EMPTY: HashTrieMap[Any, Any] = HashTrieMap()
 """Each new trie draws a random order. All maps derive from this trie, so equal maps of one process have the same order."""
 
 _LISTED_AT_ONCE = 20_000
@@ -25,7 +21,7 @@ _KEY = itemgetter(0)
 _VALUE = itemgetter(1)
 
 
-class Map(Mapping[K, V]):
+class Map[K, V](Mapping[K, V]):
     """An immutable mapping."""
 
     __slots__ = ("_trie",)
@@ -57,7 +53,7 @@ class Map(Mapping[K, V]):
     @overload
     def get(self, key: K, /) -> V | None: ...
     @overload
-    def get(self, key: K, /, default: V | T) -> V | T: ...
+    def get[T](self, key: K, /, default: V | T) -> V | T: ...
     def get(self, key: K, /, default: object = None) -> object:
         return self._trie.get(key, default)
 
@@ -75,24 +71,24 @@ class Map(Mapping[K, V]):
         _, (listed,) = cast("tuple[type, tuple[list[tuple[K, V]]]]", self._trie.__reduce__())
         return iter(listed)
 
-    def set(self, key: K, value: V) -> "Map[K, V]":
+    def set(self, key: K, value: V) -> Map[K, V]:
         """Return a map in which *key* has *value*."""
         return Map(self._trie.insert(key, value))
 
-    def delete(self, key: K) -> "Map[K, V]":
+    def delete(self, key: K) -> Map[K, V]:
         """Return a map without *key*; raises KeyError if it is missing."""
         return Map(self._trie.remove(key))
 
-    def update(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> "Map[K, V]":
+    def update(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> Map[K, V]:
         """Return a map that also has *items*."""
         return Map(self._trie.update(items))
 
-    def mutate(self) -> "MapMutation[K, V]":
+    def mutate(self) -> MapMutation[K, V]:
         """Return a mutable copy, in constant time."""
         return MapMutation(self, self._trie)
 
 
-class MapMutation(MutableMapping[K, V]):
+class MapMutation[K, V](MutableMapping[K, V]):
     """A mutable copy of a `Map`, for one thread.
 
     Each insert into a trie copies a path of it. So writes wait in a dict, and only a key's last value is inserted.
@@ -100,7 +96,7 @@ class MapMutation(MutableMapping[K, V]):
 
     __slots__ = ("_trie", "_unchanged", "_written")
 
-    def __init__(self, original: Map[K, V], trie: "HashTrieMap[K, V]") -> None:
+    def __init__(self, original: Map[K, V], trie: HashTrieMap[K, V]) -> None:
         self._unchanged: Map[K, V] | None = original
         self._trie = trie
         self._written: dict[K, V] = {}
@@ -132,7 +128,7 @@ class MapMutation(MutableMapping[K, V]):
     @overload
     def get(self, key: K, /) -> V | None: ...
     @overload
-    def get(self, key: K, /, default: V | T) -> V | T: ...
+    def get[T](self, key: K, /, default: V | T) -> V | T: ...
     def get(self, key: K, /, default: object = None) -> object:
         return self._written[key] if key in self._written else self._trie.get(key, default)
 
@@ -146,7 +142,7 @@ class MapMutation(MutableMapping[K, V]):
         return Map(trie)
 
 
-class _Values(ValuesView[V]):
+class _Values[V](ValuesView[V]):
     """Unlike the inherited view, this one looks up no key."""
 
     _mapping: Map[Any, V]
@@ -155,7 +151,7 @@ class _Values(ValuesView[V]):
         return map(_VALUE, self._mapping.pairs())
 
 
-class _Items(ItemsView[K, V]):
+class _Items[K, V](ItemsView[K, V]):
     """Unlike the inherited view, this one looks up no key."""
 
     _mapping: Map[K, V]

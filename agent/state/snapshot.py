@@ -14,7 +14,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import TypeVar
 
 import msgspec
 
@@ -38,7 +37,6 @@ _UNPACKED_BYTES_MAX = 1 << 30
 _ENCODED_AT_ONCE, _LOOKED_AT_ONCE = 16, 256
 """Items between two calls of `rest`: about 0.1 ms."""
 
-T = TypeVar("T")
 Rest = Callable[[], None]
 
 
@@ -120,7 +118,7 @@ def dump(state: State, rest: Rest = lambda: None, known: Chunks | None = None) -
 def _divided(state: State, indexes: int, rest: Rest) -> dict[int, _Objects]:
     found: dict[int, _Objects] = defaultdict(_Objects)
 
-    def each(items: Iterable[T]) -> Iterator[T]:
+    def each[T](items: Iterable[T]) -> Iterator[T]:
         return _with_pauses(items, rest, _LOOKED_AT_ONCE)
 
     for node in each(state.nodes_by_id.values()):
@@ -167,7 +165,7 @@ def _encoded(part: _Part, rest: Rest) -> bytes:
     return b"".join(out)
 
 
-def _with_pauses(items: Iterable[T], rest: Rest, steps: int = _ENCODED_AT_ONCE) -> Iterator[T]:
+def _with_pauses[T](items: Iterable[T], rest: Rest, steps: int = _ENCODED_AT_ONCE) -> Iterator[T]:
     for number, item in enumerate(items, start=1):
         if number % steps == 0:
             rest()

@@ -7,7 +7,7 @@ import heapq
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from itertools import islice
-from typing import TypeVar, cast
+from typing import cast
 
 import msgspec
 
@@ -31,9 +31,6 @@ deadline."""
 _SORTED_AT_ONCE = 5_000
 """No other thread runs during a sort; so many keys take about 3 ms."""
 
-T = TypeVar("T")
-K = TypeVar("K", str, JobKey)
-R = TypeVar("R", bound=Record)
 Ids = Map[str, bool]
 """A persistent set of ids."""
 
@@ -154,15 +151,15 @@ class State(msgspec.Struct, frozen=True, gc=False):
     upgraded: bool = False
     """Whether `Upgrade` was applied. Until then, every command has the effect that it has in release 0.1.0."""
 
-    def get(self, kind: type[R], key: str) -> R | None:
+    def get[R: Record](self, kind: type[R], key: str) -> R | None:
         """Return one record, or None."""
         return cast("R | None", self.records.get(kind.table, NO_RECORDS).get(key))
 
-    def all(self, kind: type[R], prefix: str = "") -> list[R]:
+    def all[R: Record](self, kind: type[R], prefix: str = "") -> list[R]:
         """Return the records of a kind whose key begins with *prefix*."""
         return cast("list[R]", _sorted(self.records.get(kind.table, NO_RECORDS), prefix))
 
-    def owned(self, kind: type[R], owner: str) -> list[R]:
+    def owned[R: Record](self, kind: type[R], owner: str) -> list[R]:
         """Return the records of a kind that belong to *owner*."""
         keys = sorted(self.owners.get((kind.table, owner), NO_IDS))
         return cast("list[R]", [self.records[kind.table][key] for key in keys])
@@ -334,7 +331,7 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     """The removed jobs and nodes, as they were before their removal."""
 
 
-def in_order(keys: Iterable[K]) -> Iterator[K]:
+def in_order[K: (str, JobKey)](keys: Iterable[K]) -> Iterator[K]:
     """Yield *keys* sorted. One call of `sorted` on a large table would hold up the Raft thread."""
     left = iter(keys)
     runs = []
@@ -343,6 +340,6 @@ def in_order(keys: Iterable[K]) -> Iterator[K]:
     return iter(runs[0] if len(runs) == 1 else heapq.merge(*runs))
 
 
-def _sorted(table: Map[str, T], prefix: str) -> list[T]:
+def _sorted[T](table: Map[str, T], prefix: str) -> list[T]:
     ids: Iterable[str] = table if not prefix else (id_ for id_ in table if id_.startswith(prefix))
     return [table[id_] for id_ in in_order(ids)]

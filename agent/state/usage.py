@@ -13,15 +13,15 @@ class Usage(msgspec.Struct, frozen=True, gc=False):
     memory_mb: int = 0
     disk_mb: int = 0
 
-    def plus(self, other: "Usage") -> "Usage":
+    def plus(self, other: Usage) -> Usage:
         """Return the sum, dimension by dimension."""
         return Usage(self.cpu + other.cpu, self.memory_mb + other.memory_mb, self.disk_mb + other.disk_mb)
 
-    def minus(self, other: "Usage") -> "Usage":
+    def minus(self, other: Usage) -> Usage:
         """Return the difference, dimension by dimension."""
         return Usage(self.cpu - other.cpu, self.memory_mb - other.memory_mb, self.disk_mb - other.disk_mb)
 
-    def exceeded(self, capacity: "Usage") -> str:
+    def exceeded(self, capacity: Usage) -> str:
         """Return Nomad's word for the first dimension that does not fit in *capacity*, empty when all fit."""
         if self.cpu > capacity.cpu:
             return "cpu"

@@ -227,6 +227,6 @@ def signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
     """Return whether *issuer* signed *certificate*."""
     try:
         certificate.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True

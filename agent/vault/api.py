@@ -5,7 +5,7 @@ import logging
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import aiohttp
@@ -23,7 +23,6 @@ ANSWER_BYTES_MAX = 4 << 20
 PROBE_SECONDS = 5.0
 _PAUSE_SECONDS_MAX = 15.0
 _USUAL_REASONS = {404: "nothing is stored at this path", 501: "Vault is not initialized", 503: "Vault is sealed"}
-T = TypeVar("T")
 
 
 class VaultError(OutriderError):
@@ -176,10 +175,10 @@ def _reason(status: int, data: bytes) -> str:
     return f": {reason}" if reason else ""
 
 
-def _decoded(data: bytes, kind: type[T]) -> T:
+def _decoded[T](data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=compiled(kind))
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         raise VaultError("the answer is not Vault's; check vault.address") from None
 
 

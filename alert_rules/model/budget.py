@@ -65,7 +65,7 @@ class Onset:
     rare_seconds: float = 0.0
     """A further delay in only some faults. The promise includes it, but inhibited alerts do not wait for it."""
 
-    def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> "Onset":
+    def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> Onset:
         """Return this onset with an added delay."""
         return replace(self, seconds=self.seconds + seconds, evaluations=self.evaluations + evaluations)
 
@@ -82,7 +82,7 @@ class Context:
         """The intervals."""
         return self.settings.times
 
-    def onset(self, given: "Onset | Callable[[Context], Onset]") -> Onset:
+    def onset(self, given: Onset | Callable[[Context], Onset]) -> Onset:
         """Return an onset that may depend on this context."""
         return given if isinstance(given, Onset) else given(self)
 

@@ -28,7 +28,7 @@ class WorseFault:
         slower = max(0.0, times.scrape_interval_seconds - Times().scrape_interval_seconds)
         return budget.rounded(self.seconds + _SCRAPES * slower) if self.seconds else 0.0
 
-    def outlasted_by_range(self) -> "WorseFault":
+    def outlasted_by_range(self) -> WorseFault:
         """Return this fault for an alert whose own range keeps the evidence for long enough."""
         return replace(self, seconds=0.0)
 

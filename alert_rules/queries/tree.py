@@ -76,7 +76,7 @@ class Selector:
 class Subquery:
     """An expression that is evaluated over a *range*. *step* is None for the default."""
 
-    expr: "Node"
+    expr: Node
     range: float
     step: float | None
     offset: float = 0.0
@@ -96,7 +96,7 @@ class Call:
     """A function call."""
 
     function: str
-    arguments: tuple["Node", ...]
+    arguments: tuple[Node, ...]
 
     def __str__(self) -> str:
         return f"{self.function}({', '.join(map(str, self.arguments))})"
@@ -107,8 +107,8 @@ class Aggregation:
     """An aggregation such as `sum` or `topk`. *grouping* is "by", "without" or empty."""
 
     operator: str
-    expr: "Node"
-    parameter: "Node | None" = None
+    expr: Node
+    parameter: Node | None = None
     grouping: str = ""
     labels: tuple[str, ...] = ()
 
@@ -126,8 +126,8 @@ class Binary:
     """A binary operation. *matching* is "on", "ignoring" or empty. *group* is "group_left", "group_right" or empty."""
 
     operator: str
-    left: "Node"
-    right: "Node"
+    left: Node
+    right: Node
     matching: str = ""
     labels: tuple[str, ...] = ()
     group: str = ""
@@ -144,7 +144,7 @@ class Binary:
         lists = ((self.matching, self.labels), (self.group, self.included))
         return " ".join(words + [f"{word} ({', '.join(labels)})" for word, labels in lists if word])
 
-    def chain(self) -> list[tuple[str, "Node"]]:
+    def chain(self) -> list[tuple[str, Node]]:
         """Return the operands of consecutive operators with this precedence, each with the text before it."""
         links: list[tuple[str, Node]] = [(f"{self.joint} ", self.right)]
         left = self.left
@@ -153,7 +153,7 @@ class Binary:
             left = left.left
         return [("", left), *reversed(links)]
 
-    def encloses(self, operand: "Node") -> bool:
+    def encloses(self, operand: Node) -> bool:
         """Return whether an operand of the chain gets parentheses. For the reader's sake, `and` gets them inside `or`."""
         if self.operator == "^":
             return is_operation(operand)
@@ -164,7 +164,7 @@ class Binary:
 class Negative:
     """A unary minus."""
 
-    expr: "Node"
+    expr: Node
 
     def __str__(self) -> str:
         return f"-({self.expr})" if is_operation(self.expr) else f"-{self.expr}"

@@ -27,7 +27,7 @@ class Requests(NamedTuple):
     begun: Counter[str]
     """Counts the notifications, including those whose request has not ended."""
 
-    def after(self, earlier: "Requests") -> "Requests":
+    def after(self, earlier: Requests) -> Requests:
         """Return the requests that *earlier* does not have."""
         return Requests(self.made - earlier.made, self.failed - earlier.failed, self.begun - earlier.begun)
 
@@ -66,7 +66,7 @@ def requests_of(alertmanagers: Iterable[Alertmanagers]) -> Requests:
             ]
             for sample in samples:
                 counters[sample.name][sample.labels["integration"]] += int(sample.value)
-        except (ValueError, KeyError, OverflowError):
+        except ValueError, KeyError, OverflowError:
             samples = []
         if not samples:
             raise AlertmanagerError(f"{alertmanager.last}/metrics does not have the metric {_REQUESTS}")

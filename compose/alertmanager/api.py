@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 import msgspec
@@ -110,7 +110,6 @@ _SILENCES = msgspec.json.Decoder(list[_ListedSilence])
 _ADDED = msgspec.json.Decoder(_AddedSilence)
 _ALERTS = msgspec.json.Decoder(list[ListedAlert])
 _PROCESS = msgspec.json.Decoder(ProcessStatus)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,7 +242,7 @@ class Alertmanagers:
         """Return Alertmanager's own metrics."""
         return self._ask("GET", "/metrics").decode(errors="replace")
 
-    def singly(self) -> list["Alertmanagers"]:
+    def singly(self) -> list[Alertmanagers]:
         """Return a client for each address."""
         return [Alertmanagers([url], self._credentials) for url in self._urls]
 
@@ -251,10 +250,10 @@ class Alertmanagers:
         """Return the API's status (version, peers, loaded configuration); None for an unexpected response."""
         return self._json("/api/v2/status")
 
-    def _read(self, path: str, decoder: msgspec.json.Decoder[T]) -> T:
+    def _read[T](self, path: str, decoder: msgspec.json.Decoder[T]) -> T:
         return self._decoded(self._ask("GET", path), decoder)
 
-    def _decoded(self, answer: bytes, decoder: msgspec.json.Decoder[T]) -> T:
+    def _decoded[T](self, answer: bytes, decoder: msgspec.json.Decoder[T]) -> T:
         try:
             return decoder.decode(answer)
         except (msgspec.MsgspecError, RecursionError) as error:
@@ -266,7 +265,7 @@ class Alertmanagers:
         answer = self._ask("GET", path)
         try:
             return json.loads(answer)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return None
 
     def _ask(self, method: str, path: str, body: Any = None) -> bytes:

@@ -104,7 +104,7 @@ class AlertSources:
                 return [_firing(each, dialect) for each in _distinct(firing, dialect)]
             except (AlertmanagerError, PrometheusFailure) as error:
                 note(str(error))
-            except (msgspec.ValidationError, KeyError, TypeError):
+            except msgspec.ValidationError, KeyError, TypeError:
                 note(f"{source} does not answer with a list of alerts.")
         return None
 

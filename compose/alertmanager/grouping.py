@@ -48,7 +48,7 @@ class _Route(NamedTuple):
     options: Mapping[str, Any]
     seconds: tuple[float, ...]
     passes_on: bool
-    children: tuple["_Route", ...]
+    children: tuple[_Route, ...]
 
 
 class _Inhibition(NamedTuple):
@@ -110,7 +110,7 @@ def grouping_in(text: str) -> Grouping:
     """Return the grouping of the configuration *text*. It is not `is_known` if that cannot be read."""
     try:
         return Grouping(load_values(text))
-    except (KeyError, TypeError, AttributeError, ValueError, YamlError):
+    except KeyError, TypeError, AttributeError, ValueError, YamlError:
         return Grouping({"route": {}}, is_known=False)
 
 

@@ -38,7 +38,7 @@ class TheirRoute:
     passes_on: bool
     is_for_jobs: bool
     """Whether it, or a route above it, asks for a team, a namespace or a job."""
-    children: tuple["TheirRoute", ...]
+    children: tuple[TheirRoute, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,7 +42,7 @@ class Routing:
         """Return the distinct receivers that get an alert with *labels*. Mute times are ignored."""
         return tuple(name for name in dict.fromkeys(_receivers(self.route, labels, "")) if name in self.notifying)
 
-    def without_ours(self) -> "Routing":
+    def without_ours(self) -> Routing:
         """Return the operator's own routing, as it was before any merge."""
         routes = [each for each in self.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
         notifying = tuple(name for name in self.notifying if not name.startswith(PREFIX))

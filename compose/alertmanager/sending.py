@@ -116,7 +116,7 @@ def ask_sending(prometheus: Prometheus) -> Sending | None:
     try:
         config = load_values(prometheus.read("status/config")["yaml"])
         return sending_in(config, [watcher(url).shown for url in reachable_urls(prometheus)])
-    except (PrometheusFailure, YamlError, LookupError, TypeError, AttributeError, msgspec.ValidationError):
+    except PrometheusFailure, YamlError, LookupError, TypeError, AttributeError, msgspec.ValidationError:
         return None
 
 

@@ -4,7 +4,7 @@ import json
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -24,10 +24,8 @@ _KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
 """Fields that Grafana adds to a stored dashboard."""
 _DIFFERENCES_SHOWN = 20
 
-_F = TypeVar("_F", bound=Callable[..., Any])
 
-
-def _grafana(command: _F) -> _F:
+def _grafana[F: Callable[..., Any]](command: F) -> F:
     url = click.option(
         "--grafana", "url", required=True, metavar="URL", help="The URL at which you open Grafana in a browser."
     )

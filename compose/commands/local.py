@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import click
 
@@ -21,7 +21,6 @@ from compose.tools import ToolError
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.scrape.duration import format_duration
 
-_F = TypeVar("_F", bound=Callable[..., Any])
 _SHIPPED = LocalSettings()
 _DOES_COLUMN = 26
 EXPORTER_OFFSET = 4
@@ -38,7 +37,7 @@ _folder = click.option(
 )
 
 
-def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
+def _interval[F: Callable[..., Any]](name: str, seconds: float, text: str) -> Callable[[F], F]:
     return click.option(name, type=Duration(), default=format_duration(seconds), show_default=True, help=text)
 
 

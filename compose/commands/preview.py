@@ -127,7 +127,7 @@ def _built_folder() -> Path | None:
     return next((folder for folder in _FOLDERS if any(folder.glob("*.json"))), None)
 
 
-def _boards(folder: Path | None) -> "list[Board]":
+def _boards(folder: Path | None) -> list[Board]:
     """Return the dashboards in *folder*. Without a folder, render them from the settings."""
     from dashboards.preview.model import read_board, read_folder  # noqa: PLC0415 - the extra may not be installed
 
@@ -141,7 +141,7 @@ def _boards(folder: Path | None) -> "list[Board]":
 
 def _server(
     prometheus: Prometheus, folder: Path | None, port: int, start: str, end: str, scrape_seconds: float
-) -> "PreviewServer":
+) -> PreviewServer:
     """Return the server. Exit if packages or dashboards are missing, or the port is in use."""
     try:
         from dashboards.preview.model import ModelError  # noqa: PLC0415 - the extra may not be installed

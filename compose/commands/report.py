@@ -5,7 +5,7 @@ import shutil
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -152,7 +152,7 @@ def _reports(request: Request, options: dict[str, Any]) -> Reports:
     return found
 
 
-def _settings(request: Request, url: str) -> "tuple[Settings | None, ShortSettings | None]":
+def _settings(request: Request, url: str) -> tuple[Settings | None, ShortSettings | None]:
     """Return the settings that apply, which are either full or short.
 
     With a *url*, a file that is not named applies only if it lists --cluster.
@@ -182,7 +182,7 @@ def _settings(request: Request, url: str) -> "tuple[Settings | None, ShortSettin
 def _of_cluster(
     covered: Covered,
     request: Request,
-    settings: "Settings | None",
+    settings: Settings | None,
     of_short_file: ServeSettings | None,
     options: dict[str, Any],
 ) -> Reports:
@@ -217,7 +217,7 @@ def _of_cluster(
     return _read(replace(source, allows_http=options["history_over_http"]), covered.api, login, query)
 
 
-def _login(settings: "Settings") -> str:
+def _login(settings: Settings) -> str:
     if not (path := settings.deploy.password_file):
         return ""
     try:
@@ -244,11 +244,10 @@ def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict
     serve = ApiSettings(
         address=source.url, token=nomad.token, ca_cert=source.ca_file, http_auth=login, timeout_seconds=TIMEOUT_SECONDS
     )
-    reports: Reports | None = None
     try:
         with connect_to_serve(serve, "/report") as api:
             params = {name: value for name, value in query.items() if value}
-            reports = api.get("/report", params, decode=decode_reports).value
+            reports = cast("Reports | None", api.get("/report", params, decode=decode_reports).value)
     except ApiError as error:
         is_older = error.status == 404 and error.body.startswith("Outrider: see")
         reason = "it is too old for reports; upgrade it" if is_older else printable(error.body.strip()[:2_000])

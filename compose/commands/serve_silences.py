@@ -66,7 +66,7 @@ class NotifyingServe:
         path = Path(self.key_file)
         try:
             return path.read_bytes() if path.name == KEY_FILE and path.stat().st_size == _KEY_BYTES else b""
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return b""
 
     def _with_credentials(self, settings: ApiSettings) -> ApiSettings:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import chain, filterfalse
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -51,8 +51,6 @@ _ALTERNATIVES_SHOWN = 5
 _NO_SETTINGS = "{cluster: unknown, servers: [{name: unknown, address: 'unknown:4646'}]}"
 """Replaces a missing settings file. The words for a silence then assume the default label names, and name its cluster."""
 
-_F = TypeVar("_F", bound=Callable[..., Any])
-
 
 class _SilenceGroup(click.Group):
     """A group in which `add` is the default command."""
@@ -72,7 +70,7 @@ class _SilenceGroup(click.Group):
         return super().parse_args(ctx, args)
 
 
-def _address(command: _F) -> _F:
+def _address[F: Callable[..., Any]](command: F) -> F:
     url = click.option("--alertmanager", help="URL of Alertmanager. [default: the addresses in the settings]")
     serve = click.option(
         "--history",

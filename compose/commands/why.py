@@ -168,7 +168,7 @@ def history_url(url: str, *, uses_shell: bool) -> str:
     return "" if is_variable and not uses_shell else url
 
 
-def history_source(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
+def history_source(url: str, settings: Settings | None, *, is_named: bool) -> HistorySource | None:
     """Return the `outrider serve` at *url*, or else that of the settings if it keeps a history."""
     if url:
         return HistorySource(url=url)
@@ -208,7 +208,7 @@ def _source_flags(file: Path | None, options: dict[str, Any]) -> list[str]:
 
 
 def _of_cluster(
-    reader: Gatherer, settings: "Settings | None", place: Place, cluster: str, options: dict[str, Any], flags: list[str]
+    reader: Gatherer, settings: Settings | None, place: Place, cluster: str, options: dict[str, Any], flags: list[str]
 ) -> tuple[Answer, Place]:
     # Import late: these modules load all rules, which would delay the answer about a job.
     from compose.alertmanager.addresses import alertmanager_urls  # noqa: PLC0415

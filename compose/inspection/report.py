@@ -126,7 +126,7 @@ class Reports(msgspec.Struct, frozen=True, kw_only=True):
     regions: list[Report] = []
     unread: list[UnreadRegion] = []
 
-    def as_sent(self) -> "Report | Reports":
+    def as_sent(self) -> Report | Reports:
         """Return the value for JSON. Its shape depends on the question, and not on which regions could be read."""
         return self.regions[0] if len(self.regions) == 1 and not self.unread else self
 

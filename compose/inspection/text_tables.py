@@ -36,7 +36,7 @@ def table_lines(header: Row, rows: Sequence[Row], width: int | None) -> Iterator
         yield from _as_blocks(header, rows, width)
         return
     for row in (header, *rows):
-        cells = map(wrapped, row, widths)
+        cells = map(wrapped, row, widths, strict=False)
         yield from (_line(parts, widths) for parts in zip_longest(*cells, fillvalue=""))
 
 

@@ -52,7 +52,7 @@ def covered_by_shell(request: Request) -> Covered:
     return replace(found, fingerprint=fingerprint_of([agent, *agent.forwarded().values()]))
 
 
-def covered_by_file(request: Request, settings: "Settings", *, has_named_url: bool) -> tuple[list[Covered], list[str]]:
+def covered_by_file(request: Request, settings: Settings, *, has_named_url: bool) -> tuple[list[Covered], list[str]]:
     """Return the clusters of *settings* that *request* covers, and notes. Raises NotLocated.
 
     *has_named_url* says that the person has given the address of `outrider serve`.
@@ -94,7 +94,7 @@ def covered_by_file(request: Request, settings: "Settings", *, has_named_url: bo
     return [_with_fingerprint(covered, search) for covered in found], list(dict.fromkeys(search.notes))
 
 
-def _clusters(request: Request, search: "FileSearch") -> list[str]:
+def _clusters(request: Request, search: FileSearch) -> list[str]:
     regions = search.listing.regions
     if request.cluster:
         regions = list(search.listing.regions_of(search.cluster()).values())
@@ -105,7 +105,7 @@ def _clusters(request: Request, search: "FileSearch") -> list[str]:
     return list(dict.fromkeys(clusters))
 
 
-def _with_file_token(covered: Covered, request: Request, search: "FileSearch") -> Covered:
+def _with_file_token(covered: Covered, request: Request, search: FileSearch) -> Covered:
     """Return *covered* with the token of the settings, if they have one."""
     listed = next(iter(search.listing.regions_of(covered.cluster).values()))
     token = listed.token(search.notes.append)
@@ -118,7 +118,7 @@ def _with_file_token(covered: Covered, request: Request, search: "FileSearch") -
     return replace(covered, api=replace(covered.api, address=address, token=token), has_personal_token=False)
 
 
-def _with_fingerprint(covered: Covered, search: "FileSearch") -> Covered:
+def _with_fingerprint(covered: Covered, search: FileSearch) -> Covered:
     """Another `outrider serve` can watch a different cluster with the same name."""
     if not covered.api.token:
         return covered

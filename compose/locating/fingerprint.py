@@ -14,7 +14,7 @@ class Fingerprint:
     keys: frozenset[str] = frozenset()
 
     @classmethod
-    def from_query(cls, query: Mapping[str, str]) -> "Fingerprint":
+    def from_query(cls, query: Mapping[str, str]) -> Fingerprint:
         """Return the fingerprint that a caller has sent."""
         peers = frozenset(query.get("peers", "").split(","))
         keys = frozenset(query.get("keys", "").split(","))
@@ -24,7 +24,7 @@ class Fingerprint:
         """Return the parameters for a request to `outrider serve`."""
         return {"peers": ",".join(sorted(self.peers)), "keys": ",".join(sorted(self.keys))}
 
-    def match(self, other: "Fingerprint") -> Match:
+    def match(self, other: Fingerprint) -> Match:
         """Return whether both have a region in common."""
         if not self.peers or not other.peers:
             return Match.UNKNOWN

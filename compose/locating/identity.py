@@ -12,7 +12,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
 from http import HTTPStatus
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -24,8 +23,6 @@ from telemetry.shared.address import join_host_port
 
 TIMEOUT_SECONDS = 2.0
 """An agent that hangs delays a command by this long."""
-
-T = TypeVar("T")
 
 
 class Match(Enum):
@@ -126,7 +123,7 @@ class Agents:
                 return name
         return ""
 
-    def forwarded(self) -> dict[str, "Agents"]:
+    def forwarded(self) -> dict[str, Agents]:
         """Return each region of a federation, as seen through these agents."""
         if self.contact and len(self.regions) > 1 and not self._forwarded:
             for name in self.regions:
@@ -217,7 +214,7 @@ def _session(api: ApiSettings) -> NomadApi:
     return NomadApi(replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS))
 
 
-def _read(api: ApiSettings, path: str, kind: type[T]) -> T | None:
+def _read[T](api: ApiSettings, path: str, kind: type[T]) -> T | None:
     """Return None if the read fails. The command repeats its own reads, and reports their errors."""
     with suppress(ApiFailure), _session(api) as session:
         return read(session, path, kind)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from compose.settings.file import Settings, ShortSettings
 
 
-def locate(request: Request, settings: "Settings | None" = None) -> Destination:
+def locate(request: Request, settings: Settings | None = None) -> Destination:
     """Return the region that *request* means. Pass the *settings* of its file if they are loaded. Raises NotLocated."""
     request = replace(request, addresses=tuple(map(checked_url, request.addresses)))
     shell = Shell(request.credentials)
@@ -48,7 +48,7 @@ def locate(request: Request, settings: "Settings | None" = None) -> Destination:
         raise NotLocated(" ".join((f"{error}.", *search.notes))) from None
 
 
-def credentials_by_cluster(request: Request, settings: "Settings") -> tuple[dict[str, ApiSettings], list[str]]:
+def credentials_by_cluster(request: Request, settings: Settings) -> tuple[dict[str, ApiSettings], list[str]]:
     """Return the credentials for a command that covers all clusters of *settings*, and notes.
 
     A cluster or an address in *request* chooses one cluster. Raises NotLocated and SettingsError.
@@ -80,7 +80,7 @@ def credentials_at(address: str, options: Mapping[str, Any]) -> tuple[ApiSetting
     return replace(found.api, address=address or found.api.address, region="", namespace=""), list(found.notes)
 
 
-def _with_short_file(request: Request, shell: Shell, short: "ShortSettings") -> Destination:
+def _with_short_file(request: Request, shell: Shell, short: ShortSettings) -> Destination:
     """Like `serve --notify`, take the file to be about the shell's cluster."""
     if request.cluster and not request.addresses:
         raise NotLocated(

@@ -48,9 +48,9 @@ class Destination:
     """The URLs that may receive these credentials, in order. Each has its name in the settings, if it is listed."""
     cluster: str = ""
     region: str = ""
-    settings: "Settings | None" = None
+    settings: Settings | None = None
     """None unless the settings describe this cluster."""
-    short_settings: "ShortSettings | None" = None
+    short_settings: ShortSettings | None = None
     """The short file of `serve --notify`, if it applies."""
     uses_shell: bool = True
     """Whether the shell's variables belong to this cluster."""

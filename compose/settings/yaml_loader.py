@@ -62,7 +62,7 @@ def load_nodes(text: str) -> yaml.Node | None:
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
         raise YamlError(line, f"this is not YAML: {error.problem}; {_remedy(error)}") from None
-    except (yaml.YAMLError, UnicodeError):
+    except yaml.YAMLError, UnicodeError:
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0) + 1
         raise YamlError(
@@ -75,6 +75,8 @@ def _remedy(error: yaml.MarkedYAMLError) -> str:
     """Return what to check. The parser notices an unclosed bracket or quote only later, so name where it opens."""
     if error.problem == "found unexpected ':'":
         return "write a space after the colon, or put the value in quotes"
+    if error.problem == "exceeded maximum nesting depth":
+        return f"nest no more than {DEPTH_MAX} levels deep"
     for context, closing in _CLOSING.items():
         if error.context_mark and context in (error.context or ""):
             return f"check line {error.context_mark.line + 1} for a missing {closing}"

@@ -7,14 +7,12 @@ names the nearest known one. Every mistake raises `SettingsError` with one sente
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from typing import TypeVar
 
 import yaml
 
 from compose.settings.yaml_loader import YamlError, load_nodes, pairs_of, value_of
 from telemetry.scrape.duration import parse_duration
 
-_T = TypeVar("_T")
 _BOOLEANS = {"true": True, "false": False}
 
 
@@ -43,7 +41,7 @@ class Section:
             if not _is_null(value):
                 self._values[name] = value
 
-    def empty(self, name: str) -> "Section":
+    def empty(self, name: str) -> Section:
         """Return an empty subsection called *name*. Its errors point to this section's line."""
         return Section(self._file, self.field(name), None, self._line)
 
@@ -144,12 +142,12 @@ class Section:
             raise self.error(name, f"is {value!r}; it must be longer than 0s")
         return seconds
 
-    def choice(self, name: str, choices: Mapping[str, _T], default: _T) -> _T:
+    def choice[T](self, name: str, choices: Mapping[str, T], default: T) -> T:
         """Return the entry of *choices* that the field *name* selects."""
         value = self.optional_text(name)
         return default if value is None else self._chosen(name, value, choices)
 
-    def choices(self, name: str, choices: Mapping[str, _T], default: tuple[_T, ...]) -> tuple[_T, ...]:
+    def choices[T](self, name: str, choices: Mapping[str, T], default: tuple[T, ...]) -> tuple[T, ...]:
         """Return the entries of *choices* that the list *name* selects."""
         if not self.has(name):
             return default
@@ -174,7 +172,7 @@ class Section:
                 raise self.error(name, f"has {item.value!r} as one entry; check the commas and the indentation")
         return tuple(str(item.value) for item in items)
 
-    def section(self, name: str) -> "Section | None":
+    def section(self, name: str) -> Section | None:
         """Return the mapping under *name*, or None when it is not given."""
         if not self.has(name):
             return None
@@ -183,11 +181,11 @@ class Section:
             raise self.error(name, "must be a mapping; indent its fields below it")
         return Section(self._file, self.field(name), node)
 
-    def fields(self, name: str) -> "Section":
+    def fields(self, name: str) -> Section:
         """Return the mapping under *name*, which is empty when it is not given."""
         return self.section(name) or self.empty(name)
 
-    def sections(self, name: str) -> Iterator["Section"]:
+    def sections(self, name: str) -> Iterator[Section]:
         """Yield the mappings of the list under *name*; none when it is not given."""
         if not self.has(name):
             return
@@ -243,12 +241,12 @@ class Section:
             raise self.error(name, "is not a single value; write it on one line")
         return "" if node.tag == "tag:yaml.org,2002:null" else str(node.value)
 
-    def _chosen(self, name: str, value: str, choices: Mapping[str, _T]) -> _T:
+    def _chosen[T](self, name: str, value: str, choices: Mapping[str, T]) -> T:
         if value not in choices:
             raise self.error(name, f"is {value!r}; choose one of {', '.join(choices)}")
         return choices[value]
 
-    def _converted(self, name: str, value: str, convert: Callable[[str], _T], wanted: str) -> _T:
+    def _converted[T](self, name: str, value: str, convert: Callable[[str], T], wanted: str) -> T:
         try:
             return convert(value)
         except ValueError:

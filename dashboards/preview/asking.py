@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TypeVar
 
 from dashboards.preview.fields import Series, css, named, series_of
 from dashboards.preview.model import GRID_WIDTH, Annotation, Board, Panel, Section, Variable
@@ -17,7 +16,6 @@ AT_ONCE_MAX = 6
 """The limit on concurrent queries. A browser has the same limit towards Grafana."""
 
 _PER_ROW_MAX = 4
-_T = TypeVar("_T")
 
 
 def ask(
@@ -158,7 +156,7 @@ def _runs(points: Sequence[tuple[float, float]], step: float, end: float) -> Ite
         yield began, min(end, last + step)
 
 
-def _result_or_error(ask_it: Callable[[], _T]) -> tuple[_T | None, str]:
+def _result_or_error[T](ask_it: Callable[[], T]) -> tuple[T | None, str]:
     """Return what *ask_it* returns, or why it failed."""
     try:
         return ask_it(), ""

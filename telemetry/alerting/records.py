@@ -248,7 +248,7 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """The parts of its message. They are empty in the records of releases up to 0.5.0."""
         return self.details.brief if self.details else NO_BRIEF
 
-    def with_brief(self, brief: Brief) -> "AlertRecord":
+    def with_brief(self, brief: Brief) -> AlertRecord:
         """Return the record with another *brief*."""
         return replace(self, details=replace(self.details or CauseDetails(), brief=brief))
 

@@ -21,7 +21,7 @@ class Thresholds:
     has_second_opinion: bool = True
     """Whether a Prometheus pages if nothing answers. It can tell an outage from a firewall in front of `serve`."""
 
-    def with_rules(self, rules: JobRules) -> "Thresholds":
+    def with_rules(self, rules: JobRules) -> Thresholds:
         """Return the thresholds of a job with these *rules*."""
         return replace(self, chosen={**self.chosen, **dict(rules)}) if rules else self
 

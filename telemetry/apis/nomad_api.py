@@ -164,7 +164,7 @@ class ApiSettings:
         return headers
 
     @classmethod
-    def from_environment(cls, environment: Mapping[str, str] = os.environ) -> "ApiSettings":
+    def from_environment(cls, environment: Mapping[str, str] = os.environ) -> ApiSettings:
         """Return the settings from the NOMAD_* variables. Raises ValueError as the constructor does."""
         read = environment.get
         return cls(
@@ -282,7 +282,7 @@ class NomadApi:
         with closing(self._verified_parts(path, query)) as parts:
             into.writelines(parts)
 
-    def _verified_parts(self, path: str, query: dict[str, str | int]) -> Generator[bytes, None, None]:
+    def _verified_parts(self, path: str, query: dict[str, str | int]) -> Generator[bytes]:
         with self._transfer("GET", path, query, None) as response:
             digest = hashlib.sha256()
             while part := response.read1(answer_time.PART_BYTES):
@@ -304,7 +304,7 @@ class NomadApi:
             while part := response.read1(answer_time.PART_BYTES, decode_content=True):
                 yield part
 
-    def follow_for(self, path: str, params: Params, seconds: float) -> Generator[bytes, None, None]:
+    def follow_for(self, path: str, params: Params, seconds: float) -> Generator[bytes]:
         """Yield chunks of the stream at *path* for *seconds* in total, even if it is silent. Raises ApiFailure."""
         try:
             with self._transfer("GET", path, dict(params), None, seconds, is_total=True) as response:
@@ -366,7 +366,7 @@ class NomadApi:
         whole = _answer(self._send("GET", path, dict(params or {}), None, timeout), (), decode)
         yield from _unseen(_items(whole, path), seen)
 
-    def _send(self, method: str, path: str, query: dict[str, str | int], data: bytes | None, timeout: float) -> "_Raw":
+    def _send(self, method: str, path: str, query: dict[str, str | int], data: bytes | None, timeout: float) -> _Raw:
         if self.settings.region:
             query.setdefault("region", self.settings.region)
         if self.settings.namespace:
@@ -383,7 +383,7 @@ class NomadApi:
 
     def _send_once(
         self, method: str, path: str, query: Mapping[str, str | int], data: bytes | None, timeout: float
-    ) -> "_Raw":
+    ) -> _Raw:
         url = self.settings.address.rstrip("/") + path
         try:
             with self._endpoint.request(

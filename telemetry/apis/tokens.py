@@ -101,7 +101,7 @@ def _fields(text: str, lines: list[str]) -> Iterator[tuple[str, str]]:
     """Yield the names and values of a JSON object, or else of the *lines* that have both."""
     try:
         document = json.loads(text.strip(_BLANK))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     if isinstance(document, dict):
         yield from ((name, value) for name, value in document.items() if isinstance(value, str))

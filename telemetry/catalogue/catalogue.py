@@ -88,7 +88,7 @@ class Catalogue:
         """Return the name of every series, suffixes and expansions included; for suggestions in messages."""
         return frozenset(self._entries)
 
-    def with_(self, extra: Iterable[Metric]) -> "Catalogue":
+    def with_(self, extra: Iterable[Metric]) -> Catalogue:
         """Return a catalogue that holds *extra* as well, such as recording rules."""
         return Catalogue((*self._metrics, *extra))
 

@@ -44,11 +44,11 @@ class NewConnections:
         """Whether new connections keep working."""
         return self.successes >= STEADY_SUCCESSES
 
-    def after_failure(self, failure: ProbeFailure) -> "NewConnections":
+    def after_failure(self, failure: ProbeFailure) -> NewConnections:
         """Return the state after a connection that got no answer."""
         return NewConnections(failures=self.failures + 1, failure=failure)
 
-    def after_success(self) -> "NewConnections":
+    def after_success(self) -> NewConnections:
         """Return the state after a connection that got any answer."""
         counted = replace(self, successes=self.successes + 1)
         return NewConnections(successes=STEADY_SUCCESSES) if counted.is_steady else counted

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -19,18 +19,16 @@ Faults = Mapping[tuple[str, ...], str]
 The region has the key `()`. A subject that is left out is unknown, and its alert stays open.
 """
 
-_Body = TypeVar("_Body")
-
 
 @dataclass(frozen=True, slots=True)
-class Figure(Generic[_Body]):
+class Figure[Body]:
     """How an alert is read and evaluated. If the alert has a `series`, that series gets the number of faults."""
 
     alert: AlertDefinition
     source: Source
-    body: type[_Body]
+    body: type[Body]
     """The type of the response, with only the fields that `faults` needs."""
-    faults: Callable[[_Body, Mapping[str, float]], Faults]
+    faults: Callable[[Body, Mapping[str, float]], Faults]
     """Takes the response and the alert's thresholds."""
 
 

@@ -59,7 +59,7 @@ class Server:
         condition = "is running" if self.answer is Answer.LEADER else str(self.answer.value)
         return f"{condition}, and accepts no new connections" if self.is_blocked else condition
 
-    def lists(self, other: "Server") -> bool:
+    def lists(self, other: Server) -> bool:
         """Return whether its own Raft configuration is known to have *other*."""
         if self.own and other.raft_id:
             return any(peer.raft_id == other.raft_id for peer in self.own.peers)

@@ -87,7 +87,7 @@ class _Packed(NamedTuple):
     body: bytes
 
     @classmethod
-    def of(cls, item: Allocation | Evaluation) -> "_Packed":
+    def of(cls, item: Allocation | Evaluation) -> _Packed:
         return cls(type(item), zlib.compress(msgspec.json.encode(item), level=1))
 
     def unpacked(self) -> Allocation | Evaluation:

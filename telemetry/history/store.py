@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from itertools import count
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -57,8 +57,6 @@ COMMIT;
 """
 _FORGET_LOGS = "UPDATE records SET log = NULL WHERE log IS NOT NULL"
 _SAME = "namespace = ? AND family = ? AND kind = ?"
-
-T = TypeVar("T")
 
 
 class StoreError(Exception):
@@ -306,7 +304,7 @@ def _is_sound(backup: Path) -> bool:
         with closing(_connect_to_backup(backup)) as database:
             integrity.check(database)
             version: int = database.execute("PRAGMA user_version").fetchone()[0]
-    except (sqlite3.Error, msgspec.MsgspecError, UnicodeError):
+    except sqlite3.Error, msgspec.MsgspecError, UnicodeError:
         return False
     return 0 < version <= FORMAT
 
@@ -336,7 +334,7 @@ def _put(database: sqlite3.Connection, key: tuple[str, ...], at: float, item: Al
     )
 
 
-def _decoded(body: object, kind: type[T]) -> T:
+def _decoded[T](body: object, kind: type[T]) -> T:
     if not isinstance(body, bytes):
         raise msgspec.DecodeError
     return msgspec.json.decode(body, type=kind)

@@ -66,7 +66,7 @@ def as_intended(job: Job, submitted_before: int) -> Job:
 def versions_as_intended(versions: Iterable[Job]) -> list[Job]:
     """Return the versions of a job as `as_intended` does, the oldest first."""
     ordered = sorted(versions, key=lambda job: job.Version)
-    return list(map(as_intended, ordered, (0, *(job.SubmitTime for job in ordered))))
+    return list(map(as_intended, ordered, (0, *(job.SubmitTime for job in ordered)), strict=False))
 
 
 def progressed_at(deployment: Deployment, groups: Mapping[str, Group], now: float) -> float:

@@ -86,7 +86,7 @@ class Group:
     _counts: Counts | None = None
 
     @classmethod
-    def first_seen(cls, job: Job, spec: TaskGroup, floor: int) -> "Group":
+    def first_seen(cls, job: Job, spec: TaskGroup, floor: int) -> Group:
         """Return the group *spec* of *job*. Allocations before the Raft index *floor* do not count."""
         observed = Observations(job.Type, Versions(version_in(job, spec)), Lifetime(floor, was_stable=False))
         group = cls(observed)

@@ -57,7 +57,7 @@ class Statement(NamedTuple):
     log: TaskLog | None = None
     """Set if only the task's stderr can say why it failed."""
 
-    def with_stderr(self, stderr: Stderr | None) -> "Statement":
+    def with_stderr(self, stderr: Stderr | None) -> Statement:
         """Return the statement with the line from the task's log, or with the reason why that is missing."""
         if stderr is None or not (stderr.line or stderr.problem):
             return self

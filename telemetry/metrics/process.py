@@ -125,7 +125,7 @@ def _start_time(proc: Path) -> float | None:
     try:
         stat = (proc / "self" / "stat").read_text()
         boot = next(row for row in (proc / "stat").read_text().splitlines() if row.startswith("btime "))
-    except (OSError, StopIteration):
+    except OSError, StopIteration:
         return None
     # The process name is in parentheses, and may itself contain spaces and parentheses.
     ticks = int(stat.rpartition(")")[2].split()[19])

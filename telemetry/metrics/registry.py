@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import attrgetter
-from typing import Any, Generic, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from telemetry.catalogue import outrider
 from telemetry.catalogue.metric import Kind, Metric
@@ -53,7 +53,6 @@ _ORDER, _UPDATED, _VALUE = attrgetter("order"), attrgetter("updated"), attrgette
 
 log = logging.getLogger("telemetry.registry")
 
-S = TypeVar("S", Counter, Gauge, Sample | Histogram)
 _Key = str | tuple[str, str]
 
 
@@ -68,7 +67,7 @@ class Sampled(NamedTuple):
 Sampler = Callable[[], Iterable[Sampled]]
 
 
-class _Family(Generic[S]):
+class _Family[S: (Counter, Gauge, Sample | Histogram)]:
     """The series of one printed name."""
 
     __slots__ = ("_oldest", "_ordered", "_shown", "_unordered", "dotted", "header", "name", "never_expires", "series")
@@ -116,12 +115,12 @@ class _Family(Generic[S]):
         values = list(map(_VALUE, ordered))
         series, shown, rows = self._shown
         if ordered is not series or values != shown:
-            rows = list(map(Gauge.row_of, ordered, values))
+            rows = list(map(Gauge.row_of, ordered, values, strict=False))
             self._shown = ordered, values, rows
         return rows
 
 
-class _Blocked(dict[tuple[str, ...], S], Generic[S]):
+class _Blocked[S: (Counter, Gauge, Sample | Histogram)](dict[tuple[str, ...], S]):
     """Replaces the series of a filtered metric. Every lookup returns one dummy series, which is never exported."""
 
     def __init__(self, stand_in: S) -> None:
@@ -333,7 +332,7 @@ class Registry:
             labels = (*labels[:at], "", *labels[at + 1 :])
         return known.get(labels) or self._create(self._samples, Sample, Kind.SAMPLE, metric, labels, expansion)
 
-    def _create(
+    def _create[S: (Counter, Gauge, Sample | Histogram)](
         self,
         index: dict[_Key, dict[tuple[str, ...], S]],
         make: Callable[[str, Labels, float, Frame], S],

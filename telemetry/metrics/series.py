@@ -10,14 +10,11 @@ from bisect import bisect_left
 from collections import deque
 from functools import lru_cache
 from itertools import accumulate
-from typing import Generic, TypeVar
 
 from telemetry.catalogue.metric import OPTIONAL_LABELS, Metric
 from telemetry.metrics import exposition
 from telemetry.metrics.exposition import COMMON, Row, float32, format_value
 from telemetry.shared.windows import NOMADS_FRAME, QUANTILES, Frame, Sketch, Tally, quantiles
-
-T = TypeVar("T", bound=Tally)
 
 Labels = tuple[tuple[str, str], ...]
 
@@ -59,7 +56,7 @@ def _order(labels: Labels) -> tuple[int | str, ...]:
     return len(labels), *(value for _, value in labels)
 
 
-class _Windowed(ABC, Generic[T]):
+class _Windowed[T: Tally](ABC):
     """Lifetime totals and recent windows. With Nomad's settings, the windows cover the last 20 s.
 
     Recording appends to `tally.values` without a lock, and `settle` adds those values to the totals. If a thread stalls

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from sys import intern
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -44,8 +44,6 @@ _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:h|ms|m|s|us|µs|μs|ns))+\Z")
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s|us|µs|μs|ns)")
 _RAFT_PEER = re.compile(r"\{Suffrage:(\w+) ID:(\S{1,255}) Address:([^\s}]{0,300})\}")
 _UNIT_SECONDS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ns": 1e-9}
-
-T = TypeVar("T")
 
 
 class BodyError(ValueError):
@@ -257,12 +255,12 @@ def http_address(body: Any) -> str:
     return typed(body, NodeDetails).HTTPAddr
 
 
-def _drains(nodes: "list[Node]") -> tuple[Client, ...]:
+def _drains(nodes: list[Node]) -> tuple[Client, ...]:
     draining = (((node.LastDrain or _Drain()).StartedAt, node.client) for node in nodes if node.Drain)
     return tuple(client for _, client in sorted(draining))
 
 
-def _unhealthy_drivers(nodes: "list[Node]") -> tuple[tuple[str, str, str, str], ...]:
+def _unhealthy_drivers(nodes: list[Node]) -> tuple[tuple[str, str, str, str], ...]:
     """Clients that are out of service do not count: operators drain a client before they upgrade its Docker."""
     found = (
         (*node.client, name[:NAME_LETTERS_MAX], driver.HealthDescription[:NAME_LETTERS_MAX])
@@ -354,7 +352,7 @@ def _known(word: str, words: tuple[str, ...]) -> str:
     return word if word in words else OTHER
 
 
-def typed(body: Any, kind: type[T]) -> T:
+def typed[T](body: Any, kind: type[T]) -> T:
     """Return decoded JSON as a *kind*. Raises BodyError."""
     try:
         return msgspec.convert(body, compiled(kind), strict=False)

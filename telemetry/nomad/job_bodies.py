@@ -8,7 +8,7 @@ write null where events omit a field. Source: recorded streams of Nomad 1.3.14 a
 import re
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -43,7 +43,6 @@ __all__ = [
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
 DEFAULT_PRIORITY = 50
-T = TypeVar("T")
 
 
 class TaskEvent(msgspec.Struct, frozen=True, gc=False):
@@ -324,7 +323,7 @@ class PlacementFailure(msgspec.Struct, frozen=True, gc=False):
         """Whether constraints have excluded clients, but Nomad names none of them."""
         return bool(self.ConstraintFiltered) and not self.constraints
 
-    def with_constraints(self, known: tuple[str, ...]) -> "PlacementFailure":
+    def with_constraints(self, known: tuple[str, ...]) -> PlacementFailure:
         """Return the failure with the constraints that are *known* from another evaluation, if it hides its own."""
         if not (known and self.hides_constraints):
             return self
@@ -474,7 +473,7 @@ def decode_checks(body: bytes) -> list[CheckResult]:
     return list((_decoded(_CHECKS, body) or {}).values())
 
 
-def decode_list(kind: type[T], body: bytes) -> list[T]:
+def decode_list[T](kind: type[T], body: bytes) -> list[T]:
     """Decode a list of *kind* items. Raises BodyError."""
     return _decoded(_LISTS[kind], body) or []
 

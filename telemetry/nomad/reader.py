@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from http import HTTPStatus
-from typing import NamedTuple, TypeVar, get_origin
+from typing import NamedTuple, get_origin
 from urllib.parse import quote
 
 import msgspec
@@ -21,8 +21,6 @@ from telemetry.shared.compiled import compiled
 LOG_BYTES = 2_048
 """How much of the end of stderr is read."""
 _HEALTH = "/v1/operator/autopilot/health"
-
-T = TypeVar("T")
 
 
 class Unread(NamedTuple):
@@ -44,11 +42,11 @@ class Reader:
         self.unread: list[Unread] = []
         self._agents = (api, *others)
 
-    def within(self, seconds: float) -> "Reader":
+    def within(self, seconds: float) -> Reader:
         """Return a reader with this timeout and no failover, for requests that depend on the leader or a client."""
         return Reader(replace(self.api, timeout_seconds=seconds))
 
-    def ask(
+    def ask[T](
         self, question: Callable[[NomadApi], T], seconds: float = 0.0, passed: type[ApiFailure] = ApiUnreachable
     ) -> T:
         """Return the first answer to *question*, which must be safe to repeat. Raises the first agent's ApiFailure.
@@ -68,11 +66,11 @@ class Reader:
                 return answer
         raise errors[0]
 
-    def get(self, path: str, kind: type[T], params: Params | None = None) -> T:
+    def get[T](self, path: str, kind: type[T], params: Params | None = None) -> T:
         """Return the body at *path* as a *kind*. Raises ApiFailure."""
         return self.ask(lambda session: read(session, path, kind, params))
 
-    def find(self, path: str, kind: type[T], params: Params | None = None) -> T | None:
+    def find[T](self, path: str, kind: type[T], params: Params | None = None) -> T | None:
         """Return the body as `get` does, or None on a 404."""
         try:
             return self.get(path, kind | None, params)  # type: ignore[arg-type]
@@ -81,7 +79,7 @@ class Reader:
                 raise
             return None
 
-    def optional(self, what: str, right: str, path: str, kind: type[T], params: Params | None = None) -> T | None:
+    def optional[T](self, what: str, right: str, path: str, kind: type[T], params: Params | None = None) -> T | None:
         """Return the body as `get` does. On failure, add an entry to `unread` and return None."""
         try:
             return self.get(path, kind, params)
@@ -121,7 +119,7 @@ class Reader:
         return gossip.result(), nodes.result(), health
 
 
-def read(session: NomadApi, path: str, kind: type[T], params: Params | None = None, *, stale: bool = True) -> T:
+def read[T](session: NomadApi, path: str, kind: type[T], params: Params | None = None, *, stale: bool = True) -> T:
     """Return the body at *path* of one agent as a *kind*. Raises ApiFailure."""
     # Autopilot reports an unhealthy cluster with status 429.
     accept = (HTTPStatus.TOO_MANY_REQUESTS,) if path == _HEALTH else ()

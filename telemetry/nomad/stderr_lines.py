@@ -73,7 +73,7 @@ def _message_in(line: str) -> str:
     if line.startswith("{"):
         try:
             fields = json.loads(line)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return ""
     elif "level=" not in line:
         return line

@@ -121,7 +121,7 @@ class KnownTargets:
     absences: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, targets: Iterable[Target]) -> "KnownTargets":
+    def of(cls, targets: Iterable[Target]) -> KnownTargets:
         """Return the state for *targets* from an earlier run."""
         return cls({target.name: target for target in targets})
 
@@ -132,7 +132,7 @@ class KnownTargets:
         left: frozenset[str] = frozenset(),
         knows_leader: bool,
         absent_answers: int = ABSENT_ANSWERS,
-    ) -> "KnownTargets":
+    ) -> KnownTargets:
         """Return the state after a response that listed *found*. Targets in *left* are removed immediately."""
         now = {target.name: target for target in found}
         addresses = {target.address for target in now.values()}

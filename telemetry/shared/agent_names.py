@@ -17,7 +17,7 @@ class AgentNames:
     ids: tuple[str, ...] = ()
     """Names that match only in full, such as a Raft ID, or a gossip name that ends in the region."""
 
-    def joined(self, other: "AgentNames") -> "AgentNames":
+    def joined(self, other: AgentNames) -> AgentNames:
         """Return the names of both, for an agent that is known from two sources."""
         return AgentNames(self.hosts + other.hosts, self.ids + other.ids)
 

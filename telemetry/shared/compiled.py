@@ -4,16 +4,14 @@ msgspec compiles a type on first use, and the process crashes if another thread 
 """
 
 import threading
-from typing import TypeVar
 
 import msgspec
 
-_Kind = TypeVar("_Kind")
 _LOCK = threading.RLock()
 _DONE: set[object] = set()
 
 
-def compiled(kind: _Kind) -> _Kind:
+def compiled[Kind](kind: Kind) -> Kind:
     """Return the type *kind*, ready for msgspec in any thread."""
     if kind not in _DONE:
         with _LOCK:

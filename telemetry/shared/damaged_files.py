@@ -17,7 +17,7 @@ def keep_aside(path: Path) -> Path:
     path = path.resolve()
     try:
         content = path.read_bytes()
-    except (FileNotFoundError, IsADirectoryError):
+    except FileNotFoundError, IsADirectoryError:
         raise
     except OSError:
         return path.replace(path_to_keep(path, None))

@@ -199,7 +199,7 @@ class _Port(httpserver.HTTPServer):
             await _readable(self.server.socket)
             try:
                 self._admit(*self.server.socket.accept())
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 continue
             except OSError as error:
                 log.warning("cannot accept a connection error=%r", error.strerror)

@@ -86,7 +86,7 @@ def is_missing(path: Path) -> bool:
     return not os.path.exists(path)  # noqa: PTH110, `Path.exists` raises an error in a closed folder
 
 
-def _each(writes: Iterable["_Write"], step: Callable[["_Write"], None]) -> None:
+def _each(writes: Iterable[_Write], step: Callable[[_Write], None]) -> None:
     for write in writes:
         try:
             step(write)
@@ -228,7 +228,7 @@ def _narrow(file: Path | int, place: Path, mode: int, source: Path) -> None:
 def _has_acl(file: Path | int) -> bool:
     try:
         return "system.posix_acl_access" in os.listxattr(file)
-    except (OSError, AttributeError):  # only Linux has listxattr
+    except OSError, AttributeError:  # only Linux has listxattr
         return False
 
 

@@ -7,7 +7,6 @@ import math
 import threading
 from collections import deque
 from collections.abc import Iterator, Mapping
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -68,8 +67,6 @@ TASKS = (
 
 SHORTAGE_SECONDS = 20.0
 """How long a shortage of descriptors counts after it was last seen. Near the limit, only some requests fail."""
-
-_Kind = TypeVar("_Kind", Autopilot, Troubles)
 
 
 class RegionState:
@@ -479,7 +476,7 @@ class RegionState:
             if now - seen.at <= (views if source is Source.AUTOPILOT else lists)
         }
 
-    def _current(self, source: Source, kind: type[_Kind], now: float) -> _Kind | None:
+    def _current[Kind: (Autopilot, Troubles)](self, source: Source, kind: type[Kind], now: float) -> Kind | None:
         seen = self._readings(now).get(source)
         return seen.found if seen is not None and isinstance(seen.found, kind) else None
 

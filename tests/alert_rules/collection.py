@@ -9,7 +9,6 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from itertools import count, cycle, islice, product
-from typing import TypeVar
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.queries.series import KNOWN
@@ -23,8 +22,6 @@ FOREIGN = "elsewhere"
 """A cluster that the settings do not name."""
 _SMALL = 2
 """In a cluster of so few servers a lost quorum takes longer to be notified, and so do its consequences."""
-
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 @cache
@@ -88,8 +85,8 @@ def _kind(case: Case) -> tuple[float, frozenset[str], bool]:
     return case.interval, case.given, case.expected_servers <= _SMALL
 
 
-def _grouped(some: Sequence[Case], key: Callable[[Case], _Key]) -> dict[_Key, list[Case]]:
-    groups: dict[_Key, list[Case]] = {}
+def _grouped[Key: Hashable](some: Sequence[Case], key: Callable[[Case], Key]) -> dict[Key, list[Case]]:
+    groups: dict[Key, list[Case]] = {}
     for case in some:
         groups.setdefault(key(case), []).append(case)
     return groups

@@ -65,7 +65,7 @@ class Facts:
     ones: frozenset[str]
 
     @classmethod
-    def of(cls, graph: RuleGraph, evaluation_seconds: float) -> "Facts":
+    def of(cls, graph: RuleGraph, evaluation_seconds: float) -> Facts:
         """Gather the facts; a rule may rest on an earlier one."""
         ones = set(_ALWAYS_ONE)
         for document in graph.documents:

@@ -181,7 +181,7 @@ class CaseTrial:
 
     def _asked(
         self, names: Mapping[str, str], values: Mapping[str, str] | None = None
-    ) -> Iterator[tuple[Question, tuple[Part, "Fires | Recorded"] | None]]:
+    ) -> Iterator[tuple[Question, tuple[Part, Fires | Recorded] | None]]:
         alerts = "|".join(sorted(names.get(alert, alert) for alert in self._alerts))
         for moment in self._moments:
             yield Question(f'ALERTS{{alertname=~"{alerts}",alertstate="firing"}}', moment), None

@@ -49,7 +49,7 @@ def start(nomad: str = "") -> float:
             process.wait(GIVE_UP_SECONDS)
 
 
-def wait_leader(process: "subprocess.Popen[bytes]", port: int, began: float) -> None:
+def wait_leader(process: subprocess.Popen[bytes], port: int, began: float) -> None:
     """Return once the agent names a leader."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     while time.monotonic() - began < GIVE_UP_SECONDS:
@@ -59,7 +59,7 @@ def wait_leader(process: "subprocess.Popen[bytes]", port: int, began: float) -> 
             with opener.open(f"http://127.0.0.1:{port}/v1/status/leader", timeout=6) as answer:
                 if json.load(answer):
                     return
-        except (urllib.error.URLError, OSError, ValueError):
+        except urllib.error.URLError, OSError, ValueError:
             pass
         time.sleep(0.01)
     raise SystemExit(f"no leader within {GIVE_UP_SECONDS} s")

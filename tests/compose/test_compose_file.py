@@ -130,7 +130,7 @@ def test_the_image_is_built_once_from_the_locks():
     assert "never" == SERVICES["files"]["pull_policy"], "a build at every `up` can recreate every container"
     assert "--require-hashes" in recipe
     assert "USER outrider" in recipe
-    assert 2 == len(re.findall(r"^FROM python:3\.13-slim", recipe, re.MULTILINE))
+    assert 2 == len(re.findall(r"^FROM python:3\.15-slim", recipe, re.MULTILINE))
 
 
 @pytest.mark.parametrize("name", ["server-1", "server-2", "server-3"])

@@ -115,7 +115,7 @@ class Containers:
                 try:
                     answer = requests.get(f"http://127.0.0.1:{self.ports[name]}/v1/status/leader?stale", timeout=2)
                     named = str(answer.json()).partition(":")[0]
-                except (requests.RequestException, ValueError):
+                except requests.RequestException, ValueError:
                     continue
                 if named in SERVERS:
                     return named

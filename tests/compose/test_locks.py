@@ -1,3 +1,5 @@
+import importlib
+import pkgutil
 import re
 import tomllib
 from pathlib import Path
@@ -39,7 +41,6 @@ EXTRAS = {name: names(wanted) for name, wanted in PROJECT["project"]["optional-d
 WANTED = {
     "agent": BASE | EXTRAS["agent"],
     "dev": BASE | EXTRAS["agent"] | EXTRAS["preview"] | EXTRAS["dev"],
-    "lowest": BASE | EXTRAS["agent"] | EXTRAS["preview"],
     "build": names(PROJECT["build-system"]["requires"]),
 }
 
@@ -76,11 +77,20 @@ def test_the_agent_is_locked_as_it_is_tested():
     assert set() == versions["agent"] - versions["dev"]
 
 
-def test_the_lowest_lock_has_exactly_the_lower_bounds():
-    text = (LOCKS / "lowest.lock").read_text(encoding="utf-8")
+def test_no_user_gets_an_older_library_than_the_tested_one():
+    text = (LOCKS / "dev.lock").read_text(encoding="utf-8")
     bounds = lower_bounds()
 
     pins = re.findall(r"^([a-z0-9-]+)==(\S+)", text, re.MULTILINE)
     direct = {(name, Version(version)) for name, version in pins if name in bounds}
 
-    assert set(bounds.items()) == direct, "run `make lock KEEP=1`, and raise any bound that it cannot reach"
+    assert set(bounds.items()) == direct, "raise the lower bounds in pyproject.toml to the locked versions"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["agent", "alert_rules", "compose", "dashboards", "outrider", "telemetry"])
+def test_every_module_can_be_imported(name):
+    package = importlib.import_module(name)
+
+    for module in pkgutil.walk_packages(package.__path__, f"{name}."):
+        importlib.import_module(module.name)

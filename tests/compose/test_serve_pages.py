@@ -4,7 +4,6 @@ import json
 import re
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from html import unescape
 from urllib.parse import unquote, urlsplit
 
@@ -18,7 +17,6 @@ from compose.serve.evidence.unreachable import Reachability
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web import jobs
-from compose.serve.web.lazy import lazy
 from compose.serve.web.pages import Visit
 from compose.serve.web.site import Site
 from compose.serve.web.visitors import SESSIONS_MAX, VisitorSessions
@@ -278,18 +276,6 @@ def test_a_script_that_keeps_signing_in_signs_nobody_else_out():
     first, *_ = (sessions.replace("", {"c": "script"}, NOW) for _ in range(SESSIONS_MAX + 5))
 
     assert ({"c": "operator"}, {}) == (sessions.tokens(mine, NOW), sessions.tokens(first, NOW))
-
-
-def test_visitors_do_not_wait_for_each_other():
-    both = threading.Barrier(2, timeout=20)
-
-    class View:
-        @lazy
-        def rows(self):
-            return both.wait()
-
-    with ThreadPoolExecutor(2) as threads:
-        assert [(0, 0), (1, 1)] == sorted(threads.map(lambda view: (view.rows, view.rows), (View(), View())))
 
 
 @pytest.mark.parametrize(("ending", "word"), [(Ending.TURNED_OFF, "Alerts off"), (Ending.STOPPED, "Stopped")])

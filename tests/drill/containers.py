@@ -281,7 +281,7 @@ class ContainerStage(Watched):
         try:
             answer = self._session.get(url, timeout=_ASK_SECONDS)
             return answer.json() if answer.ok else None
-        except (requests.RequestException, ValueError):
+        except requests.RequestException, ValueError:
             return None
 
 

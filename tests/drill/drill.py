@@ -223,7 +223,7 @@ class _Lane:
         check_can(self._drill.settings.nomad, job.fault.nomad_since, job.fault.lacks)
         try:
             return self._runner_for(job).runs(job.fault, job.number, rng)
-        except (LocalError, Unquiet):
+        except LocalError, Unquiet:
             # The cause may be a busy machine or the previous fault. A second failure is a real error.
             self._close()
             return self._runner_for(job).runs(job.fault, job.number, rng)

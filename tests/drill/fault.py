@@ -232,11 +232,11 @@ class Fault:
         is_plain = self.setup in {Setup.PLAIN, Setup.EXPORTER, Setup.SERVED}
         return None if is_plain else self.setup, self.has_serve, self.rules
 
-    def without_serve(self) -> "Fault":
+    def without_serve(self) -> Fault:
         """Return the fault for a cluster that only Prometheus watches."""
         return replace(self, has_serve=False, arrives=self.arrives_without_serve or self.arrives)
 
-    def for_agents(self, *, is_nomad: bool) -> "Fault":
+    def for_agents(self, *, is_nomad: bool) -> Fault:
         """Return the fault with the notifications that it causes on a real Nomad, or on Outrider's agent."""
         limit = self.limit
         if limit and ((limit.only_on_nomad and not is_nomad) or (limit.only_without_serve and self.has_serve)):

@@ -101,7 +101,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     quiet_at: float | None
 
     @classmethod
-    def nothing(cls) -> "Observed":
+    def nothing(cls) -> Observed:
         """Return an empty observation."""
         return cls(traces=(), healed_at=0.0, quiet_at=None)
 

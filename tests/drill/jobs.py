@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 
@@ -21,7 +21,6 @@ NOT_DEPLOYED = {"MaxParallel": 0}
 """An update block that disables deployments. A deployment would fail after ten minutes and cause its own alert."""
 
 Body = dict[str, Any]
-T = TypeVar("T")
 
 
 def job(name: str, *, count: int = 1, command: Sequence[str] = SLEEP, cpu_mhz: int = 20, memory_mb: int = 16) -> Body:
@@ -154,7 +153,7 @@ class Jobs:
         )
 
 
-def anywhere(servers: Sequence[ApiSettings], ask: Callable[[NomadApi], T]) -> T:
+def anywhere[T](servers: Sequence[ApiSettings], ask: Callable[[NomadApi], T]) -> T:
     """Call *ask* on the first of *servers* that responds. Raises ApiFailure on an API error, or if none responds."""
     failure: ApiFailure | None = None
     for server in servers:

@@ -49,7 +49,7 @@ class Link:
 
     cut: Cut | None = None
     flowing: asyncio.Event = field(default_factory=asyncio.Event)
-    connections: "set[Connection]" = field(default_factory=set)
+    connections: set[Connection] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.flowing.set()
@@ -155,7 +155,7 @@ class Relays:
     async def _open(self) -> None:
         """Open this subclass's listeners with `_relay_port`."""
 
-    async def _relay_port(self, port: int, target_port: int, link_of: "LinkOf") -> None:
+    async def _relay_port(self, port: int, target_port: int, link_of: LinkOf) -> None:
         """Listen on *port* and carry each connection to *target_port*, over the link that *link_of* gives."""
         self._listeners.append(await asyncio.start_server(_accepting(link_of, target_port), LOOPBACK, port))
 

@@ -55,7 +55,7 @@ def active_alerts(url: str, session: requests.Session) -> list[ActiveAlert] | No
     try:
         answer = session.get(f"{url}/api/v1/alerts", timeout=_ASK_TIMEOUT_SECONDS)
         return msgspec.json.decode(answer.content, type=_Answer).data.alerts if answer.ok else None
-    except (requests.RequestException, msgspec.MsgspecError, UnicodeDecodeError):
+    except requests.RequestException, msgspec.MsgspecError, UnicodeDecodeError:
         return None
 
 

@@ -2,13 +2,10 @@
 
 import threading
 from collections.abc import Callable
-from typing import TypeVar
 
 from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.2
-
-_T = TypeVar("_T")
 
 
 class Stopped(Exception):
@@ -27,7 +24,7 @@ class Pause:
         if self._stopped.wait(max(seconds, 0.0)):
             raise Stopped
 
-    def until(self, ask: Callable[[], _T], seconds: float) -> _T | None:
+    def until[T](self, ask: Callable[[], T], seconds: float) -> T | None:
         """Poll *ask* and return its first truthy result; None after a timeout of *seconds*."""
         deadline = self._clock.monotonic() + seconds
         while not (answer := ask()):

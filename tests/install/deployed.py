@@ -74,6 +74,7 @@ def host_programs(folder):
     # All of /usr would take Nomad minutes to copy for each task.
     arch = sysconfig.get_config_var("MULTIARCH")
     system = ["/bin", "/etc", "/lib64", "/usr/bin", f"/lib/{arch}", *Path("/usr/lib").glob("python3.*")]
+    system += [] if sys.base_prefix == "/usr" else [Path(sys.base_prefix).resolve()]
     return {str(here): str(there) for here, there in (seen | {each: each for each in system}).items()}
 
 
@@ -344,7 +345,7 @@ def prove(folder, chosen):
         examples = {"https://10.0.0.11:4646": address, "https://alerts.example.com/hook": hook}
         operator = stack.enter_context(stage.Operator(folder / "op", cluster, examples))
         # A task can run only a Python that the user nobody may read.
-        operator.env["PIPX_DEFAULT_PYTHON"] = "/usr/bin/python3"
+        operator.env["PIPX_DEFAULT_PYTHON"] = str(Path(sys.executable).resolve())
         del operator.env["NOMAD_ADDR"]
         chroot = host_programs(folder) if chosen.driver == "exec" else {"/bin": "/bin"}
         configure_client(cluster, chosen.driver, chroot, has_default_retries=chosen.default_retries)

@@ -55,7 +55,7 @@ def install(folder):
     pip = [sys.executable, "-m", "pip", "--quiet"]
     subprocess.run([*pip, "wheel", "--no-deps", "./clone"], cwd=folder, check=True)
     shutil.rmtree(folder / "clone")
-    subprocess.run(["/usr/bin/python3", "-m", "venv", "--without-pip", folder / "venv"], check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", folder / "venv"], check=True)
     subprocess.run([*pip, "--python", folder / "venv/bin/python", "install", *folder.glob("*.whl")], check=True)
 
 

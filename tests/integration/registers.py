@@ -79,7 +79,7 @@ class World:
     history: list[Operation] = field(default_factory=list)
     failed: list[float] = field(default_factory=list)
     counts: Counter = field(default_factory=Counter)
-    clients: list["Client"] = field(default_factory=list)
+    clients: list[Client] = field(default_factory=list)
     over: threading.Event = field(default_factory=threading.Event)
 
     def leader(self):

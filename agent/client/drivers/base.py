@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
@@ -12,8 +12,6 @@ from agent.model.alloc import PortMapping
 from agent.model.driver_configs import read_config
 from agent.model.job import LogConfig
 from agent.model.node import DriverInfo
-
-C = TypeVar("C", bound=msgspec.Struct)
 
 Command = tuple[list[str], dict[str, Any]]
 """A command's arguments, and the options of `subprocess.Popen` that it needs."""
@@ -146,7 +144,7 @@ class Driver(Protocol):
         """Return the resource use of running tasks, by task id. May block for a moment."""
 
 
-def config_of(kind: type[C], spec: TaskSpec) -> C:
+def config_of[C: msgspec.Struct](kind: type[C], spec: TaskSpec) -> C:
     """Return the task's `config`; raises DriverError that names a key that is wrong or unsafe to ignore."""
     try:
         return read_config(kind, spec.config)

@@ -19,14 +19,14 @@ class Cgroup(NamedTuple):
     cpuacct: Path
 
     @classmethod
-    def of_process(cls, pid: int) -> "Cgroup":
+    def of_process(cls, pid: int) -> Cgroup:
         """Return the cgroup of a process; raises OSError."""
         lines = [line.split(":", 2) for line in Path(f"/proc/{pid}/cgroup").read_text().splitlines()]
         paths = {name: path.lstrip("/") for _, names, path in lines for name in names.split(",")}
         return cls(*(ROOT / name / paths[name] if name in paths else ROOT / paths.get("", "") for name in cls._fields))
 
     @classmethod
-    def make(cls, name: str, cpu_mhz: int, memory_mb: int) -> "Cgroup":
+    def make(cls, name: str, cpu_mhz: int, memory_mb: int) -> Cgroup:
         """Make a cgroup with a share of the CPU and a limit of memory, without swap; raises OSError."""
         shares, limit = min(max(cpu_mhz, 2), 262_144), memory_mb << 20
         if (ROOT / "cgroup.controllers").exists():

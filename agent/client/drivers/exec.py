@@ -123,5 +123,5 @@ def _plan_file(status_file: Path | str) -> Path:
 def _cgroup(handle: TaskHandle) -> Cgroup | None:
     try:
         return Cgroup(*map(Path, json.loads(_plan_file(handle.status_file).read_bytes())["cgroup"]))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

@@ -45,7 +45,7 @@ class _Starter:
         return False
 
 
-def _end(channel: socket.socket, process: "subprocess.Popen[bytes]") -> None:
+def _end(channel: socket.socket, process: subprocess.Popen[bytes]) -> None:
     channel.close()
     process.kill()
     process.wait()

@@ -83,6 +83,6 @@ class MockDriver(Driver):
         return {handle.task_id: TaskUsage() for handle in handles if handle.pid in self._running}
 
 
-def _end(ended: "asyncio.Future[ExitResult]", result: ExitResult) -> None:
+def _end(ended: asyncio.Future[ExitResult], result: ExitResult) -> None:
     if not ended.done():
         ended.set_result(result)

@@ -94,7 +94,7 @@ def _upper(text: str) -> str:
 def _whole(value: Any) -> int:
     try:
         return int(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return 0
 
 
@@ -175,7 +175,7 @@ _SAME_IN_SPRIG = {
     "trimSuffix": "trimSuffix", "replace": "replaceAll", "b64enc": "base64Encode", "b64dec": "base64Decode",
     "sha256sum": "sha256Hex", "toJson": "toJSON", "empty": "not", "contains": "contains", "has": "contains",
 }  # fmt: skip
-_SPRIG: dict[str, Callable[..., Any]] = {
+_SPRIG: dict[str, Any] = {
     **{name: FUNCTIONS[same] for name, same in _SAME_IN_SPRIG.items()},
     "default": lambda usual, value=None: value if is_true(value) else usual,
     "coalesce": lambda *values: next(filter(is_true, values), None),

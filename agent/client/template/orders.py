@@ -4,6 +4,7 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -38,7 +39,7 @@ class Place(msgspec.Struct, frozen=True):
     region: str
 
     @classmethod
-    def of(cls, files: TaskFiles, words: Words) -> "Place":
+    def of(cls, files: TaskFiles, words: Words) -> Place:
         """Return the place that *files* and *words* describe."""
         env = {name: _encoded(value) for name, value in words.env.items()}
         return cls(os.fsencode(files.directory.root), files.task, files.isolated, env, words.node, words.region)
@@ -96,7 +97,8 @@ def _text(template: Template, files: TaskFiles, words: Words, answers: Answers) 
             raise TemplateError(f"{name} is empty; set it in the task's env block")
         return value
 
-    functions = answers.functions | {
+    functions: dict[str, Callable[..., Any]] = {
+        **answers.functions,
         "env": lambda name: words.lookup(name, ""),
         "envOrDefault": words.lookup,
         "mustEnv": required,

@@ -56,8 +56,8 @@ class Action:
     keyword: str
     pipeline: Pipeline
     name: str = ""
-    body: "list[Action | str]" = field(default_factory=list)
-    otherwise: "list[Action | str]" = field(default_factory=list)
+    body: list[Action | str] = field(default_factory=list)
+    otherwise: list[Action | str] = field(default_factory=list)
 
 
 class Parser:

@@ -158,7 +158,7 @@ class _Run:
             raise self.error(f"error calling {name}: {error}") from None
         except PatternError as error:
             raise self.error(f"error calling {name}: the pattern {error.reason}") from None
-        except (TypeError, ValueError, LookupError, AttributeError, ArithmeticError):
+        except TypeError, ValueError, LookupError, AttributeError, ArithmeticError:
             # Python's message may quote a secret, and this one becomes a task event.
             kinds = ", ".join("text" if isinstance(each, str) else type(each).__name__ for each in values)
             raise self.error(f"error calling {name}: it cannot use these arguments ({kinds})") from None

@@ -189,7 +189,8 @@ def _dashboard(panels: Sequence[Panel], settings: RuleSettings) -> str:
         notes=(selecting.ALERTS_NOTE,),
         rows=(drawn.Row("Panels", laid_out),),
     )
-    document = document_of(board, settings) | {"description": _GENERATED.strip("# \n")}
+    document = document_of(board, settings)
+    document["description"] = _GENERATED.strip("# \n")
     for panel, written in zip(panels, document["panels"][1:], strict=True):
         written["targets"][0] |= {"expr": panel.expr, "legendFormat": panel.legend}
         written["fieldConfig"]["defaults"]["unit"] = panel.unit

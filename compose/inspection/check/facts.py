@@ -212,7 +212,7 @@ class ScrapeTarget:
         return self.url or f"{self.labels.get('instance', '')} of job {self.pool}"
 
     @classmethod
-    def from_body(cls, body: Mapping[str, Any]) -> "ScrapeTarget":
+    def from_body(cls, body: Mapping[str, Any]) -> ScrapeTarget:
         """Parse one entry of `activeTargets`; raises ValueError for an invalid interval."""
         return cls(
             url=str(body.get("scrapeUrl", "")),
@@ -239,7 +239,7 @@ class LoadedRule:
     """The file and the name of its group."""
 
     @classmethod
-    def from_body(cls, body: Mapping[str, Any], group: Mapping[str, Any]) -> "LoadedRule":
+    def from_body(cls, body: Mapping[str, Any], group: Mapping[str, Any]) -> LoadedRule:
         """Return one entry of `rules` in a *group*."""
         return cls(
             name=str(body["name"]),

@@ -194,7 +194,7 @@ def _head_series(client: Prometheus) -> int | None:
     """Return how many series Prometheus holds in memory; None for other back ends."""
     try:
         return int(client.read("status/tsdb")["headStats"]["numSeries"])
-    except (PrometheusFailure, KeyError):
+    except PrometheusFailure, KeyError:
         return None
 
 
@@ -283,7 +283,7 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
         return {"relabelling": {job["job_name"]: rules_in(job.get("metric_relabel_configs")) for job in jobs}}
     except (YamlError, msgspec.ValidationError) as error:
         return {"relabelling_error": f"the configuration cannot be read: {error}"}
-    except (PrometheusFailure, KeyError, TypeError):
+    except PrometheusFailure, KeyError, TypeError:
         return {}
 
 

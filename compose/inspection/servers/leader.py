@@ -1,7 +1,6 @@
 """Consistent reads for `ok-to-stop`. A follower's stale answer could miss an allocation that has just failed."""
 
 from dataclasses import replace
-from typing import TypeVar
 from urllib.parse import quote
 
 from telemetry.alerting.causes import JobKey
@@ -11,8 +10,6 @@ from telemetry.nomad.refusals import is_refusal
 
 LIST_SECONDS = 10.0
 
-T = TypeVar("T")
-
 
 class Leader:
     """Reads through *api*, whose short timeout applies to the probe of a client. Every method raises ApiFailure."""
@@ -21,12 +18,12 @@ class Leader:
         self.api = api
         self._answers: dict[str, bool] = {}
 
-    def get(self, path: str, kind: type[T], **params: str) -> T:
+    def get[T](self, path: str, kind: type[T], **params: str) -> T:
         """Return the body at *path*."""
         with NomadApi(replace(self.api, timeout_seconds=LIST_SECONDS)) as session:
             return read(session, path, kind, params, stale=False)
 
-    def of_job(self, key: JobKey, part: str, kind: type[T]) -> T:
+    def of_job[T](self, key: JobKey, part: str, kind: type[T]) -> T:
         """Return a sub-resource of a job."""
         namespace, job = key
         return self.get(f"/v1/job/{quote(job, safe='')}/{part}", kind, namespace=namespace)

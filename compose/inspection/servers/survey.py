@@ -101,7 +101,7 @@ class Survey:
         foreign = (member for member in members if member.tag("region", self.region) != self.region)
         return any(member.Name.casefold() == word.casefold() for member in foreign)
 
-    def again(self) -> "Survey":
+    def again(self) -> Survey:
         """Read the Raft states once more. A server is behind if it lacks what was committed at this survey."""
         earlier = {name: found.reply for name, found in self.found.items() if found.reply and found.server.own}
         committed = max((reply.own.commit_index for reply in earlier.values() if reply.own), default=0)

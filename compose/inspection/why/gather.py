@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from compose.inspection.consul import ConsulHealth, no_consul
@@ -52,8 +52,6 @@ MEASURED_SECONDS = 3_600.0
 CHECKED_MAX = 8
 """Checks are read for this many allocations per group, and for the others only if a service fails on all of these."""
 THREADS = 8
-
-T = TypeVar("T")
 
 
 class CannotExplain(Exception):
@@ -107,7 +105,7 @@ class Gatherer:
         except ApiFailure as error:
             return "", cannot_read("the task's stderr", "read-logs", error)
 
-    def _of_job(self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
+    def _of_job[T](self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
         return self.nomad.find(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
 
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> JobEvidence:
@@ -342,7 +340,7 @@ class Gatherer:
         return "\n".join(map(printable, (text, *history.notes)))
 
 
-def optional(what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
+def optional[T](what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
     """Return what *read* returns. If that fails, add a note."""
     try:
         return read()

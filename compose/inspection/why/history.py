@@ -1,7 +1,6 @@
 """Asks `outrider serve` for the history of a job."""
 
 from dataclasses import dataclass, replace
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -19,8 +18,6 @@ TIMEOUT_SECONDS = 5.0
 _JOB_HISTORY = "The job history"
 _OPEN_ALERTS = "The list of open alerts"
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistorySource:
@@ -36,7 +33,7 @@ class HistorySource:
     is_local: bool = False
     """Whether it was found on this machine. It then *is_named* if it may get the token."""
 
-    def in_turn(self) -> list["HistorySource"]:
+    def in_turn(self) -> list[HistorySource]:
         """Return one source for each process. Ask the next one if a process is down."""
         return [replace(self, url=url, other_urls=()) for url in (self.url, *self.other_urls)]
 
@@ -63,7 +60,9 @@ class HistorySource:
         found, notes = self._ask(nomad, {"region": region, "alerts": "open"}, OpenAlerts, _OPEN_ALERTS)
         return unread(*notes) if found is None else msgspec.structs.replace(found, notes=(*found.notes, *notes))
 
-    def _ask(self, nomad: ApiSettings, query: dict[str, str], kind: type[T], what: str) -> tuple[T | None, list[str]]:
+    def _ask[T](
+        self, nomad: ApiSettings, query: dict[str, str], kind: type[T], what: str
+    ) -> tuple[T | None, list[str]]:
         """Return the answer of the first process that responds, and notes in which *what* names that answer."""
         failures = []
         for source in self.in_turn():
@@ -95,7 +94,7 @@ class HistorySource:
             return found, exposure
         return None, failures
 
-    def _get(self, api: NomadApi, nomad: ApiSettings, query: dict[str, str], kind: type[T]) -> T | None:
+    def _get[T](self, api: NomadApi, nomad: ApiSettings, query: dict[str, str], kind: type[T]) -> T | None:
         # `serve` may watch other clusters with the same names.
         place = {"cluster": self.cluster} | query | fingerprint_of([Agents([nomad])]).as_query()
         params = {name: value for name, value in place.items() if value}

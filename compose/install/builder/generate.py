@@ -439,7 +439,7 @@ def _too_old(settings: Settings) -> Check | None:
             check=False,
         )
         version = parse_version((finished.stdout + finished.stderr).partition("version ")[2].split("+")[0].split()[0])
-    except (ToolError, ValueError, IndexError):
+    except ToolError, ValueError, IndexError:
         return None
     if version >= wanted:
         return None

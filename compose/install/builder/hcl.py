@@ -30,7 +30,7 @@ class Block:
 
     head: str
     values: Mapping[str, object] = field(default_factory=dict)
-    blocks: tuple["Block", ...] = ()
+    blocks: tuple[Block, ...] = ()
     comment: str = ""
 
     def __str__(self) -> str:

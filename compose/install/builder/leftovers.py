@@ -60,7 +60,7 @@ def silence_leftovers(
         say(f"WARNING: alerts of Outrider's old rules may reach your receivers once: {error}")
     try:
         yield
-    except (NotApplied, NotWritten):
+    except NotApplied, NotWritten:
         for each in made if merged.theirs.read_bytes() != merged.text.encode() else ():
             api.end_silence(each)
         raise

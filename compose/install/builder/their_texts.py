@@ -148,7 +148,7 @@ def _rendered(text: str, files: list[Path], data: dict[str, object]) -> str:
                 timeout=_RENDER_SECONDS,
                 check=False,
             )
-        except (ToolError, subprocess.TimeoutExpired):
+        except ToolError, subprocess.TimeoutExpired:
             return "cannot be shown without a working amtool; `outrider alert test` sends a real example"
     if done.returncode and re.search(r'template "(\w+\.default\.|__)\w+" not defined', done.stderr):
         return "Alertmanager's default, which this amtool cannot show"

@@ -58,7 +58,7 @@ def _resolved(address: str) -> set[str]:
     host, port = split_address(address)
     try:
         answers = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return {address}  # The name may resolve only on the machine of Prometheus.
     return {join_host_port(str(socket_address[0]), port) for *_, socket_address in answers}
 

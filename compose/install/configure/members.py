@@ -1,17 +1,16 @@
 """Chooses the servers of a region from its gossip members. Pure."""
 
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from telemetry.nomad.bodies import ListedMember, typed
 
 ALIVE, LEFT = "alive", "left"
-_Given = TypeVar("_Given", ListedMember, Mapping[str, Any])
 
 
-def servers_among(members: list[_Given], region: str) -> list[_Given]:
+def servers_among[Given: (ListedMember, Mapping[str, Any])](members: list[Given], region: str) -> list[Given]:
     """Return the servers of *region* by name, including failed servers but not those that left."""
-    found: dict[str, _Given] = {}
+    found: dict[str, Given] = {}
     for given, member in zip(members, typed(members, list[ListedMember]), strict=True):
         if member.serves(region) and member.Status != LEFT and (member.agent not in found or member.Status == ALIVE):
             found[member.agent] = given

@@ -60,7 +60,7 @@ def _check_token(session: NomadApi, file: Path, *, is_own: bool) -> None:
     remedy = "pass a different path to --create-token, or move the file aside if nothing uses it"
     try:
         secret = read_token(file)
-    except (OSError, TokenError):
+    except OSError, TokenError:
         raise ConfigureError(f"{file} exists, but Outrider cannot read a token from it; {remedy}") from None
     if is_own or secret == session.settings.token:
         is_valid = _has_policy(replace(session.settings, token=secret))

@@ -91,7 +91,7 @@ def _answering(api: ApiSettings, candidates: list[list[str]]) -> list[str]:
             try:
                 with NomadApi(replace(api, address=f"{scheme}://{address}")) as session:
                     ask_for_leader(session)
-            except (ApiFailure, BodyError):
+            except ApiFailure, BodyError:
                 continue
             return address
         return ""

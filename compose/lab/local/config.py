@@ -55,7 +55,7 @@ def recall(directory: Path) -> LocalSettings:
     try:
         options = msgspec.json.decode((directory / "cluster.json").read_bytes(), type=dict[str, Any])
         return LocalSettings(directory=directory, **options)
-    except (FileNotFoundError, msgspec.MsgspecError, TypeError, ValueError):
+    except FileNotFoundError, msgspec.MsgspecError, TypeError, ValueError:
         return LocalSettings(directory=directory)
 
 

@@ -6,7 +6,7 @@ Every probe has a short timeout and returns a value. A component that does not r
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import requests
@@ -15,7 +15,6 @@ from compose.lab.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSet
 from telemetry.nomad.bodies import Node
 
 ASK_TIMEOUT_SECONDS = 1.0
-_T = TypeVar("_T")
 
 
 class _Target(msgspec.Struct, frozen=True, rename="camel"):
@@ -133,14 +132,14 @@ class Probes:
         except requests.RequestException:
             return False
 
-    def _ask(self, url: str, kind: type[_T]) -> _T | None:
+    def _ask[T](self, url: str, kind: type[T]) -> T | None:
         """Return the decoded answer, None when there is none or it is not of that *kind*."""
         try:
             answer = self.session.get(
                 url, timeout=ASK_TIMEOUT_SECONDS, headers={"X-Nomad-Token": self.settings.acl_token}, **self._shown()
             )
             return msgspec.json.decode(answer.content, type=kind) if answer.ok else None
-        except (OSError, msgspec.MsgspecError, UnicodeDecodeError):  # requests raises OSErrors, too
+        except OSError, msgspec.MsgspecError, UnicodeDecodeError:  # requests raises OSErrors, too
             return None
 
     def _shown(self) -> dict[str, Any]:

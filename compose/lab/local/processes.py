@@ -193,5 +193,5 @@ def _read_state(folder: Path) -> list[Started]:
     """Return the saved processes; empty if the state file is missing or invalid."""
     try:
         return msgspec.json.decode((folder / "state.json").read_bytes(), type=list[Started])
-    except (FileNotFoundError, msgspec.MsgspecError, UnicodeDecodeError):
+    except FileNotFoundError, msgspec.MsgspecError, UnicodeDecodeError:
         return []

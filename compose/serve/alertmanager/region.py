@@ -107,7 +107,7 @@ class RegionDelivery:
         for url in senders.keys() - earlier.keys():
             repeat_in_thread(self._state, partial(self._step, senders[url]), partial(self._has, senders[url]))
 
-    def keep_apart_from(self, regions: Iterable["RegionDelivery"]) -> None:
+    def keep_apart_from(self, regions: Iterable[RegionDelivery]) -> None:
         """Take over no alert of the other *regions*. After a rename, theirs can still carry the name of this one."""
         others = [region for region in regions if region is not self]
         self._posting.others.is_of_other_region = lambda alert: any(region.has_alert(alert) for region in others)

@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -38,8 +37,6 @@ DUE_SECONDS = 120.0
 RETRY_SECONDS = 15.0
 EACH_INCIDENT_MAX = 10
 """The jobs of a shared incident have one cause, so a few of them are enough."""
-
-T = TypeVar("T")
 
 
 class Turns:
@@ -95,7 +92,7 @@ class _OneNamespace(Reader):
         super().__init__(*(settings.api_of(server, settings.timeout_seconds) for server in settings.servers))
         self._namespace = namespace
 
-    def get(self, path: str, kind: type[T], params: Params | None = None) -> T:
+    def get[T](self, path: str, kind: type[T], params: Params | None = None) -> T:
         """Return the body as `Reader.get` does. Whatever is outside the namespace is not found."""
         if (params or {}).get("namespace") not in {self._namespace, "*"}:
             raise ApiError(HTTPStatus.NOT_FOUND, "stored evidence covers only the job's namespace")

@@ -105,7 +105,7 @@ def entries_of(server: str, stream: bytes) -> list[LogEntry]:
 def _fields_of(line: bytes) -> dict[str, Any]:
     try:
         fields = json.loads(line[:_LINE_BYTES_MAX])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return fields if isinstance(fields, dict) and isinstance(fields.get("@level"), str) else {}
 

@@ -73,7 +73,7 @@ class Message:
             return self.name
         return f"{self.name} ({self.end.word.lower()}, not recovered)"
 
-    def as_late(self) -> "Message":
+    def as_late(self) -> Message:
         """Return the message about an outage that ended before anybody was notified."""
         return replace(self, effect=f"{LATE_AND_OVER} {self.effect}")
 

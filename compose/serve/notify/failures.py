@@ -115,7 +115,7 @@ def _retry_after(answer: requests.Response) -> float:
     """Return the seconds that the header Retry-After asks for; 0 if it is missing or invalid."""
     try:
         return Retry().parse_retry_after(answer.headers.get("Retry-After", ""))
-    except (InvalidHeader, ValueError, OverflowError):
+    except InvalidHeader, ValueError, OverflowError:
         return 0.0
 
 

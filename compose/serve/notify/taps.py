@@ -58,7 +58,7 @@ def _change_body(options: Options, change: Callable[[dict[str, Any]], None]) -> 
     """Apply *change* to a body that is a JSON object. A look-up of a Slack user has none."""
     try:
         body = json.loads(options.get("data") or "")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return
     if isinstance(body, dict):
         change(body)

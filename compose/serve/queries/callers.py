@@ -5,16 +5,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
-from typing import TypeVar
 
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
 from compose.locating.identity import Agents, Match, any_of
 from compose.locating.local_serve import SOCKET_PARAMETER, Introduction, holds_socket
 from compose.serve.running.plan import Key, chosen_by
 from compose.serve.running.service import WatchedRegion, WatchedRegions
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class CallerRefused(Exception):
@@ -25,7 +21,7 @@ class CallerRefused(Exception):
         self.status = status
 
 
-def in_parallel(read: Callable[[T], R], regions: Sequence[T]) -> list[R]:
+def in_parallel[T, R](read: Callable[[T], R], regions: Sequence[T]) -> list[R]:
     """Return the result of *read* for each region. No region waits for another."""
     if len(regions) <= 1:
         return [read(region) for region in regions]

@@ -69,7 +69,7 @@ class ServePlan:
         """The settings of the history for `outrider why`."""
         return self.settings.serve.history if self.settings.serve else HistorySettings()
 
-    def with_token(self, file: Path, token: str) -> "ServePlan":
+    def with_token(self, file: Path, token: str) -> ServePlan:
         """Return the same plan with a new token in the regions that take theirs from *file*."""
         regions = dict(self.regions)
         for key, region in self.regions.items():

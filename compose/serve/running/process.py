@@ -10,7 +10,7 @@ import signal
 import threading
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -33,7 +33,6 @@ _MAPPED_BYTES = 256 * 1024
 _PLACES = ("NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE")
 """Ignored: outrider.yaml has the addresses, and these would send every request to one agent."""
 
-T = TypeVar("T")
 
 log = logging.getLogger("outrider.serve")
 with_log_level = click.option(
@@ -77,7 +76,7 @@ def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Col
     return api
 
 
-def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--listen") -> T:
+def listening[T](listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--listen") -> T:
     """Return the server that *make* opens at *listen*, the value of *flag*. Raises ClickException."""
     try:
         address = split_address(listen)

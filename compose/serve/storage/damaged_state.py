@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -11,11 +11,10 @@ from telemetry.shared.damaged_files import keep_aside
 
 log = logging.getLogger("outrider.serve")
 
-T = TypeVar("T")
 _ERRORS = (OSError, ValueError, msgspec.MsgspecError, RecursionError)
 
 
-def read_state(path: Path, decode: Callable[[bytes], T], subject: str, bytes_max: int | None = None) -> T | None:
+def read_state[T](path: Path, decode: Callable[[bytes], T], subject: str, bytes_max: int | None = None) -> T | None:
     """Return what can be read of the file, or None. *subject* names its content in the log."""
     content = b""
     try:

@@ -92,7 +92,7 @@ class RegionFiles:
         """Return the files that exist, with the history's backup and journals, and the damaged files that were kept."""
         return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))
 
-    def move_to(self, other: "RegionFiles") -> None:
+    def move_to(self, other: RegionFiles) -> None:
         """Give these files to *other*, and overwrite none. A second call completes an interrupted move. Raises OSError."""
         targets = {path: path.with_name(path.name.replace(self.suffix, other.suffix)) for path in self.files()}
         for target in targets.values():

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
@@ -15,7 +16,6 @@ from compose.serve.evidence.incidents import RecordedIncident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.messages.fields import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE
-from compose.serve.web.lazy import lazy
 from compose.serve.web.summaries import Summary
 from compose.serve.web.timeline import TimelineEntry, ending_words, timeline_of
 from compose.serve.web.views import RegionView
@@ -40,7 +40,7 @@ class IncidentView:
         self._records = self.incident.records if self.incident else []
         self._down = {subject[:2] for subject in view.region_state.alert_store.open(JOB_DOWN)}
 
-    @lazy
+    @cached_property
     def summary(self) -> Summary | None:
         """What is down now, or what happened if the incident has ended."""
         return self._view.summary(self.incident) if self.incident else None
@@ -64,14 +64,14 @@ class IncidentView:
         """The earlier incidents that the link fits too, because it has no time."""
         return self._view.named(self._query)[1:] if self.incident else []
 
-    @lazy
+    @cached_property
     def related(self) -> list[RecordedIncident]:
         """The other incidents of the same outage."""
         rows = ((row.main, *row.others) for row in (self._view.rows if self.incident else ()))
         row = next((row for row in rows if any(each is self.incident for each in row)), ())
         return [each for each in row if each is not self.incident]
 
-    @lazy
+    @cached_property
     def jobs(self) -> list[AlertRecord]:
         """One record for each job: the lead, then those that are still in trouble, and then those that are over."""
         found: dict[Subject, AlertRecord] = {}
@@ -88,13 +88,13 @@ class IncidentView:
         """Return whether *record* is over while the incident goes on."""
         return self._open_lead is not None and self._is_over(record)
 
-    @lazy
+    @cached_property
     def unalerted(self) -> list[Subject]:
         """The affected jobs without an alert."""
         alerted = {each.job for each in self._records}
         return [job for job in self._details.jobs if job not in alerted and self._view.rights.reads_jobs(job[0])]
 
-    @lazy
+    @cached_property
     def last_jobs(self) -> list[Subject]:
         """The jobs that the region had when it became unreachable."""
         jobs = {job for record in self._records if record.details for job in record.details.last_jobs or ()}
@@ -113,7 +113,7 @@ class IncidentView:
         shared = self.incident.first.shared_incident if self.incident else None
         return shared.details if shared and shared.details else IncidentDetails()
 
-    @lazy
+    @cached_property
     def job(self) -> Subject:
         """The job whose evidence is shown. Only a link with `at` chooses it: a notification's link names any job."""
         query = self._query
@@ -128,13 +128,13 @@ class IncidentView:
         jobs = (*preferred, *(each.job for each in self.jobs))
         return next((each for each in jobs if each and self._view.rights.reads_jobs(each[0])), ())
 
-    @lazy
+    @cached_property
     def explained_job(self) -> Subject:
         """The job of the error and of the next commands. That is `job`, unless it works and another one does not."""
         has_left = any(each.job == self.job and self._has_left(each) for each in self.jobs)
         return self._open_lead.job if self._open_lead and has_left else self.job
 
-    @lazy
+    @cached_property
     def evidence(self) -> JobSnapshot | None:
         """What was known about `job` when it fired. A large incident has that for only some jobs, so any one will do."""
         view = self._view
@@ -152,17 +152,17 @@ class IncidentView:
         note = view.rights.why_no_logs(found.job[0])
         return replace(found, stderr=(), notes=(*found.notes, note)) if note else found
 
-    @lazy
+    @cached_property
     def server_logs(self) -> tuple[str, ...]:
         """The repeated errors about the incident's servers and clients."""
         return self._view.server_logs(self._records)
 
-    @lazy
+    @cached_property
     def why(self) -> Answer | None:
         """The present state of `job`."""
         return self._view.why(self.job)[0] if self.job else None
 
-    @lazy
+    @cached_property
     def _explanation(self) -> Answer | None:
         if self.explained_job == self.job:
             return self.why

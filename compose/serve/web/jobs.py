@@ -2,7 +2,8 @@
 
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from functools import cached_property
+from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
@@ -10,7 +11,6 @@ from msgspec.structs import replace
 from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.month import RANKS, Month, rank_of
 from compose.serve.queries.callers import in_parallel
-from compose.serve.web.lazy import lazy
 from compose.serve.web.strip import WeekStrip
 from compose.serve.web.views import RegionView
 from compose.serve.web.week import strips_of
@@ -38,8 +38,6 @@ _UNREADABLE = (
     " reason."
 )
 _WARNED = RANKS[AvailabilityState.UNKNOWN] - 0.5
-
-T = TypeVar("T")
 
 
 class ListedJob(NamedTuple):
@@ -89,7 +87,7 @@ class Past:
         self.gap = ""
         self.hides_namespaces = False
 
-    def read(self, question: Callable[[JobHistory], T]) -> T | None:
+    def read[T](self, question: Callable[[JobHistory], T]) -> T | None:
         """Return the answer to *question*, or None if the history is off or unreadable."""
         if not self.view.plan.history.enabled:
             self.problems[_OFF] = None
@@ -184,7 +182,7 @@ class JobView:
         )
         self.outages = None if found is None else [(each, self._incident_of(each)) for each in found]
 
-    @lazy
+    @cached_property
     def incidents(self) -> list[RecordedIncident]:
         """The incidents that the job was in, each with only the job's records. The newest is first."""
         own = ([record for record in each.records if record.job == self.job] for each in self._view.incidents)

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Collection, Iterator
 from difflib import get_close_matches
+from functools import cached_property
 from http import HTTPStatus
 
 from msgspec.structs import replace
@@ -13,7 +14,6 @@ from compose.inspection.silence_requests import ListedSilence
 from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.answering.silences import LocalSilence, SilenceKind, new_silence
 from compose.serve.queries.callers import CallerRefused
-from compose.serve.web.lazy import lazy
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import Subject
@@ -47,7 +47,7 @@ class Silencing:
         name = rights.token_name[:_TEXT_LETTERS_MAX] if self.view.is_signed_in and rights.has_token() else ""
         return name or "a Nomad token"
 
-    @lazy
+    @cached_property
     def active(self) -> list[LocalSilence]:
         """The silences that the visitor may see."""
         return [silence for silence in self.answers.silences() if self._is_trusted or self._reads(silence)]

@@ -3,6 +3,7 @@
 import math
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from functools import cached_property
 from urllib.parse import urlencode
 
 from alert_rules.queries.series import judges_of, subject_of
@@ -20,7 +21,6 @@ from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web.lazy import lazy
 from compose.serve.web.members import RecordId, id_of, number_of, regrouped, shared_numbers
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.summaries import Summary, SummaryWriter
@@ -88,7 +88,7 @@ class RegionView:
         """Whether the visitor has no token, and lacks rights."""
         return not self.is_signed_in and not (self.rights.reads_agents and self.rights.reads_jobs("default"))
 
-    @lazy
+    @cached_property
     def gap(self) -> str:
         """Why this visitor's page may lack the region's data; empty if Nomad accepts the visitor."""
         needs_token = self.offers_sign_in
@@ -106,22 +106,22 @@ class RegionView:
         """The relative URL of the region's incidents and servers."""
         return f"./?{urlencode({'cluster': self.cluster, 'region': self.region})}"
 
-    @lazy
+    @cached_property
     def _all(self) -> list[RecordedIncident]:
         recorded = self.watched.incident_history.incidents(self.region_state.alert_store.records())
         return regrouped(recorded, shared_numbers(self.watched.delivery.feed))
 
-    @lazy
+    @cached_property
     def _all_by_record(self) -> dict[RecordId, RecordedIncident]:
         return {id_of(record): incident for incident in self._all for record in incident.records}
 
-    @lazy
+    @cached_property
     def _summaries(self) -> SummaryWriter:
         present = Present(self.region_state, self.now)
         describer = Describer(self.watched.delivery.messages, present, self.place, instance="")
         return SummaryWriter(describer=describer, is_page=self.is_page, works_again=self.works_again)
 
-    @lazy
+    @cached_property
     def incidents(self) -> list[RecordedIncident]:
         """The incidents, each with the records that the visitor may see. The newest is first."""
         is_on = self.region_state.alert_store.thresholds.is_enabled
@@ -142,7 +142,7 @@ class RegionView:
         records = (record for incident in self._all for record in incident.records if not record.ended_at)
         return any(is_on(record.definition) and not self.rights.reads(record) for record in records)
 
-    @lazy
+    @cached_property
     def rows(self) -> list[OutageRow]:
         """The outages, the newest first."""
         return rows_of(self.incidents)
@@ -266,7 +266,7 @@ class RegionView:
         records = (each for each in self.region_state.alert_store.records() if each.job == job and not each.ended_at)
         return min(map(self.answers.quiet_until, records), default=0.0)
 
-    @lazy
+    @cached_property
     def clients(self) -> Mapping[Subject, ListedClient] | None:
         """The clients by their name in alerts; None without a current list."""
         return self.region_state.clients(self.watched.exporter.clock.monotonic())

@@ -9,13 +9,13 @@ import threading
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
+from functools import cached_property
 
 from compose.serve.access.last_verified import KEPT_SECONDS, MANAGE, NO_ACLS, Right, own_token
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import why_no_logs
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web.lazy import lazy
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
@@ -238,7 +238,7 @@ class Rights:
         """Without ACLs, Nomad allows everybody everything. That must not let every visitor silence."""
         return bool(self._token) and self.has_token() and not self.lacks_acls and self.is_management()
 
-    @lazy
+    @cached_property
     def _write_rights(self) -> WriteRights:
         if not (self._token and self.has_token()) or self.is_unverified:
             return WriteRights()

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -269,19 +269,16 @@ def groups_of(case: JobCase) -> list[GroupCase]:
     return [GroupCase(case.key, case.job, case.moment, name, group) for name, group in case.job.groups.items()]
 
 
-_Case = TypeVar("_Case", bound=JobCase)
-
-
 @dataclass(frozen=True, slots=True)
-class WarningEvaluator(Generic[_Case]):
+class WarningEvaluator[Case: JobCase]:
     """How one alert is evaluated. If neither function has an answer, the subject is unknown."""
 
     alert: AlertDefinition
-    bad: Callable[[_Case, AlertRecord | None], Finding | None]
+    bad: Callable[[Case, AlertRecord | None], Finding | None]
     """Takes the subject's open record too, if it has one."""
-    good: Callable[[_Case, AlertRecord], bool | Ending]
+    good: Callable[[Case, AlertRecord], bool | Ending]
     """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
-    repaired: Callable[[_Case, AlertRecord], bool] | None = None
+    repaired: Callable[[Case, AlertRecord], bool] | None = None
     """For an evaluator whose *good* needs the whole group: whether the record's own fault is over."""
     jobs: Callable[[Mapping[JobKey, JobState], Moment], Iterable[JobKey]] | None = None
     """Chooses among all jobs those to evaluate, for a fault that a healthy job can have. It runs every second.

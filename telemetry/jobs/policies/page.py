@@ -94,7 +94,7 @@ class Situation(NamedTuple):
     boot_times: Mapping[str, float] | None = {}
     """When the machine of each client last booted. None while a new process reads that for the first time."""
 
-    def across_restarts(self) -> "Situation":
+    def across_restarts(self) -> Situation:
         """Return the situation as the page sees it: a planned restart does not interrupt a run."""
         return self._replace(timeline=across_restarts(self.timeline, self.now, self.down_after_seconds))
 

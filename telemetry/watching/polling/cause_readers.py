@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -40,8 +39,6 @@ _HURRIED_SECONDS = 1.0
 """A short timeout for the requests that an alert waits for before it pages."""
 _THREADS = 25
 
-T = TypeVar("T")
-
 
 class _Variable(msgspec.Struct, frozen=True):
     Path: str
@@ -51,9 +48,9 @@ class _Variable(msgspec.Struct, frozen=True):
 class _Templated(msgspec.Struct, frozen=True):
     """A job, a group, a task or a template."""
 
-    TaskGroups: "list[_Templated] | None" = None
-    Tasks: "list[_Templated] | None" = None
-    Templates: "list[_Templated] | None" = None
+    TaskGroups: list[_Templated] | None = None
+    Tasks: list[_Templated] | None = None
+    Templates: list[_Templated] | None = None
     EmbeddedTmpl: str = ""
     SubmitTime: int = 0
 
@@ -76,7 +73,7 @@ class Asking:
     def close(self) -> None:
         """Do nothing: this reader keeps no connection open."""
 
-    def _find(self, path: str, kind: type[T], **params: str) -> T | None:
+    def _find[T](self, path: str, kind: type[T], **params: str) -> T | None:
         if (server := answering_server(self._settings, self._reading)) is None:
             return None
         forwarding, client = self._reading.forwarding, params.get("node_id")
@@ -242,6 +239,6 @@ class FailureReader(Asking):
         return sorted((each.ModifyTime / NANOSECONDS, each.Path) for each in listed)[-READS_MAX:]
 
 
-def _each(ask: Callable[[str], T], names: list[str]) -> dict[str, T]:
+def _each[T](ask: Callable[[str], T], names: list[str]) -> dict[str, T]:
     with ThreadPoolExecutor(_THREADS) as pool:
         return dict(zip(names, pool.map(ask, names), strict=True))

@@ -164,7 +164,7 @@ class ConsulChecks:
         affected = (check for check in checks if check in marks or check.Node in nodes)
         return {found[1] for check in affected if (found := _SERVICE_ID.match(check.ServiceID))}
 
-    def _get(self, api: NomadApi, path: str, decoder: "msgspec.json.Decoder[Any]") -> ApiAnswer:
+    def _get(self, api: NomadApi, path: str, decoder: msgspec.json.Decoder[Any]) -> ApiAnswer:
         params = {"dc": self._settings.datacenter} if self._settings.datacenter else {}
         answer = api.get(path, params, decode=decoder.decode)
         if answer.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true":

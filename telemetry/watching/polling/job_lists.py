@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
@@ -41,8 +41,6 @@ EXPLAINED_MAX = 200
 """Maximum number of unplaced jobs whose evaluations are read in one pass."""
 _ALL: dict[str, str | int] = {"namespace": "*"}
 _LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments")
-
-T = TypeVar("T")
 
 
 class NoLeader(ApiFailure):
@@ -244,7 +242,7 @@ class JobLists:
             self.namespaces()
             return find()
 
-    def _pages(self, path: str, kind: type[T], meanwhile: Callable[[], None] | None = None) -> Iterator[T]:
+    def _pages[T](self, path: str, kind: type[T], meanwhile: Callable[[], None] | None = None) -> Iterator[T]:
         """Yield a whole list. Raise if the token lost access to a namespace, whose items would look deleted."""
         nonempty = set()
         params = {**_ALL, "stale": ""}

@@ -20,12 +20,12 @@ from telemetry.nomad.refusals import is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE, Source
 from telemetry.watching.polling.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
 from telemetry.watching.polling.fresh_reads import FreshReads
-from telemetry.watching.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader, T
+from telemetry.watching.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader
 from telemetry.watching.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.watching.state.journal import DENIED, Trouble
 from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 
-__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
+__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader"]
 
 log = logging.getLogger(__name__)
 

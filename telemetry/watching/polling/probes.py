@@ -137,7 +137,7 @@ class ConnectionProbe:
             if failure is None:
                 return NewConnections()
             return before.after_success() if failure.is_running else before.after_failure(failure)
-        except (ApiFailure, BodyError):
+        except ApiFailure, BodyError:
             return before.after_success()  # An error is an answer too.
         return before.after_success()
 
@@ -395,6 +395,6 @@ def _address(api: NomadApi, node_id: str) -> str:
     """Return a client's HTTP address, or "" if Nomad has none. Caching the "" avoids a lookup every second."""
     try:
         address = bodies.http_address(api.get(f"/v1/node/{quote(node_id, safe='')}", stale=True).value)
-    except (ApiError, ApiMalformed, BodyError):
+    except ApiError, ApiMalformed, BodyError:
         return ""
     return address if is_host_port(address) else ""

@@ -8,7 +8,7 @@ while other reads hang for 5 s. Source: measured on Nomad 2.0.5.
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
@@ -23,8 +23,6 @@ from telemetry.watching.state.journal import Journal, Trouble, is_denied, is_fin
 from telemetry.watching.state.region_clock import RegionClock
 from telemetry.watching.state.series import Expiry, Found, ServerView
 from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
-
-T = TypeVar("T")
 
 PAGE_ITEMS = 200
 """A page of 200 nodes is 0.3 MB of JSON and a few MB decoded, which keeps memory use low on a large cluster."""
@@ -70,7 +68,7 @@ class Reading:
         """Whether the readers have been stopped."""
         return self._stop.is_set()
 
-    def read(self, server: str, source: Source, ask: Callable[[], T]) -> T | Trouble:
+    def read[T](self, server: str, source: Source, ask: Callable[[], T]) -> T | Trouble:
         """Return the result of *ask*, or the ApiFailure or BodyError that it raised."""
         began = self.clock.monotonic()
         try:
@@ -148,7 +146,7 @@ class ServerReader:
             None if isinstance(leader, Exception) else leader, None if isinstance(own, Exception) else own
         ), True
 
-    def _read(self, source: Source, understand: Callable[[Any], T], *, stale: bool = False) -> T | Trouble:
+    def _read[T](self, source: Source, understand: Callable[[Any], T], *, stale: bool = False) -> T | Trouble:
         def ask() -> T:
             clock = self._reading.region_clock
             began, answer = clock.monotonic(), self._api.get(source.path, stale=stale)

@@ -3,12 +3,9 @@
 from collections import deque
 from collections.abc import Container, Iterable
 from itertools import zip_longest
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=tuple[str, ...])
 
 
-class Rota(Generic[K]):
+class Rota[K: tuple[str, ...]]:
     """Keys begin with their namespace. The caller notes each read in `read_at`."""
 
     def __init__(self) -> None:

@@ -198,7 +198,7 @@ async def _exec(session, path, headers):
         async with session.ws_connect(path, headers=headers) as socket:
             await socket.send_json({"stdin": {"close": True}})
             return "ran" if any(["exited" in message.data async for message in socket]) else "denied"
-    except (aiohttp.WSServerHandshakeError, ConnectionError):
+    except aiohttp.WSServerHandshakeError, ConnectionError:
         return "denied"
 
 

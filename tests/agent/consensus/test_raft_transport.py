@@ -24,7 +24,7 @@ def handshake(port, *frames):
         try:
             while data := dialled.recv(65536):
                 answers += [decode_handshake(body) for body in reader.feed(data)]
-        except (TimeoutError, ConnectionResetError):
+        except TimeoutError, ConnectionResetError:
             return answers
     return answers
 

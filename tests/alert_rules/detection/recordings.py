@@ -74,7 +74,7 @@ class Recording:
         """The servers, in the order of the alphabet."""
         return tuple(agent for agent, role in sorted(self.roles.items()) if role == "server")
 
-    def with_health(self, seconds: int = HEALTH_SECONDS) -> "Recording":
+    def with_health(self, seconds: int = HEALTH_SECONDS) -> Recording:
         """Put health before: the seconds before the fault once more and again, counters growing as they did.
 
         A count of events that vanishes before the fault is left from the fault before, and is taken out.
@@ -95,7 +95,7 @@ class Recording:
             series=series,
         )
 
-    def begun_at(self, start: float) -> "Recording":
+    def begun_at(self, start: float) -> Recording:
         """Move the recording in time, so that moments which it tells in Unix seconds are as long ago as they were."""
         series = {
             agent: {

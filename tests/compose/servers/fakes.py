@@ -84,7 +84,7 @@ class FakeRegion(ExitStack):
             server.rpc = both.enter_context(socket.socket())
             try:
                 server.rpc.bind(("127.0.0.1", port + 1))
-            except (OSError, OverflowError):
+            except OSError, OverflowError:
                 return
             server.port = port
             self.enter_context(both.pop_all())

@@ -24,13 +24,13 @@ class Spans:
     def __bool__(self) -> bool:
         return bool(self._spans)
 
-    def __or__(self, other: "Spans") -> "Spans":
+    def __or__(self, other: Spans) -> Spans:
         return Spans((*self, *other))
 
-    def __and__(self, other: "Spans") -> "Spans":
+    def __and__(self, other: Spans) -> Spans:
         return Spans((max(a, c), min(b, d)) for a, b in self for c, d in other)
 
-    def __sub__(self, other: "Spans") -> "Spans":
+    def __sub__(self, other: Spans) -> Spans:
         edges = [-math.inf, *(edge for span in other for edge in span), math.inf]
         return self & Spans(zip(edges[::2], edges[1::2], strict=True))
 
@@ -44,7 +44,7 @@ class Spans:
         """The latest time; minus infinity if there is none."""
         return self._spans[-1][1] if self._spans else -math.inf
 
-    def within(self, start: float, end: float) -> "Spans":
+    def within(self, start: float, end: float) -> Spans:
         """Return the part between *start* and *end*."""
         return self & Spans([(start, end)])
 
@@ -52,7 +52,7 @@ class Spans:
         """Return whether *time* is in the set."""
         return any(start <= time <= end for start, end in self)
 
-    def moved(self, starts: float, ends: float) -> "Spans":
+    def moved(self, starts: float, ends: float) -> Spans:
         """Return the set with *starts* seconds added to each start, and *ends* to each end."""
         return Spans((start + starts, end + ends) for start, end in self)
 

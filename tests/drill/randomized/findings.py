@@ -46,7 +46,7 @@ class Finding:
     """The message that is wrong, or that has no end."""
 
     @classmethod
-    def of(cls, violation: Violation, receiver: str) -> "Finding":
+    def of(cls, violation: Violation, receiver: str) -> Finding:
         """Return the judge's *violation* in the notifications of *receiver*."""
         return cls(
             kind=violation.breach,

@@ -4,7 +4,7 @@ All processes share 127.0.0.1. Callers that can be cut run with a separate group
 drill's own connections have no mark, so cuts do not affect its observations.
 """
 
-import ctypes
+import os
 import shutil
 import subprocess
 from collections.abc import Iterable, Iterator
@@ -15,7 +15,6 @@ from pathlib import Path
 
 from compose.lab.local.cluster import LocalError
 
-_CLONE_NEWNET = 0x4000_0000
 _NAMESPACE = Path("/proc/thread-self/ns/net")
 
 
@@ -79,13 +78,13 @@ def own_network() -> Iterator[Firewall | None]:
     if not _NAMESPACE.exists() or not all(map(shutil.which, ("nft", "ip", "setpriv"))):
         yield None
         return
-    # os.unshare needs Python 3.12.
-    libc = ctypes.CDLL(None)
     with _NAMESPACE.open("rb") as before:
-        if libc.unshare(_CLONE_NEWNET):
+        try:
+            os.unshare(os.CLONE_NEWNET)
+        except OSError:
             yield None
             return
         try:
             yield Firewall()
         finally:
-            libc.setns(before.fileno(), _CLONE_NEWNET)
+            os.setns(before, os.CLONE_NEWNET)

@@ -232,7 +232,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     part: str = ""
     runs: float = 0.0
 
-    def is_near(self, other: "Step", seconds: float) -> bool:
+    def is_near(self, other: Step, seconds: float) -> bool:
         """Return whether the steps overlap, or are less than *seconds* apart."""
         return self.at < other.at + other.seconds + seconds and other.at < self.at + self.seconds + seconds
 

@@ -21,7 +21,7 @@ class Comparison(NamedTuple):
     script: Script
     model: list
     real: Recording
-    race: "Comparison | None" = None
+    race: Comparison | None = None
 
     @property
     def first_difference(self):

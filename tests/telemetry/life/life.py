@@ -40,7 +40,7 @@ class Step:
 
     name: str
     does: str
-    run: Callable[["Life"], None]
+    run: Callable[[Life], None]
     attempts: int = 1
     """How often it is lived at most until nothing disturbed it: a slow machine may cost a leader its lease."""
 

@@ -4,7 +4,6 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -23,7 +22,6 @@ ASKED_SECONDS = 5.0
 CALL_SECONDS = 15.0
 AT_ONCE = 64
 REGION = "global"
-T = TypeVar("T")
 
 
 class Worker:
@@ -143,14 +141,14 @@ class Worker:
 
         self._call("bulk", run)
 
-    def _call(self, name: str, run: Callable[[RpcClient], Awaitable[T]]) -> T:
+    def _call[T](self, name: str, run: Callable[[RpcClient], Awaitable[T]]) -> T:
         began = self._life.clock.monotonic()
         answer = asyncio.run(_with_client(run))
         self._life.did(name, self._life.clock.monotonic() - began)
         return answer
 
 
-class Asking(Generic[T]):
+class Asking[T]:
     """Asks again and again for work, twice at a time and half a wait apart, so that one of the two has waited for long.
 
     `answered` and `seconds` count the questions and the time until their answers, `unsure` those without one.
@@ -199,7 +197,7 @@ class Asking(Generic[T]):
 RETRY_SECONDS = 0.2
 
 
-async def _with_client(run: Callable[[RpcClient], Awaitable[T]]) -> T:
+async def _with_client[T](run: Callable[[RpcClient], Awaitable[T]]) -> T:
     client = RpcClient(NullRecorder(), logging.getLogger("life"))
     try:
         return await run(client)

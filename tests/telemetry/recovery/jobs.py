@@ -59,7 +59,7 @@ class Job:
     period: float = 0.0
     may_overlap: bool = True
     is_parameterized: bool = False
-    parent: "Job | None" = None
+    parent: Job | None = None
 
     crashes: Callable = never
     passes: Callable = always
