@@ -6,8 +6,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from compose.alertmanager.addresses import alertmanager_urls
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.addresses import alertmanager_urls
+from compose.alertmanager_api.api import Alertmanagers
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings

@@ -11,7 +11,7 @@ from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
-from compose.alertmanager.firing import sent_by_serve
+from compose.alertmanager_api.firing import sent_by_serve
 from compose.api_access import credentials_for
 from compose.settings.file import Settings
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure

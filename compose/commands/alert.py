@@ -10,15 +10,15 @@ from typing import Any
 
 import click
 
-from alert_rules.alertmanager import NOBODY, receivers_of
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
+from alert_rules.notifications import NOBODY, receivers_of
+from alert_rules.notifications.fragment import prefix_of
 from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.queries.dialect import INCIDENT
 from alert_rules.rule_set import reliable_seconds, rule_set
-from compose.alertmanager.alert_test import TEST_LASTS_SECONDS, labels_of_test, send_test
-from compose.alertmanager.api import AlertmanagerError
-from compose.alertmanager.notified import read_routing
+from compose.alertmanager_api.alert_test import TEST_LASTS_SECONDS, labels_of_test, send_test
+from compose.alertmanager_api.api import AlertmanagerError
+from compose.alertmanager_api.notified import read_routing
 from compose.api_access import alertmanagers_for
 from compose.commands.alert_test import Confirmation, NotDelivered, send_through_serve
 from compose.commands.default_rules import full_settings, rules_or_defaults

@@ -9,9 +9,9 @@ import msgspec
 import requests
 from requests.auth import HTTPBasicAuth
 
-from compose.alertmanager.alert_test import Requests, requests_of
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.notified import TEST_ALERT
+from compose.alertmanager_api.alert_test import Requests, requests_of
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.notified import TEST_ALERT
 from compose.commands.shared import note
 from compose.serve.alertmanager.alert_test import PATH, AlertTestRequest
 from compose.settings.file import Settings

@@ -17,8 +17,8 @@ from alert_rules.choices.settings import Links, RuleSettings, Severity
 from alert_rules.output.mixin_files import ALERTMANAGER_FILE, RULES_FILE
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.rule_set import NOMAD_FILE, reliable_seconds, rule_set
-from compose.alertmanager.api import AlertmanagerError
-from compose.alertmanager.group_keys import regrouping_warnings
+from compose.alertmanager_api.api import AlertmanagerError
+from compose.alertmanager_api.group_keys import regrouping_warnings
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.install.builder import effect, forecast, generate, undo
 from compose.install.builder.apply import NotApplied

@@ -13,7 +13,7 @@ from click.core import ParameterSource
 
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Severity
-from compose.alertmanager.addresses import alertmanager_urls
+from compose.alertmanager_api.addresses import alertmanager_urls
 from compose.api_access import (
     client_name,
     credentials_for,

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import click
 
-from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
-from alert_rules.alertmanager.routes import place_labels
+from alert_rules.notifications.fragment import OWN_LABEL, OWN_VALUE
+from alert_rules.notifications.routes import place_labels
 from alert_rules.output.yaml_files import write_if_changed
 from compose.api_access import alertmanager_credentials, is_named, named, prometheus_token_files
 from compose.commands.cluster_options import Asked, asks_around

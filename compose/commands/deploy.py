@@ -12,7 +12,7 @@ import click
 from click.core import ParameterSource
 
 from alert_rules.rule_set import NOMAD_FILE
-from compose.alertmanager.group_keys import regrouping_warnings
+from compose.alertmanager_api.group_keys import regrouping_warnings
 from compose.commands.cluster_options import Asked, chosen_api
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.builder.document import Document

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from compose.alertmanager.maintenance import MaintenanceError
+from compose.alertmanager_api.maintenance import MaintenanceError
 from compose.inspection.silence_requests import (
     KEY_FILE,
     PATH,

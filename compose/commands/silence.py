@@ -12,9 +12,9 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
-from compose.alertmanager.job_patterns import family_note, is_pattern, matches_note
-from compose.alertmanager.maintenance import (
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.alertmanager_api.job_patterns import family_note, is_pattern, matches_note
+from compose.alertmanager_api.maintenance import (
     MaintenanceError,
     NotListedError,
     Plan,
@@ -25,7 +25,7 @@ from compose.alertmanager.maintenance import (
     plan_unlisted,
     selector_of,
 )
-from compose.alertmanager.silence_words import coverage_of
+from compose.alertmanager_api.silence_words import coverage_of
 from compose.api_access import alertmanagers_for
 from compose.commands.serve_silences import is_warning, lines_of, notifying_serve
 from compose.commands.shared import errors_as_sentences, settings_file

@@ -211,8 +211,8 @@ def _of_cluster(
     reader: Gatherer, settings: Settings | None, place: Place, cluster: str, options: dict[str, Any], flags: list[str]
 ) -> tuple[Answer, Place]:
     # Import late: these modules load all rules, which would delay the answer about a job.
-    from compose.alertmanager.addresses import alertmanager_urls  # noqa: PLC0415
-    from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
+    from compose.alertmanager_api.addresses import alertmanager_urls  # noqa: PLC0415
+    from compose.alertmanager_api.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415
     from compose.inspection.why.cluster import explain_cluster  # noqa: PLC0415
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415

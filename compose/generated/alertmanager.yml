@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-22b3d017
+- name: outrider/demo/built-1d103ad1
   time_intervals: []

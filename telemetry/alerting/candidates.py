@@ -1,14 +1,14 @@
-"""Chooses the findings that may share an incident, and lets `incidents.Grouping` assign them. Pure."""
+"""Chooses the findings that may share an incident, and lets `shared_causes.Grouping` assign them. Pure."""
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from telemetry.alerting.alerts import JOB, JOB_DOWN
-from telemetry.alerting.incidents import WAVE_JOBS, Candidate, Grouping, error_kind
 from telemetry.alerting.lifecycle import Due
 from telemetry.alerting.opening import RELAPSE_SECONDS, is_taken_over
 from telemetry.alerting.records import AlertRecord, SharedIncident, Subject
 from telemetry.alerting.results import Finding, Result
+from telemetry.alerting.shared_causes import WAVE_JOBS, Candidate, Grouping, error_kind
 from telemetry.alerting.table import AlertTable
 from telemetry.alerting.thresholds import INFO, Thresholds
 

@@ -10,12 +10,12 @@ from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.candidates import shared_incidents, waiting_candidates
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.definition import AlertDefinition
-from telemetry.alerting.incidents import Candidate
 from telemetry.alerting.lifecycle import GAP_SECONDS, Suspected
 from telemetry.alerting.opening import records_of
 from telemetry.alerting.read_times import ReadTimes
 from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.alerting.results import Result, Results
+from telemetry.alerting.shared_causes import Candidate
 from telemetry.alerting.survey import Survey
 from telemetry.alerting.table import AlertTable, StoredPending
 from telemetry.alerting.thresholds import JobRules, Thresholds

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind, counted, named_clients
 from telemetry.alerting.evidence import ClusterEvidence, LossReport
-from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject, listed
 from telemetry.alerting.results import Clear, Finding, Gone, Result
+from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster import client_texts
 from telemetry.cluster.quorum import RUNNING

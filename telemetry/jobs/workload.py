@@ -14,10 +14,10 @@ from operator import itemgetter
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.evidence import ClusterEvidence, Variable
-from telemetry.alerting.incidents import WAVE_SECONDS
 from telemetry.alerting.read_times import SHORT_GAP_SECONDS
 from telemetry.alerting.records import Subject
 from telemetry.alerting.results import Finding
+from telemetry.alerting.shared_causes import WAVE_SECONDS
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.thresholds import JobRules
 from telemetry.catalogue import workload as series

@@ -10,7 +10,7 @@ from functools import cache
 from importlib import import_module
 from itertools import count, cycle, islice, product
 
-from alert_rules.alertmanager import WATCHDOG
+from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.series import KNOWN
 from tests.alert_rules.asking import ask, rules_in
 from tests.alert_rules.case import Case, Place

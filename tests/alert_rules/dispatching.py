@@ -8,7 +8,7 @@ from alert_rules.alerts import BY_NAME
 from alert_rules.choices.receivers import Webhook
 from alert_rules.choices.settings import Receiver
 from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY
-from compose.alertmanager.api import PostedAlert
+from compose.alertmanager_api.api import PostedAlert
 from tests.alert_rules.nomad_series import CLUSTER, REGION
 from tests.harness.alertmanager_model import Alertmanager
 

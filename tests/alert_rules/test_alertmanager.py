@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from alert_rules.alertmanager import WATCHDOG, alertmanager_config, receivers_of
 from alert_rules.alerts import BY_NAME, inhibitions
 from alert_rules.choices.raw_settings import FIRST_WITH
 from alert_rules.choices.receivers import OWN_CHANNELS, Existing, options_of
 from alert_rules.choices.settings import Receiver
+from alert_rules.notifications import WATCHDOG, alertmanager_config, receivers_of
 from alert_rules.output.yaml_files import to_yaml
 from alert_rules.queries.dialect import INHIBITOR, INHIBITS_AS
 from alert_rules.queries.matchers import one_of

@@ -7,7 +7,7 @@ from urllib.parse import unquote
 
 import pytest
 
-from alert_rules.alertmanager.templates import message_templates
+from alert_rules.notifications.templates import message_templates
 from tests.alert_rules.receiver_set_ups import NONE
 from tests.tools import find_or_explain
 

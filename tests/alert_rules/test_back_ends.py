@@ -7,10 +7,10 @@ from functools import cache
 import promql_parser as pp
 import pytest
 
-from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget
+from alert_rules.notifications import alertmanager_config
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from compose.settings.file import parse_settings
 from telemetry.alerting import alerts

@@ -2,9 +2,9 @@
 
 import pytest
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.model.spec import OUTAGE
+from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.parsing import parse
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask

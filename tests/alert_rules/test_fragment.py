@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from alert_rules.alertmanager.fragment import fragment, mark_of
 from alert_rules.choices.settings import NOBODY
+from alert_rules.notifications.fragment import fragment, mark_of
 from alert_rules.queries.dialect import INHIBITOR
 from alert_rules.rule_set import rule_set
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook

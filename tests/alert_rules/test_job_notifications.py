@@ -7,8 +7,8 @@ from urllib.parse import unquote
 
 import pytest
 
-from alert_rules.alertmanager import alertmanager_config
 from alert_rules.choices.settings import Times
+from alert_rules.notifications import alertmanager_config
 from telemetry.alerting.records import EXPIRED
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401

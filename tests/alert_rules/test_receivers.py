@@ -6,7 +6,6 @@ from inspect import cleandoc
 
 import pytest
 
-from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.choices.receivers import (
     TYPED_CHANNELS,
     ChannelError,
@@ -19,6 +18,7 @@ from alert_rules.choices.receivers import (
     options_of,
 )
 from alert_rules.choices.settings import NOTIFYING, Receiver, Severity
+from alert_rules.notifications.integrations import receiver_entry
 from alert_rules.output.receivers_page import DOCUMENT, RECEIVER_KEYS, example, raw_example, render
 from compose.settings.file import parse_settings
 from tests.alert_rules.receiver_set_ups import HOOK

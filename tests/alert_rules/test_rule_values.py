@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.alertmanager.routes import EQUAL_LABELS
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.choices.settings import SHIPPED, ExpectedRegion, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
 from alert_rules.model.budget import PROMISE_SECONDS_MAX
 from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
+from alert_rules.notifications.routes import EQUAL_LABELS
 from alert_rules.queries import series as recorded
 from alert_rules.rule_set import computed_seconds, rule_files, rule_set
 from telemetry.catalogue.metric import Unit

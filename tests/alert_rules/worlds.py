@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import silenced_by
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings, Times
+from alert_rules.notifications import WATCHDOG
 from tests.alert_rules.asking import Question, Sample, ask
 from tests.alert_rules.case import Place
 from tests.alert_rules.mutation_graph import Document, RuleGraph

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.model.rule_types import AlertRule
+from alert_rules.notifications import WATCHDOG
 from tests.alert_rules.asking import Question, Sample
 from tests.alert_rules.case import Place
 from tests.alert_rules.mutation_graph import Document, RuleGraph, name_of

@@ -17,7 +17,7 @@ from random import Random
 import msgspec
 
 from compose.lab.local.settings import default_agent_command
-from compose.serve.evidence.incidents import KEPT_MAX, IncidentHistory
+from compose.serve.evidence.recorded import KEPT_MAX, IncidentHistory
 from compose.serve.storage.state import RegionFiles
 from telemetry.alerting.records import AlertRecord
 from telemetry.history import tables

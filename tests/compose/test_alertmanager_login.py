@@ -5,7 +5,7 @@ import ssl
 import pytest
 import yaml
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
 from compose.inspection.check.gather import ask_prometheus
 from compose.install.builder.generate import artefacts
 from compose.install.builder.merge_prometheus import merged_prometheus

@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from compose.alertmanager.api import Alertmanagers
-from compose.alertmanager.firing import AlertSources
+from compose.alertmanager_api.api import Alertmanagers
+from compose.alertmanager_api.firing import AlertSources
 from telemetry.apis.prometheus_api import Result
 
 PAGE = {"cluster": "c", "region": "r", "severity": "critical"}

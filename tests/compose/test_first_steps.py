@@ -10,7 +10,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from alert_rules.alertmanager.routes import start_delay
+from alert_rules.notifications.routes import start_delay
 from compose.cli import outrider
 from compose.commands.deploy import _carry_out
 from compose.install.builder import apply, generate

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 from click.testing import CliRunner
 
-from compose.alertmanager.foreign_inhibitions import OurAlert, findings
+from compose.alertmanager_api.foreign_inhibitions import OurAlert, findings
 from compose.commands.build import build_command
 from telemetry.shared.go_patterns import InvalidPattern
 from tests.harness.monitoring import run_alertmanager

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from compose.alertmanager.notified import routing_in
+from compose.alertmanager_api.notified import routing_in
 from compose.install.builder import generate, leftovers, undo
 from compose.install.builder.merged import ALERTMANAGER
 from compose.settings.file import parse_settings

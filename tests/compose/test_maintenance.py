@@ -9,9 +9,16 @@ from click.testing import CliRunner
 
 from alert_rules.alerts import monitoring
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.api import Matcher
-from compose.alertmanager.job_patterns import job_regex, matches_job
-from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_job, plan_region, plan_unlisted
+from compose.alertmanager_api.api import Matcher
+from compose.alertmanager_api.job_patterns import job_regex, matches_job
+from compose.alertmanager_api.maintenance import (
+    MaintenanceError,
+    Where,
+    plan_agent,
+    plan_job,
+    plan_region,
+    plan_unlisted,
+)
 from compose.cli import outrider
 from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving

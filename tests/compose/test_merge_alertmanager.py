@@ -7,12 +7,12 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from alert_rules.alertmanager import receivers_of
-from alert_rules.alertmanager.fragment import fragment, mark_of, prefix_of
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import Receiver, Severity
+from alert_rules.notifications import receivers_of
+from alert_rules.notifications.fragment import fragment, mark_of, prefix_of
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.merge import merge
+from compose.alertmanager_api.merge import merge
 from compose.commands.build import build_command
 from compose.settings.yaml_reader import SettingsError
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook, takes

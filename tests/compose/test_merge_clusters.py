@@ -7,7 +7,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from compose.alertmanager.notified import routing_in
+from compose.alertmanager_api.notified import routing_in
 from compose.commands import build
 from compose.inspection.check.facts import AlertmanagerFacts, Facts
 from compose.inspection.check.recipients import notified

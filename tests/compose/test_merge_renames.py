@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from compose.alertmanager.api import Matcher
+from compose.alertmanager_api.api import Matcher
 from compose.install.builder import effect, generate, leftovers, undo
 from compose.install.builder.merge_prometheus import merged_prometheus
 from compose.install.builder.merged import ALERTMANAGER, faithful

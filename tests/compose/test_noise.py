@@ -6,7 +6,7 @@ from markdown_it import MarkdownIt
 from compose.inspection.noise import NoiseEvidence, PastAlert, noise_of
 from compose.inspection.report import Report, Reports
 from compose.inspection.report_formats import as_markdown, as_text
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.settings.file import load_any_settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.thresholds import thresholds_of

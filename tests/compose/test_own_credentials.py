@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.maintenance import MaintenanceError, Where, plan_agent, plan_unlisted
+from compose.alertmanager_api.maintenance import MaintenanceError, Where, plan_agent, plan_unlisted
 from compose.install.builder.serve_files import UNIT_FILE, serve_files
 from compose.serve.running.plan import Options, read_plan
 from compose.settings.file import parse_settings

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from compose.alertmanager.notified import Routing
+from compose.alertmanager_api.notified import Routing
 from compose.install.builder import forecast, generate, undo
 from compose.install.builder.apply import NotApplied, apply
 from compose.install.builder.merge_prometheus import merged_prometheus

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from compose.inspection.why.answer import Answer
 from compose.serve.evidence import snapshots
 from compose.serve.evidence.collector import DUE_SECONDS, EACH_INCIDENT_MAX, RETRY_SECONDS, Turns
-from compose.serve.evidence.incidents import KEPT_SECONDS, IncidentHistory
+from compose.serve.evidence.recorded import KEPT_SECONDS, IncidentHistory
 from compose.serve.evidence.snapshots import EACH_JOB_MAX, JobSnapshot, kept, snapshot_of
 from telemetry.alerting.records import AlertRecord, CauseDetails, SharedIncident
 from telemetry.alerting.stored import unpacked

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from compose.inspection.report import decode_reports
 from compose.inspection.report_formats import as_text
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.web.open_alerts import open_alerts_answer
 from compose.serve.web.report import ReportEndpoint
 from compose.serve.web.views import RegionView

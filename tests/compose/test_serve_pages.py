@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from compose.serve.evidence import month
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.evidence.unreachable import Reachability
 from compose.serve.running.plan import Options, read_plan

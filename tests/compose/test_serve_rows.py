@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.web.rows import rows_of
 from telemetry.alerting.records import AlertRecord, SharedIncident
 

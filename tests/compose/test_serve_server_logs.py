@@ -6,7 +6,7 @@ import time
 import pytest
 
 from compose.serve.evidence import log_reader
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.evidence.server_logs import Agent, agents_of, entries_of, repeated_errors
 from compose.serve.web.open_alerts import open_alerts_answer
 from compose.serve.web.views import HIDDEN_LOGS

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from compose.serve.evidence.exchanges import StoredExchange
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.notify.service import NotSent, SendOutcome
 from compose.serve.web.timeline import timeline_of
 from tests.compose.test_serve_pages import NOW, down, section, without_tags

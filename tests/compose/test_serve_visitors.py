@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import files_of, make_certificates
-from compose.serve.evidence.incidents import KEPT_SECONDS, IncidentHistory
+from compose.serve.evidence.recorded import KEPT_SECONDS, IncidentHistory
 from compose.serve.running.plan import Options, read_plan
 from compose.settings.file import parse_settings
 from telemetry.alerting.records import AlertRecord

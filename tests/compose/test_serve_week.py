@@ -5,7 +5,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.incidents.sent import AnswerKind, Exchange
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.history import tables

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from compose.alertmanager.api import Matcher, Silence
-from compose.alertmanager.job_patterns import is_pattern
-from compose.alertmanager.maintenance import Where, plan_agent, plan_job, plan_region, plan_unlisted
-from compose.alertmanager.silence_words import CoverageKind, affects, coverage_of
+from compose.alertmanager_api.api import Matcher, Silence
+from compose.alertmanager_api.job_patterns import is_pattern
+from compose.alertmanager_api.maintenance import Where, plan_agent, plan_job, plan_region, plan_unlisted
+from compose.alertmanager_api.silence_words import CoverageKind, affects, coverage_of
 from compose.settings.file import parse_settings
 
 THREE = """\

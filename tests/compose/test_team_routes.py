@@ -6,8 +6,8 @@ from itertools import product
 import pytest
 import yaml
 
-from compose.alertmanager.grouping import fingerprint_of, grouping_in
-from compose.alertmanager.notified import Routing, routing_in
+from compose.alertmanager_api.grouping import fingerprint_of, grouping_in
+from compose.alertmanager_api.notified import Routing, routing_in
 from compose.install.builder.generate import MERGED_FILE, merged_alertmanager
 from compose.settings.file import parse_settings
 from tests.tools import find_or_explain

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from alert_rules.queries.promql import is_selector
-from compose.alertmanager.maintenance import Where, plan_agent
+from compose.alertmanager_api.maintenance import Where, plan_agent
 from compose.commands.build import notes
 from compose.install.builder.generate import artefacts
 from compose.settings.file import parse_settings

@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.templates import message_templates
+from alert_rules.notifications.integrations import receiver_entry
+from alert_rules.notifications.templates import message_templates
 from compose.install.builder import generate, undo
 from compose.install.builder.merged import ALERTMANAGER
 from compose.install.builder.their_texts import default_files, merged_templates, own_templates, preview

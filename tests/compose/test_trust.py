@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from agent.config.schema import ConsulSettings, VaultSettings
 from agent.consul import api as consul
 from agent.vault import api as vault
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
 from compose.api_access import client_name, named
 from compose.grafana_api import Grafana, GrafanaError
 from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable, NomadApi

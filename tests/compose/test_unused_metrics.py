@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from compose.alertmanager.relabelling import name_after, rules_in
+from compose.alertmanager_api.relabelling import name_after, rules_in
 from compose.inspection.check.needed import needed_series
 from compose.inspection.check.unused import unused_metrics
 from compose.settings.file import parse_settings

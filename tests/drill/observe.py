@@ -13,9 +13,9 @@ from pathlib import Path
 import msgspec
 import requests
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import silenced_by
 from alert_rules.choices.settings import Severity
+from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import DECIDED_BY
 from compose.lab.local.receiver import Alert, Record
 from telemetry.alerting.alerts import BY_NAME as JUDGED

@@ -13,8 +13,8 @@ from html import unescape
 import pytest
 import requests
 
-from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
-from compose.alertmanager.api import Alertmanagers
+from alert_rules.notifications.routes import PEER_WAIT_SECONDS
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder import generate
 from compose.lab.local.settings import default_agent_command
 from compose.serve.alertmanager.acknowledging import VALID_SECONDS

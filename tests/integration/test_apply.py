@@ -8,7 +8,7 @@ import pytest
 import requests
 from click.testing import CliRunner
 
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.api import Alertmanagers
 from compose.commands.build import build_command
 from compose.commands.check import gathered
 from compose.inspection.check.check import looked_at

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from alert_rules.alertmanager.fragment import fragment
+from alert_rules.notifications.fragment import fragment
 from alert_rules.rule_set import NOMAD_FILE, rule_files
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder import effect
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.settings.file import parse_settings

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder import effect
 from compose.install.builder.apply import apply
 from compose.install.builder.handover import Handover, _resent

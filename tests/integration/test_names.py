@@ -24,10 +24,10 @@ from markdown_it import MarkdownIt
 
 from agent.cli.session import World
 from agent.shared import logs
-from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.receivers import Discord, Email, Opsgenie, PagerDuty, Slack, Telegram
 from alert_rules.choices.settings import SHIPPED, Links, Receiver
+from alert_rules.notifications.integrations import receiver_entry
+from alert_rules.notifications.templates import message_templates
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks import Subject, parse_runbook, runbook_page
 from compose.cli import outrider

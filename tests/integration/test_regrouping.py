@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from compose.alertmanager.api import Alertmanagers
-from compose.alertmanager.group_keys import regrouping_warnings
+from compose.alertmanager_api.api import Alertmanagers
+from compose.alertmanager_api.group_keys import regrouping_warnings
 from compose.install.builder.generate import MERGED_FILE, merged_alertmanager
 from compose.settings.file import parse_settings
 from tests.harness.monitoring import run_alertmanager

@@ -9,8 +9,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
-from compose.alertmanager.api import Alertmanagers
+from alert_rules.notifications.routes import PEER_WAIT_SECONDS
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder import generate
 from compose.install.deploy import gossip, pair
 from compose.lab.local.receiver import read_records

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from alert_rules.alertmanager.fragment import fragment
 from alert_rules.alerts import INHIBITING, SPECS
+from alert_rules.notifications.fragment import fragment
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.settings.file import parse_settings
 from tests.harness.alertmanager_model.routes import all_hold, conditions_of

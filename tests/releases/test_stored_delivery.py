@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl, urlsplit
 import msgspec
 import pytest
 
-from compose.alertmanager.api import PostedAlert
+from compose.alertmanager_api.api import PostedAlert
 from compose.install.standalone.roster import read_roster
 from compose.serve.alertmanager import stored as outbox
 from compose.serve.notify import stored as notifications

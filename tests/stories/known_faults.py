@@ -4,7 +4,7 @@ Each function recognises the findings of one fault, so that new seeds fail only 
 has a short story for each. When that story passes, delete the function.
 """
 
-from alert_rules.alertmanager.routes import INCIDENT_INTERVAL_SECONDS
+from alert_rules.notifications.routes import INCIDENT_INTERVAL_SECONDS
 from tests.drill.judge.truth import CLIENT
 from tests.drill.judge.violations import Breach
 from tests.stories.events import Kind

@@ -7,8 +7,8 @@ from unittest.mock import patch
 
 from msgspec.structs import replace
 
-from compose.alertmanager.api import Matcher
-from compose.alertmanager.maintenance import Where, plan_agent, plan_job
+from compose.alertmanager_api.api import Matcher
+from compose.alertmanager_api.maintenance import Where, plan_agent, plan_job
 from compose.serve.alertmanager import answers as with_alertmanager
 from compose.serve.answering.answers import NotAnswered
 from compose.serve.answering.links import query_in

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from compose.alertmanager.api import AlertmanagerError, PostedAlert
+from compose.alertmanager_api.api import AlertmanagerError, PostedAlert
 from compose.serve.alertmanager.overruling import overruled
 from compose.serve.alertmanager.region import CUT_OFF_SECONDS
 from tests.telemetry.recovery.world import TICK_SECONDS

@@ -13,10 +13,10 @@ from alert_rules.choices.backend import Backend, Kind
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.queries.promql import canonical
-from compose.alertmanager.api import Silence
-from compose.alertmanager.notified import Routing
-from compose.alertmanager.relabelling import RelabelRule
-from compose.alertmanager.sending import Sending
+from compose.alertmanager_api.api import Silence
+from compose.alertmanager_api.notified import Routing
+from compose.alertmanager_api.relabelling import RelabelRule
+from compose.alertmanager_api.sending import Sending
 from compose.inspection.check.counters import FailingSender
 from compose.settings.deploy import DeploySettings
 from telemetry.apis.certificate import Validity

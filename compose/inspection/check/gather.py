@@ -12,11 +12,11 @@ from msgspec import to_builtins
 
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import WATCHDOG
-from compose.alertmanager.addresses import alertmanagers_of
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.notified import read_routing
-from compose.alertmanager.relabelling import rules_in
-from compose.alertmanager.sending import ask_sending
+from compose.alertmanager_api.addresses import alertmanagers_of
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.notified import read_routing
+from compose.alertmanager_api.relabelling import rules_in
+from compose.alertmanager_api.sending import ask_sending
 from compose.api_access import named
 from compose.inspection.check.arriving import kind_of, listed_targets, targets_of
 from compose.inspection.check.counters import GIVEN_UP, SENDS, failing_senders, last_requests, seconds_since_given_up

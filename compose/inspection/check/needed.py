@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from functools import lru_cache
 
-from alert_rules.alertmanager.routes import label
 from alert_rules.choices.settings import RuleSettings, Severity
 from alert_rules.model.budget import WINDOW_SCRAPES
+from alert_rules.notifications.routes import label
 from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION
 from alert_rules.queries.promql import canonical, resolve
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set

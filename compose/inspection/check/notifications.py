@@ -4,17 +4,17 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from alert_rules.alertmanager.defaults import DEFAULTS
-from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, prefix_of
-from alert_rules.alertmanager.routes import equal_labels, job_group_by
 from alert_rules.alerts import SPECS
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Severity
+from alert_rules.notifications.defaults import DEFAULTS
+from alert_rules.notifications.fragment import OWN_LABEL, OWN_VALUE, prefix_of
+from alert_rules.notifications.routes import equal_labels, job_group_by
 from alert_rules.queries.dialect import INHIBITOR, PROMETHEUS_ROLE, ROLE
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.foreign_inhibitions import findings, our_alerts
-from compose.alertmanager.grouping import grouping_in
-from compose.alertmanager.mixed_groups import mixing_receivers
+from compose.alertmanager_api.foreign_inhibitions import findings, our_alerts
+from compose.alertmanager_api.grouping import grouping_in
+from compose.alertmanager_api.mixed_groups import mixing_receivers
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
 from compose.inspection.check.targets import of_clusters, takes

@@ -6,8 +6,8 @@ It compares contents, not timestamps. A recent reload may have read an old file,
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.model.groups import Group
+from alert_rules.notifications.fragment import prefix_of
 from alert_rules.queries.promql import canonical
 from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.inspection.check.check import Check, Seen, some

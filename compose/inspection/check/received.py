@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from alert_rules.queries.dialect import CLUSTER, INSTANCE, REGION
 from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.relabelling import name_after
+from compose.alertmanager_api.relabelling import name_after
 from compose.inspection.check.check import Check, Seen, some
 from compose.inspection.check.facts import AgentFacts, Facts, PrometheusFacts, ScrapeTarget
 from compose.inspection.check.needed import series_of_agents

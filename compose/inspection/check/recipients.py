@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from alert_rules.choices.settings import WATCHDOG
-from compose.alertmanager.recipients import Recipients, recipients_of
+from compose.alertmanager_api.recipients import Recipients, recipients_of
 from compose.inspection.check.facts import Facts
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from compose.alertmanager.relabelling import name_after
+from compose.alertmanager_api.relabelling import name_after
 from compose.inspection.check.facts import Facts
 from compose.inspection.check.targets import agents_among
 from compose.settings.file import Settings

@@ -9,7 +9,7 @@ from typing import Any
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.queries.matchers import quoted
-from compose.alertmanager.firing import AlertSources
+from compose.alertmanager_api.firing import AlertSources
 from compose.inspection.servers.survey import survey
 from compose.inspection.top.facts import (
     Alert,

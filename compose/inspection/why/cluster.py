@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.model.spec import OUTAGE
-from compose.alertmanager.firing import AlertSources, Firing
+from compose.alertmanager_api.firing import AlertSources, Firing
 from compose.inspection.servers.survey import Survey, survey
 from compose.inspection.why.answer import Answer, moment
 from compose.inspection.why.gather import CannotExplain, Gatherer, cannot_read
@@ -16,7 +16,7 @@ from compose.inspection.why.job import explain, why_about
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
 from compose.inspection.why.suspects import suspects_in
 from telemetry.alerting.alerts import JOB_DOWN
-from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.cluster.quorum import GONE, Quorum
 from telemetry.cluster.quorum_texts import LastSeen, outage, state

@@ -15,7 +15,7 @@ from typing import Any
 
 import requests
 
-from compose.alertmanager.addresses import alertmanagers_of
+from compose.alertmanager_api.addresses import alertmanagers_of
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
 from compose.install.builder.their_jobs import TheirJob
 from compose.settings.login_advice import login_remedy, tls_remedy

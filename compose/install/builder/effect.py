@@ -5,11 +5,11 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from typing import Any
 
-from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.notifications.fragment import prefix_of
 from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
 from alert_rules.rule_set import NOMAD_FILE
-from compose.alertmanager.addresses import alertmanager_urls
+from compose.alertmanager_api.addresses import alertmanager_urls
 from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_alertmanagers, wait_for_scrapes
 from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed

@@ -10,8 +10,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.notifications.fragment import prefix_of
 
 _PASSWORD = re.compile(r'"\w*password": "(?:[^"\\]|\\.)*"')
 """Passwords are not hashed: anybody can read the fingerprint, and could test guesses against it."""

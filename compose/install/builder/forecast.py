@@ -5,14 +5,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import PREFIX
+from alert_rules.notifications.fragment import prefix_of
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.tree import (
     Selector,
     selectors,
 )
-from compose.alertmanager.conditions import Condition
+from compose.alertmanager_api.conditions import Condition
 from compose.install.builder.merged import Merged
 from compose.install.builder.their_jobs import TheirJob
 from compose.settings.file import Settings

@@ -10,8 +10,13 @@ from typing import Any
 
 import yaml
 
-from alert_rules.alertmanager import NOBODY, alertmanager_config, receivers_of
-from alert_rules.alertmanager.fragment import (
+from alert_rules.choices.receivers import Existing
+from alert_rules.choices.settings import NOTIFYING, RuleSettings
+from alert_rules.choices.versions import parse_version
+from alert_rules.mixin.rules import mixin_settings
+from alert_rules.mixin.texts import DASHBOARDS as MIXIN_DASHBOARDS
+from alert_rules.notifications import NOBODY, alertmanager_config, receivers_of
+from alert_rules.notifications.fragment import (
     FRAGMENT_FILE,
     OWN_LABEL,
     OWN_VALUE,
@@ -23,27 +28,22 @@ from alert_rules.alertmanager.fragment import (
     parent_routes,
     prefix_of,
 )
-from alert_rules.alertmanager.routes import equal_labels, job_alerts, label
-from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
-from alert_rules.choices.receivers import Existing
-from alert_rules.choices.settings import NOTIFYING, RuleSettings
-from alert_rules.choices.versions import parse_version
-from alert_rules.mixin.rules import mixin_settings
-from alert_rules.mixin.texts import DASHBOARDS as MIXIN_DASHBOARDS
+from alert_rules.notifications.routes import equal_labels, job_alerts, label
+from alert_rules.notifications.templates import TEMPLATES_FILE, message_templates
 from alert_rules.output.kubernetes import prometheus_rule
 from alert_rules.output.mixin_files import mixin_files
 from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
-from compose.alertmanager import notified
-from compose.alertmanager.conditions import conditions_in
-from compose.alertmanager.foreign_inhibitions import findings, our_alerts
-from compose.alertmanager.job_routing import read_route
-from compose.alertmanager.merge import check_configuration, merge, replaced, without
-from compose.alertmanager.place_routes import overruled, scopes
-from compose.alertmanager.recipients import Recipients, recipients_of
-from compose.alertmanager.team_routes import TeamRoutes
-from compose.alertmanager.their_routes import named_alerts, with_quiet_hours
+from compose.alertmanager_api import notified
+from compose.alertmanager_api.conditions import conditions_in
+from compose.alertmanager_api.foreign_inhibitions import findings, our_alerts
+from compose.alertmanager_api.job_routing import read_route
+from compose.alertmanager_api.merge import check_configuration, merge, replaced, without
+from compose.alertmanager_api.place_routes import overruled, scopes
+from compose.alertmanager_api.recipients import Recipients, recipients_of
+from compose.alertmanager_api.team_routes import TeamRoutes
+from compose.alertmanager_api.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.fingerprint import fingerprint, marked
 from compose.install.builder.job import job_files

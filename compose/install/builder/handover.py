@@ -16,8 +16,8 @@ from alert_rules.choices.settings import NOTIFYING
 from alert_rules.queries.dialect import ABOUT, DECIDED_BY, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import alternatives, one_of
 from alert_rules.queries.promql import canonical
-from compose.alertmanager.addresses import alertmanager_urls
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.alertmanager_api.addresses import alertmanager_urls
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
 from telemetry.alerting.alerts import WITH_PROMETHEUS

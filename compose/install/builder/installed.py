@@ -6,8 +6,8 @@ from pathlib import Path
 
 import yaml
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import PREFIX
+from alert_rules.notifications.fragment import prefix_of
 from alert_rules.rule_set import NOMAD_FILE
 from compose.install.builder.merge_prometheus import folder_of
 from compose.install.builder.merged import Merged

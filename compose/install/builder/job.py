@@ -14,7 +14,7 @@ Source: Nomad, client/allocrunner/taskrunner and client/widmgr.
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS, start_delay
+from alert_rules.notifications.routes import PEER_WAIT_SECONDS, start_delay
 from compose.install.builder import carried
 from compose.install.builder.carried import SECRETS, TOKEN_ITEM, Carried
 from compose.install.builder.hcl import Block, Code, Lines, interpolated

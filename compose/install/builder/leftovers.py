@@ -10,12 +10,12 @@ from datetime import UTC, datetime, timedelta
 
 import yaml
 
-from alert_rules.alertmanager.fragment import OWN_LABEL, prefix_of
 from alert_rules.choices.settings import NOBODY, PREFIX
+from alert_rules.notifications.fragment import OWN_LABEL, prefix_of
 from alert_rules.queries.dialect import INHIBITOR
-from compose.alertmanager.addresses import alertmanager_urls
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Matcher, Silence
-from compose.alertmanager.conditions import conditions_of
+from compose.alertmanager_api.addresses import alertmanager_urls
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Matcher, Silence
+from compose.alertmanager_api.conditions import conditions_of
 from compose.install.builder.apply import NotApplied
 from compose.install.builder.merged import Merged
 from compose.settings.file import Settings

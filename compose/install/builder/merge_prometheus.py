@@ -14,10 +14,10 @@ from urllib.parse import quote
 
 import yaml
 
-from alert_rules.alertmanager.fragment import MARK_LABEL, prefix_of
 from alert_rules.choices.backend import FAST_SECONDS, SLOWEST_SECONDS, Kind
 from alert_rules.choices.settings import PREFIX
 from alert_rules.model.groups import Group
+from alert_rules.notifications.fragment import MARK_LABEL, prefix_of
 from alert_rules.queries.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
 from alert_rules.rule_set import GROUP, NOMAD_FILE
 from compose.install.builder.alertmanager_login import alerting_of, with_login

@@ -7,7 +7,7 @@ actions, fail, and kill the task.
 import re
 from collections.abc import Mapping
 
-from alert_rules.alertmanager.templates import TEMPLATES_FILE
+from alert_rules.notifications.templates import TEMPLATES_FILE
 from alert_rules.rule_set import NOMAD_FILE
 
 FOLDER = "nomad-templates"

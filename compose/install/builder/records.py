@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
-from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.notifications.fragment import prefix_of
 from compose.settings.file import Settings
 
 _WATCH, _ROUTE = "watch", "still route the open alerts of the former"

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from alert_rules.alertmanager.routes import label
 from alert_rules.choices.settings import NOBODY, PREFIX
-from compose.alertmanager.conditions import conditions_in
+from alert_rules.notifications.routes import label
+from compose.alertmanager_api.conditions import conditions_in
 from compose.install.builder.records import Record, records_of_same_servers
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values

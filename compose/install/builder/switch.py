@@ -3,7 +3,7 @@
 import threading
 
 from alert_rules.queries.series import RELAY_STEP
-from compose.alertmanager.sending import ask_sending
+from compose.alertmanager_api.sending import ask_sending
 from compose.install.builder.apply import NotApplied
 from compose.install.builder.forecast import scrape_of
 from compose.settings.file import Settings

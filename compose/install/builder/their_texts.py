@@ -9,12 +9,12 @@ from contextlib import suppress
 from glob import glob
 from pathlib import Path
 
-from alert_rules.alertmanager.defaults import DEFAULTS, default_templates
-from alert_rules.alertmanager.integrations import PUSHOVER_PRIORITY, receiver_entry
-from alert_rules.alertmanager.templates import message_templates
 from alert_rules.choices.receivers import Existing
+from alert_rules.notifications.defaults import DEFAULTS, default_templates
+from alert_rules.notifications.integrations import PUSHOVER_PRIORITY, receiver_entry
+from alert_rules.notifications.templates import message_templates
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.notified import TEST_ALERT
+from compose.alertmanager_api.notified import TEST_ALERT
 from compose.install.builder.merged import FOLDER, Merged
 from compose.settings.file import Settings
 from compose.settings.topology import read_text

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.choices.settings import PREFIX
-from compose.alertmanager.merge import MERGED, without
+from alert_rules.notifications.fragment import prefix_of
+from compose.alertmanager_api.merge import MERGED, without
 from compose.install.builder.apply import NotApplied, apply, loaded_text
 from compose.install.builder.effect import urls_of
 from compose.install.builder.generate import templates_name

@@ -10,10 +10,10 @@ import requests
 
 from alert_rules.choices.backend import DELAY_SECONDS, Kind
 from alert_rules.choices.settings import NOTIFYING, PREFIX
-from compose.alertmanager.addresses import alertmanagers_of
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.notified import ALERT, Routing, read_routing
-from compose.alertmanager.sending import ask_sending
+from compose.alertmanager_api.addresses import alertmanagers_of
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.notified import ALERT, Routing, read_routing
+from compose.alertmanager_api.sending import ask_sending
 from compose.inspection.check.arriving import kind_of, listed_targets, targets_of
 from compose.inspection.check.facts import ScrapeTarget
 from compose.install.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus

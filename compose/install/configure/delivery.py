@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.sending import Sending
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.sending import Sending
 from compose.install.configure.found import ConfigureError, Found, FoundDelivery
 from compose.settings.backend import Login
 from compose.settings.file import Settings

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from compose.alertmanager.sending import Sending
+from compose.alertmanager_api.sending import Sending
 from compose.settings.backend import Login
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from alert_rules.alertmanager.fragment import OWN_LABEL
+from alert_rules.notifications.fragment import OWN_LABEL
 from compose.install.configure.entries import TOPOLOGY, as_entries, has_entries, with_new_entry, with_renewed_entry
 from compose.install.configure.found import ConfigureError, Found
 from compose.install.configure.identity import regions_by_cluster

@@ -8,11 +8,11 @@ from urllib.parse import quote, urlsplit
 
 import yaml
 
-from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOBODY, NOTIFYING
 from alert_rules.choices.versions import OLDEST, parse_version
+from alert_rules.notifications.fragment import OWN_LABEL, OWN_VALUE
 from compose.install.configure.found import Found, FoundAlertmanager, FoundCluster, FoundRegion, Scraping
 from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
 from compose.settings.topology import DEFAULT_REGION

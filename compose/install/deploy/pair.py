@@ -2,15 +2,15 @@
 
 from datetime import UTC, datetime
 
-from alert_rules.alertmanager.routes import label
 from alert_rules.alerts.blindness import EXPORTER_DOWN
 from alert_rules.alerts.monitoring import ALERTMANAGER_DOWN, COPY_DOWN, PROMETHEUS_DOWN
 from alert_rules.choices.settings import WATCHDOG
+from alert_rules.notifications.routes import label
 from alert_rules.output.yaml_files import to_yaml
 from alert_rules.queries.dialect import INSTANCE
 from alert_rules.queries.matchers import equal, one_of
 from alert_rules.queries.promql import COPY_LABEL
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder.job import JOB
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values

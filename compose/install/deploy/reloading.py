@@ -12,7 +12,7 @@ from pathlib import Path
 
 import requests
 
-from compose.alertmanager.api import AlertmanagerError
+from compose.alertmanager_api.api import AlertmanagerError
 from compose.install.deploy import catching_up, pair
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.prepare import Task, Wanted, files_of, new_stamp, prepare, wanted

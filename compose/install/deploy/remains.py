@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
-from compose.alertmanager.firing import AlertSources
+from compose.alertmanager_api.firing import AlertSources
 from compose.install.builder.job import FORGET
 from compose.install.deploy.cluster import Body
 from compose.settings.file import Settings

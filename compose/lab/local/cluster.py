@@ -17,7 +17,7 @@ from pathlib import Path
 import psutil
 
 from agent.shared import mounts
-from alert_rules.alertmanager.routes import start_delay
+from alert_rules.notifications.routes import start_delay
 from compose.lab.local.config import options_of, recall, remember, write_configuration
 from compose.lab.local.probes import Probes
 from compose.lab.local.processes import POLL_SECONDS, ProcessTable, Running, Sleep

@@ -8,9 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from alert_rules.alertmanager.routes import TEAM
-from compose.alertmanager.api import Silence
-from compose.alertmanager.grouping import AlertGroup
+from alert_rules.notifications.routes import TEAM
+from compose.alertmanager_api.api import Silence
+from compose.alertmanager_api.grouping import AlertGroup
 from compose.serve.alertmanager.holdings import NOTIFIED_SECONDS
 from compose.serve.alertmanager.wanted import Wanted
 from compose.serve.answering.silenced import SilencedAnswer, acknowledged_comment, matchers_of, moment

@@ -1,7 +1,7 @@
 """Takes over an alert that fires in Alertmanager, and that a peer or an earlier process has posted. Pure."""
 
 from alert_rules.choices.settings import Severity
-from compose.alertmanager.api import ListedAlert
+from compose.alertmanager_api.api import ListedAlert
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents.incident import Incident, Post, member_id
 from compose.serve.incidents.table import IncidentTable

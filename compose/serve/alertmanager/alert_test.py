@@ -6,8 +6,8 @@ from http import HTTPStatus
 
 import msgspec
 
-from compose.alertmanager.alert_test import send_test
-from compose.alertmanager.api import AlertmanagerError
+from compose.alertmanager_api.alert_test import send_test
+from compose.alertmanager_api.api import AlertmanagerError
 from compose.serve.alertmanager.region import client_of
 from compose.settings.file import Settings
 from telemetry.shared.clock import Clock

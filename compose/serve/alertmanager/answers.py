@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Silence
-from compose.alertmanager.job_patterns import is_pattern
-from compose.alertmanager.maintenance import (
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Silence
+from compose.alertmanager_api.job_patterns import is_pattern
+from compose.alertmanager_api.maintenance import (
     MaintenanceError,
     NotListedError,
     Plan,
@@ -18,7 +18,7 @@ from compose.alertmanager.maintenance import (
     plan_region,
     plan_unlisted,
 )
-from compose.alertmanager.silence_words import affects
+from compose.alertmanager_api.silence_words import affects
 from compose.serve.alertmanager.acknowledging import Acknowledging
 from compose.serve.alertmanager.links import notified_of
 from compose.serve.alertmanager.posting import Posting

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from alert_rules.alertmanager.routes import INCIDENT_INTERVAL_SECONDS
 from alert_rules.alerts import SPECS, causes_first
-from compose.alertmanager.api import ListedAlert, PostedAlert
-from compose.alertmanager.grouping import Fingerprint
+from alert_rules.notifications.routes import INCIDENT_INTERVAL_SECONDS
+from compose.alertmanager_api.api import ListedAlert, PostedAlert
+from compose.alertmanager_api.grouping import Fingerprint
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.links import LINK, SHARED_LINK, PostedLinks, team_of
 from compose.serve.alertmanager.others import is_of_process

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from compose.alertmanager.addresses import discovered, listed_urls, ruler_urls
+from compose.alertmanager_api.addresses import discovered, listed_urls, ruler_urls
 from compose.serve.access.logins import in_this_process
 from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state_folder import KeptFile

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from compose.alertmanager.api import ListedAlert
-from compose.alertmanager.grouping import AlertGroup, Fingerprint, fingerprint_of
+from compose.alertmanager_api.api import ListedAlert
+from compose.alertmanager_api.grouping import AlertGroup, Fingerprint, fingerprint_of
 from compose.serve.alertmanager.bodies import Outgoing, Outgoings
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import RENEWED_SECONDS

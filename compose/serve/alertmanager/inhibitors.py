@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import BY_PROMETHEUS, DECIDED_BY, INHIBITOR, INHIBITS_AS
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
 from compose.serve.alertmanager.posting import Posting
 
 RENEW_SECONDS = 10.0

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from alert_rules.alertmanager.routes import TEAM
-from compose.alertmanager.api import ListedAlert
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of
+from alert_rules.notifications.routes import TEAM
+from compose.alertmanager_api.api import ListedAlert
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
 from compose.serve.answering.answers import LINK_SECONDS, LINKS_MAX
 from compose.serve.answering.links import SIGNATURE, digest_of, query_in
 from compose.serve.answering.silences import fault_of

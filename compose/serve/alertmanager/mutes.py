@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from compose.alertmanager.api import ListedAlert, Silence
-from compose.alertmanager.grouping import Fingerprint, Grouping, Inhibited, fingerprint_of
+from compose.alertmanager_api.api import ListedAlert, Silence
+from compose.alertmanager_api.grouping import Fingerprint, Grouping, Inhibited, fingerprint_of
 from compose.serve.answering.silenced import answer_in, as_held_back
 
 

@@ -10,8 +10,8 @@ import msgspec
 
 from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
-from compose.alertmanager.api import ListedAlert
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of
+from compose.alertmanager_api.api import ListedAlert
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting import alerts

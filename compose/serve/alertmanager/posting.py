@@ -6,10 +6,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 import msgspec
 from msgspec.structs import replace
 
-from alert_rules.alertmanager.routes import INCIDENT_INTERVAL_SECONDS
+from alert_rules.notifications.routes import INCIDENT_INTERVAL_SECONDS
 from alert_rules.queries.dialect import INSTANCE
-from compose.alertmanager.api import ListedAlert
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of, grouping_in
+from compose.alertmanager_api.api import ListedAlert
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of, grouping_in
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.adoption import adopt
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks

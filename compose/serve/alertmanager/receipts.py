@@ -7,7 +7,7 @@ but it saves its silences together with its notification log. So a receipt is a 
 
 from collections.abc import Sequence
 
-from compose.alertmanager.api import Alertmanagers, Matcher, Silence
+from compose.alertmanager_api.api import Alertmanagers, Matcher, Silence
 from compose.serve.answering.silenced import moment
 from compose.serve.incidents.incident import Post
 

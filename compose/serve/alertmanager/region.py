@@ -6,9 +6,9 @@ import socket
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
-from compose.alertmanager.addresses import listed_urls
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.grouping import Fingerprint
+from compose.alertmanager_api.addresses import listed_urls
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.grouping import Fingerprint
 from compose.serve.access.logins import in_this_process
 from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.overruling import overruled

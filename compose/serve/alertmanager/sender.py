@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
+from compose.alertmanager_api.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
 from compose.serve.alertmanager.bodies import AlertWriter, Outgoing
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors

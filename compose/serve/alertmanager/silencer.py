@@ -5,8 +5,8 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, ListedAlert, Silence
-from compose.alertmanager.grouping import Grouping
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, ListedAlert, Silence
+from compose.alertmanager_api.grouping import Grouping
 from compose.serve.alertmanager.acknowledging import RENEW_SECONDS, Acknowledging
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.posting import Posting

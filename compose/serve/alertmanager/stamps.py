@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
-from compose.alertmanager.api import ListedAlert
+from compose.alertmanager_api.api import ListedAlert
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.advice import plain_text
 from telemetry.alerting.records import (

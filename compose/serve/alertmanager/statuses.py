@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from alert_rules.queries.dialect import INHIBITOR
-from compose.alertmanager.api import Alertmanagers
-from compose.alertmanager.grouping import Grouping, grouping_in
+from compose.alertmanager_api.api import Alertmanagers
+from compose.alertmanager_api.grouping import Grouping, grouping_in
 from compose.serve.answering.listing import SilenceReader
 from telemetry.shared.clock import SystemClock
 

@@ -4,12 +4,12 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from alert_rules.alertmanager.routes import TEAM
 from alert_rules.alerts import INHIBITING
 from alert_rules.choices.settings import Severity
 from alert_rules.model.spec import OUTAGE
+from alert_rules.notifications.routes import TEAM
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, DECIDED_BY, INCIDENT
-from compose.alertmanager.grouping import AlertGroup, Fingerprint
+from compose.alertmanager_api.grouping import AlertGroup, Fingerprint
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import OtherAlerts
 from compose.serve.incidents import news

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, Silence
-from compose.alertmanager.silence_words import Coverage, CoverageKind, coverage_of
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Silence
+from compose.alertmanager_api.silence_words import Coverage, CoverageKind, coverage_of
 from compose.serve.answering.silenced import SilencedAnswer, answer_in
 from compose.serve.answering.silences import LocalSilence, SilenceKind
 from compose.settings.file import Settings

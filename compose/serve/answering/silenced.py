@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from alert_rules.alertmanager.routes import TEAM
 from alert_rules.choices.settings import Severity
+from alert_rules.notifications.routes import TEAM
 from alert_rules.queries.dialect import CLUSTER, HELD_BACK_BY, INCIDENT, REGION
 from alert_rules.queries.matchers import alternatives
-from compose.alertmanager.api import Matcher, Silence
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of
-from compose.alertmanager.silence_words import ACKNOWLEDGED_BY, QUIET_BY
+from compose.alertmanager_api.api import Matcher, Silence
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
+from compose.alertmanager_api.silence_words import ACKNOWLEDGED_BY, QUIET_BY
 from compose.serve.incidents.incident import Acknowledgement
 from compose.serve.messages.writer import Messages
 from telemetry.watching.state.region_clock import SKEW_SECONDS

@@ -6,7 +6,7 @@ from enum import Enum
 import msgspec
 
 from alert_rules.model.spec import OUTAGE
-from compose.alertmanager.job_patterns import matches_job
+from compose.alertmanager_api.job_patterns import matches_job
 from compose.serve.incidents.incident import Incident, Member
 from telemetry.alerting.alerts import AT_RISK
 from telemetry.alerting.records import AlertRecord, Subject

@@ -5,7 +5,7 @@ from functools import cached_property
 import msgspec
 from msgspec.structs import replace
 
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
 from telemetry.alerting.alerts import AT_RISK
 from telemetry.alerting.records import AlertRecord, SharedIncident, Subject
 

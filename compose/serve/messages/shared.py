@@ -18,8 +18,8 @@ from compose.serve.messages.fields import (
 )
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import counted
-from telemetry.alerting.incidents import FIRST_LINES_MAX, shortened_line
 from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, SharedIncident, Subject
+from telemetry.alerting.shared_causes import FIRST_LINES_MAX, shortened_line
 
 NAMES_IN_TITLE = 3
 NAMES_MAX = 200

@@ -5,9 +5,9 @@ from functools import cache
 from typing import NamedTuple
 from urllib.parse import quote_plus
 
-from alert_rules.alertmanager.routes import TEAM
 from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.notifications.routes import TEAM
 from alert_rules.queries.dialect import ABOUT, CAUSED_BY, CLUSTER, INCIDENT, INSTANCE, REGION, TOGETHER
 from alert_rules.queries.series import judges_of, record_labels, subject_of
 from alert_rules.rule_set import rule_set

@@ -14,9 +14,9 @@ from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.answering.answers import Answers
 from compose.serve.evidence.collector import SnapshotCollector
-from compose.serve.evidence.incidents import BEFORE_SECONDS, IncidentHistory
 from compose.serve.evidence.log_reader import ServerLogCollector
 from compose.serve.evidence.month import MonthReader
+from compose.serve.evidence.recorded import BEFORE_SECONDS, IncidentHistory
 from compose.serve.evidence.unreachable import Reachability
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications

@@ -12,7 +12,7 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
-from compose.serve.evidence.incidents import RecordedIncident, Submission
+from compose.serve.evidence.recorded import RecordedIncident, Submission
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.messages.fields import began_at
 from compose.serve.queries.history import HIDDEN_CAUSE

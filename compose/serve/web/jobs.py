@@ -8,8 +8,8 @@ from urllib.parse import quote, urlencode
 
 from msgspec.structs import replace
 
-from compose.serve.evidence.incidents import RecordedIncident
 from compose.serve.evidence.month import RANKS, Month, rank_of
+from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.queries.callers import in_parallel
 from compose.serve.web.strip import WeekStrip
 from compose.serve.web.views import RegionView

@@ -6,7 +6,7 @@ A job that a message has named stays a member of that incident, even if the aler
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from compose.serve.evidence.incidents import RecordedIncident
+from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.incidents.feed import IncidentFeed
 from telemetry.alerting.records import AlertRecord, RecordKey
 

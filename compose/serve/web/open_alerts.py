@@ -6,7 +6,7 @@ from http import HTTPStatus
 import msgspec
 
 from compose.inspection.why.open_alerts import RECENT_SECONDS, OpenAlert, OpenAlerts
-from compose.serve.evidence.incidents import RecordedIncident
+from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.messages.fields import began_at, effect_of
 from compose.serve.queries.callers import CallerRefused
 from compose.serve.queries.history import region_of_caller

@@ -25,7 +25,7 @@ from compose.inspection.report import (
     worst_first,
 )
 from compose.inspection.report_formats import date_of
-from compose.serve.evidence.incidents import KEPT_MAX, RecordedIncident
+from compose.serve.evidence.recorded import KEPT_MAX, RecordedIncident
 from compose.serve.evidence.tallies import record_id
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.running.plan import Key, ServePlan

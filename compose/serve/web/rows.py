@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from alert_rules.alerts import BY_NAME as SPECS
-from compose.serve.evidence.incidents import BEFORE_SECONDS, RecordedIncident
+from compose.serve.evidence.recorded import BEFORE_SECONDS, RecordedIncident
 from telemetry.alerting.alerts import BY_NAME, ZONE_DOWN
-from telemetry.alerting.incidents import CAUSE_SECONDS
 from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.shared_causes import CAUSE_SECONDS
 
 
 class OutageRow(NamedTuple):

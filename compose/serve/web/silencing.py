@@ -8,8 +8,8 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
-from compose.alertmanager.job_patterns import family_note, matches_note
-from compose.alertmanager.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
+from compose.alertmanager_api.job_patterns import family_note, matches_note
+from compose.alertmanager_api.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
 from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.answering.silences import LocalSilence, SilenceKind, new_silence

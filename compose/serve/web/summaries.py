@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from compose.serve.evidence.incidents import RecordedIncident
+from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.incidents.describing import Describer
 from compose.serve.messages.fields import Message, name_of
 from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of

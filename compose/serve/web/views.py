@@ -14,7 +14,7 @@ from compose.inspection.why.job import explain
 from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.answering.links import FIRED_SECONDS
 from compose.serve.evidence.exchanges import StoredExchange
-from compose.serve.evidence.incidents import RecordedIncident
+from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.incidents.describing import Describer
 from compose.serve.queries.callers import is_dark

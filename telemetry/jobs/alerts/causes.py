@@ -4,7 +4,7 @@ from collections import defaultdict
 
 from telemetry.alerting.causes import Cause, CauseKind, JobKey, named_clients
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.jobs.alerts.hosts import measured_disk, without_inodes
 from telemetry.jobs.alerts.restarts import is_broken_by_docker, needs_docker
 from telemetry.jobs.groups import Group

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.alerting.incidents import JOIN_SECONDS
+from telemetry.alerting.shared_causes import JOIN_SECONDS
 from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.alerts.symptoms import symptom_of
 from telemetry.jobs.groups import Group, GroupKey

@@ -7,9 +7,9 @@ from functools import partial
 
 from telemetry.alerting.alerts import ALLOCATIONS_MISSING, JOB_DOWN
 from telemetry.alerting.causes import Cause
-from telemetry.alerting.incidents import Candidate
 from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord, Ending, Subject
 from telemetry.alerting.results import Clear, Finding, Result
+from telemetry.alerting.shared_causes import Candidate
 from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.alerting.incidents import CAUSE_SECONDS
+from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.jobs.alerts.causes import last_break, shared_cause_of
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from compose.alertmanager.notified import routing_in
+from compose.alertmanager_api.notified import routing_in
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.counters import failing_senders, seconds_since_given_up
 from compose.inspection.check.facts import AlertmanagerFacts, Facts, PrometheusFacts, ScrapeTarget

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from compose.alertmanager.api import Alertmanagers
-from compose.alertmanager.notified import Routing
+from compose.alertmanager_api.api import Alertmanagers
+from compose.alertmanager_api.notified import Routing
 from compose.inspection.check import report
 from compose.inspection.check.check import Seen, looked_at
 from compose.inspection.check.checks import CHECKS

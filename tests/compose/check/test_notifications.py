@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from alert_rules.alertmanager import alertmanager_config
-from alert_rules.alertmanager.fragment import prefix_of
-from compose.alertmanager.notified import routing_of
+from alert_rules.notifications import alertmanager_config
+from alert_rules.notifications.fragment import prefix_of
+from compose.alertmanager_api.notified import routing_of
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.gather import ask_alertmanager
 from compose.inspection.check.needed import pages_of

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from alert_rules.queries.dialect import SHIPPED_SELECTORS
-from compose.alertmanager.relabelling import rules_in
+from compose.alertmanager_api.relabelling import rules_in
 from compose.inspection.check.alerts import verdicts
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.checks import CHECKS

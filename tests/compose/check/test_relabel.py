@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.alertmanager.relabelling import name_after, rules_in
+from compose.alertmanager_api.relabelling import name_after, rules_in
 
 NAME = ["__name__"]
 

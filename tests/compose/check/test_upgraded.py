@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from compose.alertmanager.notified import Routing
+from compose.alertmanager_api.notified import Routing
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.checks import CHECKS
 from compose.inspection.check.facts import AlertmanagerFacts

@@ -4,7 +4,7 @@ import json
 from dataclasses import replace
 
 from alert_rules.choices.settings import ExpectedRegion, RuleSettings
-from compose.alertmanager.notified import Routing
+from compose.alertmanager_api.notified import Routing
 from compose.inspection.check.facts import (
     AgentFacts,
     AlertmanagerFacts,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.alertmanager.notified import read_routing
+from compose.alertmanager_api.notified import read_routing
 
 CONFIG = r"""
 route:

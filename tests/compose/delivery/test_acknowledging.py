@@ -2,8 +2,8 @@
 
 import pytest
 
-from compose.alertmanager.api import Matcher
-from compose.alertmanager.silence_words import coverage_of
+from compose.alertmanager_api.api import Matcher
+from compose.alertmanager_api.silence_words import coverage_of
 from compose.serve.alertmanager.acknowledging import VALID_SECONDS
 from compose.serve.alertmanager.receipts import RECEIPT
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from alert_rules.alertmanager.templates import message_templates
+from alert_rules.notifications.templates import message_templates
 from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import Brief, Ending

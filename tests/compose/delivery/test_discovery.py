@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from compose.alertmanager.addresses import alertmanager_urls, seen_from_outside
+from compose.alertmanager_api.addresses import alertmanager_urls, seen_from_outside
 from compose.serve.alertmanager.discovery import FILE_NAME, AlertmanagerDiscovery
 from compose.settings.file import parse_settings
 from tests.compose.check.fakes import Answer, serving

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from compose.alertmanager.api import AlertmanagerError
+from compose.alertmanager_api.api import AlertmanagerError
 from telemetry.alerting.alerts import NO_LEADER, QUORUM_LOST
 from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import SETTINGS, World, from_prometheus

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from alert_rules.alertmanager.routes import TEAM
+from alert_rules.notifications.routes import TEAM
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.results import Finding
 from tests.compose.delivery.world import LOST, World, name_of

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from compose.alertmanager.api import AlertmanagerError, AlertmanagerRefused
+from compose.alertmanager_api.api import AlertmanagerError, AlertmanagerRefused
 from compose.serve.alertmanager.statuses import Statuses
 from tests.compose.delivery.world import PAGE_SECONDS, Serve, World
 

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 import pytest
 import yaml
 
-from compose.alertmanager.sending import sending_in
+from compose.alertmanager_api.sending import sending_in
 from compose.install.builder import carried, generate, switch
 from compose.install.builder.apply import NotApplied
 from compose.settings.file import parse_settings

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compose.alertmanager.maintenance import Where, plan_agent
+from compose.alertmanager_api.maintenance import Where, plan_agent
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST
 from telemetry.alerting.records import AlertEvidence

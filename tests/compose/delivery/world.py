@@ -9,7 +9,7 @@ from unittest.mock import patch
 import msgspec
 
 from alert_rules.queries.dialect import INHIBITOR
-from compose.alertmanager.api import AlertmanagerRefused, Matcher, PostedAlert
+from compose.alertmanager_api.api import AlertmanagerRefused, Matcher, PostedAlert
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.posting import Posting

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from alert_rules.alertmanager.routes import PEER_WAIT_SECONDS
 from alert_rules.alerts import BY_NAME
 from alert_rules.choices.settings import SHIPPED
+from alert_rules.notifications.routes import PEER_WAIT_SECONDS
 from alert_rules.rule_set import NOMAD_FILE, computed_seconds, rule_files, rule_set
 from compose.commands import deploy as command
 from compose.commands.report import report_command

@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler
 import pytest
 from msgspec.structs import replace
 
-from compose.alertmanager.api import AlertmanagerRefused, Alertmanagers
+from compose.alertmanager_api.api import AlertmanagerRefused, Alertmanagers
 from compose.serve.incidents.notifications import Notification, NotificationState
 from compose.serve.notify.heartbeat import Heartbeat
 from compose.serve.notify.service import NotSent, SendOutcome

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.running.renames import KnownRegions
 from compose.serve.storage.state import RegionFiles
 from telemetry.history import integrity

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from alert_rules.alerts import BY_NAME
-from compose.alertmanager.firing import Firing
+from compose.alertmanager_api.firing import Firing
 from compose.inspection.check.agents import AGENT_CHECKS
 from compose.inspection.check.check import looked_at
 from compose.inspection.check.facts import Expected, Facts

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from markdown_it import MarkdownIt
 
 from compose.commands.report import report_command
-from compose.serve.evidence.incidents import IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.storage.state import RegionFiles
 from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
 from telemetry.alerting.stored import unpacked

@@ -2,7 +2,7 @@
 
 from random import Random
 
-from compose.alertmanager.api import Matcher
+from compose.alertmanager_api.api import Matcher
 from tests.harness.alertmanager_comparison.script import (
     GROUP_WAIT_SECONDS,
     REPEAT_SECONDS,

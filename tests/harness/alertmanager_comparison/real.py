@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 from typing import NamedTuple
 
-from compose.alertmanager.api import Alertmanagers
+from compose.alertmanager_api.api import Alertmanagers
 from tests.harness.alertmanager_comparison.script import ALERT_GC_SECONDS, MAINTENANCE_SECONDS, SECONDS
 from tests.harness.alertmanager_comparison.transcript import Performer, SentAlert, Transcript, lines_before
 from tests.harness.monitoring import run_alertmanager

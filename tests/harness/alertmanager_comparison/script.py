@@ -6,7 +6,7 @@ begin and end just before one. The result therefore does not change if something
 
 from typing import NamedTuple
 
-from compose.alertmanager.api import Matcher
+from compose.alertmanager_api.api import Matcher
 
 SECONDS = 60
 GROUP_WAIT_SECONDS = 2

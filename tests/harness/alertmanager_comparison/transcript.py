@@ -8,7 +8,7 @@ import re
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from compose.alertmanager.api import AlertmanagerRefused, PostedAlert, Silence
+from compose.alertmanager_api.api import AlertmanagerRefused, PostedAlert, Silence
 from tests.harness.alertmanager_comparison.script import Command, EndSilence, Post, PostSilence, Read, words_of
 
 UNKNOWN_ID = "00000000-0000-4000-8000-000000000000"

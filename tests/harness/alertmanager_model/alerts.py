@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from compose.alertmanager.api import PostedAlert
+from compose.alertmanager_api.api import PostedAlert
 
 
 class HeldAlert(NamedTuple):

@@ -1,6 +1,6 @@
 """The errors that the product's client raises for Alertmanager's responses. Only the status is Alertmanager's."""
 
-from compose.alertmanager.api import AlertmanagerRefused
+from compose.alertmanager_api.api import AlertmanagerRefused
 
 URL = "http://127.0.0.1:9093"
 

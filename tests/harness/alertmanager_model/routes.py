@@ -2,7 +2,7 @@
 
 from functools import cache
 
-from compose.alertmanager.conditions import Condition, conditions_in
+from compose.alertmanager_api.conditions import Condition, conditions_in
 
 _DEFAULTS = {"receiver": "", "group_by": (), "group_wait": "30s", "group_interval": "5m", "repeat_interval": "4h"}
 _ALL_LABELS = "..."

@@ -7,9 +7,9 @@ from functools import cache
 from itertools import count
 from types import SimpleNamespace
 
-from alert_rules.alertmanager.configuration import alertmanager_config
+from alert_rules.notifications.configuration import alertmanager_config
 from alert_rules.output.yaml_files import to_yaml
-from compose.alertmanager.api import AlertmanagerError, AlertStatus, ListedAlert, Matcher, Silence
+from compose.alertmanager_api.api import AlertmanagerError, AlertStatus, ListedAlert, Matcher, Silence
 from tests.harness.alertmanager_model import inhibitor
 from tests.harness.alertmanager_model.alerts import AlertStore
 from tests.harness.alertmanager_model.dispatcher import Dispatcher, Timing

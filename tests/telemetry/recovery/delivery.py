@@ -1,6 +1,6 @@
 """The product's incidents, sender and notifier in a simulated process, wired as in `compose/serve`."""
 
-from compose.alertmanager.api import AlertmanagerError
+from compose.alertmanager_api.api import AlertmanagerError
 from compose.serve.alertmanager import stored, wanted
 from compose.serve.alertmanager.answers import AlertmanagerAnswers
 from compose.serve.alertmanager.posting import Posting

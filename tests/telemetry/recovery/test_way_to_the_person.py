@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from compose.alertmanager.api import PostedAlert
+from compose.alertmanager_api.api import PostedAlert
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.person import LATE
 from tests.telemetry.recovery.region import DAY

@@ -2,9 +2,9 @@
 
 import pytest
 
-from compose.alertmanager.api import Matcher
-from compose.alertmanager.conditions import Condition
-from compose.alertmanager.relabelling import name_after, rules_in
+from compose.alertmanager_api.api import Matcher
+from compose.alertmanager_api.conditions import Condition
+from compose.alertmanager_api.relabelling import name_after, rules_in
 from telemetry.shared.go_patterns import InvalidPattern, matches_whole
 
 

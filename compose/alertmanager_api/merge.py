@@ -9,8 +9,8 @@ from typing import Any
 
 import yaml
 
-from alert_rules.alertmanager.fragment import OWN_LABEL, mark_for
 from alert_rules.choices.settings import NOBODY, PREFIX
+from alert_rules.notifications.fragment import OWN_LABEL, mark_for
 from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
 

@@ -7,10 +7,10 @@ are grouped by job. A shared incident is one group, but teams get a page for eac
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
-from alert_rules.alertmanager.shared_routes import names_by_route
 from alert_rules.alerts import monitoring
 from alert_rules.choices.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.choices.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
+from alert_rules.notifications.shared_routes import names_by_route
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
 from alert_rules.queries.matchers import equal, one_of
 from telemetry.alerting import alerts as definitions

@@ -7,8 +7,8 @@ templates that are short and equal in all versions are redefined. Source: Alertm
 from collections.abc import Collection, Container
 from typing import NamedTuple
 
-from alert_rules.alertmanager.fragment import OWN_LABEL, OWN_VALUE, own_matchers
 from alert_rules.choices.settings import RuleSettings
+from alert_rules.notifications.fragment import OWN_LABEL, OWN_VALUE, own_matchers
 
 
 class Default(NamedTuple):

@@ -7,14 +7,14 @@ routes that ask for one of these labels notify. They keep their receivers, times
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM, job_group_by, place_labels
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOBODY, NOTIFYING, RuleSettings, Severity
+from alert_rules.notifications.fragment import prefix_of
+from alert_rules.notifications.routes import JOB_LABELS, TEAM, job_group_by, place_labels
 from alert_rules.queries.matchers import alternatives, one_of, quoted
-from compose.alertmanager.job_routing import Labels, TheirRoute, cases_of, joined_by, matchers_of
-from compose.alertmanager.notified import conditions_of_section
-from compose.alertmanager.place_routes import followed_name
+from compose.alertmanager_api.job_routing import Labels, TheirRoute, cases_of, joined_by, matchers_of
+from compose.alertmanager_api.notified import conditions_of_section
+from compose.alertmanager_api.place_routes import followed_name
 from compose.settings.file import Settings
 
 _NULL = ("", "~", "null")

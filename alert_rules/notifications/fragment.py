@@ -10,12 +10,12 @@ alerts skip it, and the operator's catch-all route does not send our alerts a se
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from alert_rules.alertmanager.configuration import receiver_entries, time_intervals
-from alert_rules.alertmanager.inhibit_rules import inhibit_rules
-from alert_rules.alertmanager.routes import label, route_of
-from alert_rules.alertmanager.shared_routes import names_by_route
-from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.settings import NOBODY, PREFIX, WATCHDOG, RuleSettings, Severity
+from alert_rules.notifications.configuration import receiver_entries, time_intervals
+from alert_rules.notifications.inhibit_rules import inhibit_rules
+from alert_rules.notifications.routes import label, route_of
+from alert_rules.notifications.shared_routes import names_by_route
+from alert_rules.notifications.templates import TEMPLATES_FILE
 from alert_rules.queries.dialect import INHIBITOR
 from alert_rules.queries.matchers import equal, one_of
 

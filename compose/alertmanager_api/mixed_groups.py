@@ -5,10 +5,10 @@ A pager has one incident for each group. The end of one page can close it while 
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM
+from alert_rules.notifications.routes import JOB_LABELS, TEAM
 from alert_rules.queries.dialect import ABOUT, INCIDENT, TOGETHER
-from compose.alertmanager.grouping import Grouping, fingerprint_of
-from compose.alertmanager.notified import Routing
+from compose.alertmanager_api.grouping import Grouping, fingerprint_of
+from compose.alertmanager_api.notified import Routing
 from telemetry.alerting.alerts import JOB_DOWN
 
 _JOB = {"alertname": JOB_DOWN.name, "namespace": "default", "exported_job": "one"}

@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from alert_rules.alertmanager.routes import place_labels
 from alert_rules.choices.settings import RuleSettings
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from compose.alertmanager.notified import TEST_ALERT
+from alert_rules.notifications.routes import place_labels
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.notified import TEST_ALERT
 from telemetry.shared.clock import Clock
 
 TEST_LASTS_SECONDS = 60.0

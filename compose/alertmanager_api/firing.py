@@ -21,7 +21,7 @@ from alert_rules.queries.dialect import (
     Dialect,
 )
 from alert_rules.queries.series import subject_of
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
 from telemetry.alerting.alerts import WITH_PROMETHEUS
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.catalogue.verdicts import ALERT_FIRING

@@ -8,11 +8,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from alert_rules.choices.settings import Severity
-from compose.alertmanager.addresses import alertmanager_urls
-from compose.alertmanager.api import AlertmanagerError, Alertmanagers, ListedAlert
-from compose.alertmanager.conditions import Condition
-from compose.alertmanager.grouping import Fingerprint, fingerprint_of, grouping_in
-from compose.alertmanager.notified import conditions_of_section
+from compose.alertmanager_api.addresses import alertmanager_urls
+from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, ListedAlert
+from compose.alertmanager_api.conditions import Condition
+from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of, grouping_in
+from compose.alertmanager_api.notified import conditions_of_section
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import load_values
 

@@ -10,10 +10,10 @@ from typing import Any
 
 import yaml
 
-from alert_rules.alertmanager.routes import JOB_LABELS, TEAM
 from alert_rules.choices.settings import PREFIX
+from alert_rules.notifications.routes import JOB_LABELS, TEAM
 from alert_rules.queries.matchers import one_of, quoted
-from compose.alertmanager.conditions import Condition, conditions_of
+from compose.alertmanager_api.conditions import Condition, conditions_of
 from compose.settings.yaml_lists import as_written, items_at, text_at
 
 _OWNER_LABELS = (TEAM, *JOB_LABELS)

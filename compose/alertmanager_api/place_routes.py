@@ -8,13 +8,13 @@ treat it alike everywhere, or if it has `clusters` or `teams`.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from alert_rules.alertmanager.fragment import prefix_of, routed_clusters
-from alert_rules.alertmanager.routes import equal_labels, label, place_labels
 from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import NOBODY, NOTIFYING, ExpectedRegion, Receiver, RuleSettings, Severity
+from alert_rules.notifications.fragment import prefix_of, routed_clusters
+from alert_rules.notifications.routes import equal_labels, label, place_labels
 from alert_rules.queries.matchers import equal, one_of
-from compose.alertmanager.notified import Routing
-from compose.alertmanager.recipients import Recipients, probe
+from compose.alertmanager_api.notified import Routing
+from compose.alertmanager_api.recipients import Recipients, probe
 from compose.settings.file import Settings
 from telemetry.scrape.lookup import escape_regex
 

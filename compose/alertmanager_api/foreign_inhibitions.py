@@ -8,10 +8,10 @@ prometheus/alertmanager issues 507 and 1727; tried on 0.25 and 0.33.
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from alert_rules.alertmanager.fragment import MARK_LABEL
 from alert_rules.choices.settings import NOTIFYING, RuleSettings
+from alert_rules.notifications.fragment import MARK_LABEL
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.conditions import Condition, conditions_of
+from compose.alertmanager_api.conditions import Condition, conditions_of
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 

@@ -8,15 +8,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from difflib import get_close_matches
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.spec import OUTAGE
+from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.api import Matcher
-from compose.alertmanager.job_patterns import is_pattern, job_regex
+from compose.alertmanager_api.api import Matcher
+from compose.alertmanager_api.job_patterns import is_pattern, job_regex
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean

@@ -5,12 +5,12 @@ The output works with the Alertmanager version in the settings and all later ver
 
 from typing import Any
 
-from alert_rules.alertmanager.inhibit_rules import inhibit_rules
-from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.routes import route_of
-from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.choices.receivers import Existing, MuteInterval, MuteTime
 from alert_rules.choices.settings import NOBODY, RuleSettings
+from alert_rules.notifications.inhibit_rules import inhibit_rules
+from alert_rules.notifications.integrations import receiver_entry
+from alert_rules.notifications.routes import route_of
+from alert_rules.notifications.templates import TEMPLATES_FILE
 
 
 def alertmanager_config(settings: RuleSettings) -> dict[str, Any]:

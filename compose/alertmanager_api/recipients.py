@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from alert_rules.alertmanager.fragment import prefix_of
-from alert_rules.alertmanager.routes import place_labels
 from alert_rules.choices.settings import NOTIFYING, ExpectedRegion, RuleSettings, Severity
-from compose.alertmanager.notified import ALERT, TEST_ALERT, Routing
+from alert_rules.notifications.fragment import prefix_of
+from alert_rules.notifications.routes import place_labels
+from compose.alertmanager_api.notified import ALERT, TEST_ALERT, Routing
 from telemetry.shared.commands import Place
 
 

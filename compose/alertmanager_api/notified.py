@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from alert_rules.choices.settings import PREFIX
-from compose.alertmanager.conditions import Condition, conditions_in
+from compose.alertmanager_api.conditions import Condition, conditions_in
 from compose.settings.yaml_loader import YamlError, load_values
 from compose.settings.yaml_reader import SettingsError
 

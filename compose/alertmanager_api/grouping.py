@@ -9,8 +9,8 @@ from functools import cache, lru_cache
 from typing import Any, NamedTuple
 
 from alert_rules.queries.dialect import ABOUT
-from compose.alertmanager.conditions import Condition
-from compose.alertmanager.notified import conditions_of_section, routing_of
+from compose.alertmanager_api.conditions import Condition
+from compose.alertmanager_api.notified import conditions_of_section, routing_of
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.scrape.duration import parse_duration
 

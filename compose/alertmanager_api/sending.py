@@ -9,8 +9,8 @@ import msgspec
 
 from alert_rules.queries.series import record_labels
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.addresses import reachable_urls
-from compose.alertmanager.relabelling import RelabelRule, relabelled, rules_in
+from compose.alertmanager_api.addresses import reachable_urls
+from compose.alertmanager_api.relabelling import RelabelRule, relabelled, rules_in
 from compose.settings.file import Settings
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.alerting.alerts import WITH_PROMETHEUS

@@ -9,9 +9,9 @@ LIMIT apply in the files that are emitted once per format: layout.tmpl, message.
 import re
 from importlib.resources import files
 
-from alert_rules.alertmanager.layout import in_markup
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model import worse
+from alert_rules.notifications.layout import in_markup
 from telemetry.alerting.records import EXPIRED, Ending
 
 INCIDENT_IS_OVER = "Every alert of this incident has ended. A job that is down again has its own notification."
@@ -178,4 +178,4 @@ def _in_format(name: str, limit: int) -> str:
 
 
 def _read(name: str) -> str:
-    return files("alert_rules.alertmanager").joinpath(name).read_text(encoding="utf-8")
+    return files("alert_rules.notifications").joinpath(name).read_text(encoding="utf-8")

@@ -6,10 +6,10 @@ from typing import Any
 
 import yaml
 
-from alert_rules.alertmanager.routes import label
 from alert_rules.choices.settings import PREFIX, RuleSettings, Severity
+from alert_rules.notifications.routes import label
 from alert_rules.queries.matchers import equal
-from compose.alertmanager.conditions import conditions_of
+from compose.alertmanager_api.conditions import conditions_of
 from compose.settings.yaml_lists import items_at, node_at, node_of, text_at
 from compose.settings.yaml_loader import value_of
 

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import SPECS, monitoring
 from alert_rules.choices.settings import Severity
+from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import (
     ABOUT,
     CAUSED_BY,
@@ -24,9 +24,9 @@ from alert_rules.queries.dialect import (
 )
 from alert_rules.queries.matchers import alternatives
 from alert_rules.rule_set import rule_set
-from compose.alertmanager.api import Matcher, Silence
-from compose.alertmanager.job_patterns import pattern_in, unescaped
-from compose.alertmanager.maintenance import AT_RISK, NEVER_SILENCED
+from compose.alertmanager_api.api import Matcher, Silence
+from compose.alertmanager_api.job_patterns import pattern_in, unescaped
+from compose.alertmanager_api.maintenance import AT_RISK, NEVER_SILENCED
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Target
 

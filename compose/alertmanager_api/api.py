@@ -14,7 +14,7 @@ import msgspec
 import requests
 import urllib3
 
-from compose.alertmanager.conditions import Condition
+from compose.alertmanager_api.conditions import Condition
 from compose.settings.login_advice import login_remedy, tls_remedy
 from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 from telemetry.apis.nomad_api import time_of_date_header
