@@ -37,11 +37,15 @@ class Case:
 
     @property
     def opens_shared_incident_soon(self):
-        """Whether the first message of a shared incident named the subject within one turn of its group."""
-        first = {message.key: message for message in reversed(self._record.received[self._finding.audience])}
-        soon = (each for each in first.values() if 0 < each.at - self._finding.at < INCIDENT_INTERVAL_SECONDS)
-        alerts = (alert for message in soon for alert in message.alerts)
-        return any(alert.get("together") and alert.get("exported_job") == self.name for alert in alerts)
+        """Whether a message that opened a shared incident named the subject within one turn of its group."""
+        is_open = {}
+        for message in self._record.received[self._finding.audience]:
+            is_soon = 0 < message.at - self._finding.at < INCIDENT_INTERVAL_SECONDS
+            jobs = {alert.get("exported_job") for alert in message.alerts if alert.get("together")}
+            if is_soon and self.name in jobs and not is_open.get(message.key):
+                return True
+            is_open[message.key] = any(alert.is_firing for alert in message.alerts)
+        return False
 
     def had_before(self, fact, name=None):
         """Return whether *fact* was true of *name*, or of anything, at any time before the finding."""

@@ -51,7 +51,7 @@ def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("silenced_at", [175, 230], ids=["before its page", "after it"])
+@pytest.mark.parametrize("silenced_at", [195, 230], ids=["before its page", "after it"])
 @pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
 def test_the_end_of_a_silence_pages_for_a_flapping_job_only_when_it_fails_again(setup, silenced_at):
     crashes = (Event(at, Kind.CRASH, "wiki", 70) for at in (30, 180, 450))

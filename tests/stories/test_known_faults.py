@@ -39,7 +39,7 @@ STORIES = {
         seed=5103,
     ),
     known_faults.page_after_a_silence_waits_for_its_group: story(
-        Event(5, Kind.SILENCE_JOB, "db", 135),
+        Event(5, Kind.SILENCE_JOB, "db", 105),
         Event(10, Kind.CHECKS_FAIL, "db", FOREVER),
         Event(15, Kind.CRASH, "api", FOREVER),
     ),

@@ -100,6 +100,9 @@ class Holdings:
                 post.muted_since = (post.muted_since or now) if is_muted else 0.0
             elif not post.is_firing:
                 self._follow_end(post, now)
+            elif post.is_unheard and not self._is_held(post) and not mutes.cover(post.labels, now):
+                # Its mute has ended while the Alertmanager was away, and the outage may have lasted longer.
+                post.is_unheard, post.is_owed, post.muted_since = False, True, 0.0
 
     def unchecked_receipts(self) -> set[str]:
         """Return the receipts that an earlier process of the Alertmanager has issued for ends which it may not have sent."""

@@ -73,7 +73,7 @@ class Wanted:
             elif self._is_over(incident, member, posts):
                 changes.ended += posts
                 changes.left.append(member)
-                if not member.is_muted and all(self._has_outlasted_mute(post, member) for post in posts):
+                if not posts and not member.is_muted:
                     changes.new.append(self._late_post((incident, member)))
             elif kept := [post for post in posts if not self._is_obsolete(post, member)]:
                 changes.ended += (post for post in posts if not any(post is each for each in kept))
@@ -114,11 +114,6 @@ class Wanted:
         if (member.is_muted or post.is_unheard) and self.present.seems_to_work(member.record):
             return True
         return member.record.alert not in OUTAGE and self.mutes.hold_back(post.labels, self.present.now)
-
-    def _has_outlasted_mute(self, post: Post, member: Member) -> bool:
-        """Return whether Alertmanager has lost a muted alert, and its mute may have been over before the outage."""
-        is_lost = post.is_unheard and post.fingerprint not in self.others.listed
-        return is_lost and not self.mutes.cover(post.labels, member.record.ended_at)
 
     def _follows_late_page(self, post: Post) -> bool:
         """Alertmanager would take *post* for the alert whose message has just said that the outage is over."""

@@ -104,7 +104,7 @@ def overwrite_the_end(monkeypatch):
 
 
 def accept_unknown_silences(monkeypatch):
-    monkeypatch.setattr(Silences, "_knows", lambda *_: True)
+    monkeypatch.setattr(Silences, "knows", lambda *_: True)
 
 
 def let_old_alerts_wait(monkeypatch):
