@@ -66,6 +66,8 @@ async def fake_consul():
         runner = web.ServerRunner(web.Server(consul.answer), shutdown_timeout=0.01)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
+        # asyncio leaks a connection that it has accepted just before its listener closes.
+        stack.push_async_callback(asyncio.sleep, 0.1)
         await web.TCPSite(runner, "127.0.0.1", 0).start()
         consul.address = f"127.0.0.1:{runner.addresses[0][1]}"
         yield consul
