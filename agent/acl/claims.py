@@ -6,6 +6,7 @@ import contextlib
 import json
 import re
 from collections.abc import Iterable, Mapping
+from itertools import product
 from typing import Any
 
 from agent.config.units import parse_duration_nanoseconds
@@ -91,11 +92,11 @@ def verify(text: str, keys: Iterable[Any], config: AuthConfig, now: float) -> di
 def _signed(text: str, keys: Iterable[Any], algorithms: list[str]) -> dict[str, Any]:
     import jwt
 
-    for key in keys:
-        with contextlib.suppress(
-            jwt.PyJWTError, TypeError, ValueError, RecursionError
-        ):  # TypeError: another kind of key
-            if isinstance(claims := json.loads(jwt.api_jws.decode(text, key, algorithms)), dict):
+    for key, algorithm in product(keys, algorithms):
+        # TypeError: another kind of key
+        with contextlib.suppress(jwt.PyJWTError, TypeError, ValueError, RecursionError):
+            payload = jwt.api_jws.decode(text, jwt.Key.load(key, algorithm), [algorithm])
+            if isinstance(claims := json.loads(payload), dict):
                 return claims
     raise UnknownKeyError(f"no key of the auth method has signed the JWT with {' or '.join(algorithms)}")
 

@@ -71,7 +71,7 @@ def sign(claims: dict[str, Any], key: RootKey) -> str:
     """Return *claims* as a JWT."""
     import jwt
 
-    return jwt.encode(claims, _private(key.signing_key), ALGORITHM, {"kid": key.key_id})
+    return jwt.encode(claims, jwt.Key.load(_private(key.signing_key), ALGORITHM), ALGORITHM, {"kid": key.key_id})
 
 
 def verified(text: str, state: State) -> dict[str, Any] | None:
@@ -82,7 +82,7 @@ def verified(text: str, state: State) -> dict[str, Any] | None:
         key = state.get(RootKey, jwt.get_unverified_header(text).get("kid", ""))
         if key is None or not key.signing_key:
             return None
-        public = _private(key.signing_key).public_key()
+        public = jwt.Key.load(_private(key.signing_key).public_key(), ALGORITHM)
         return jwt.decode(
             text,
             public,

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from compose.serve.incidents.notifications import Notification
 
 BYTES_MAX = 2_500
-"""ntfy refuses 4,096 bytes, and Apprise turns 8,000 bytes of JSON into an attachment. JSON can triple a letter's size."""
+"""Apprise turns 4,096 bytes for ntfy into an attachment, and ntfy limits the whole JSON, in which a letter can grow."""
 _TITLE_BYTES_MAX = 200
 _LINE_BYTES_LEAST = 40
 _CUT = " ..."

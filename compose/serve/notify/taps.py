@@ -1,6 +1,6 @@
 """Makes a tap on a notification open its incident, and gives Slack a text for its preview.
 
-Apprise has no field for some of this, and percent-encodes ntfy's link twice. So those requests are completed here.
+Apprise has no field for some of this, so those requests are completed here.
 """
 
 import json
@@ -29,12 +29,10 @@ def prepare(plugin: apprise.NotifyBase, notification: Notification) -> Callable[
         return lambda options: _for_slack(options, notification)
     if not link:
         return None
-    if isinstance(plugin, NotifyBark | NotifyPagerDuty):
+    if isinstance(plugin, NotifyBark | NotifyNtfy | NotifyPagerDuty):
         plugin.click = plugin.click or link
     elif isinstance(plugin, NotifyPushover) and len(link) <= _PUSHOVER_LETTERS_MAX:
         plugin.supplemental_url = plugin.supplemental_url or link
-    elif isinstance(plugin, NotifyNtfy) and not plugin.click:
-        return lambda options: _change_body(options, lambda body: body.update(click=link))
     elif isinstance(plugin, NotifyGotify):
         extra = {"client::notification": {"click": {"url": link}}}
         return lambda options: _change_body(options, lambda body: body.setdefault("extras", {}).update(extra))

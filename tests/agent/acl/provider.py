@@ -58,7 +58,9 @@ class Provider(ThreadingHTTPServer):
         """Return a JWT for Ada; *claims* replace the usual ones."""
         now = int(time.time())
         return jwt.encode(
-            {"iss": self.url, "aud": CLIENT, "sub": "ada", "iat": now, "exp": now + 60} | claims, self.key, "RS256"
+            {"iss": self.url, "aud": CLIENT, "sub": "ada", "iat": now, "exp": now + 60} | claims,
+            jwt.Key.load(self.key, "RS256"),
+            "RS256",
         )
 
     def method(self, kind, callback="http://127.0.0.1/oidc/callback"):

@@ -71,7 +71,8 @@ class Wire:
     def fields(self, name):
         """Return a header or a field of each request."""
         bodies = (
-            json.loads(each.body) if each.body[0] == "{" else dict(parse_qsl(each.body)) for each in self.requests
+            json.loads(each.body) if each.body[:1] in {"{", b"{"} else dict(parse_qsl(each.body))
+            for each in self.requests
         )
         return [request.headers.get(name, body.get(name)) for request, body in zip(self.requests, bodies, strict=True)]
 
@@ -316,7 +317,7 @@ LINK = "https://outrider.invalid/incident?alert=NomadJobDown&exported_job=a%2Fb"
 @pytest.mark.parametrize(
     ("url", "field", "expected"),
     [
-        (NTFY, "click", LINK),
+        (NTFY, "X-Click", LINK),
         (GOTIFY, "extras", {"client::notification": {"click": {"url": LINK}}}),
         (PUSHOVER, "url", LINK),
         ("barks://bark.invalid/key", "url", LINK),
@@ -332,7 +333,6 @@ def test_a_tap_opens_the_incident(wire, url, field, expected):
 def test_a_link_in_the_url_of_the_service_wins(wire):
     send(f"{NTFY}?click=https://wiki.invalid", replace(PAGE, link=LINK))
 
-    assert [None] == wire.fields("click")
     assert "wiki.invalid" in wire.fields("X-Click")[0]
 
 
