@@ -150,6 +150,14 @@ class Holdings:
     def _for_decider(self, incident: Incident, outgoings: Outgoings, present: Present) -> Iterator[Outgoing]:
         """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
         ends, is_whole = [], True
+        firing = [post for post in incident.posts if post.is_firing]
+        has_ends = len(firing) < len(incident.posts)
+        staying = (
+            post
+            for post in firing
+            if not post.muted_since and present.health(incident.members[post.member].record) is BAD
+        )
+        going_on = self._groups_of(staying) if has_ends else ()
         for post in incident.posts:
             sent = self._sent.get(post.fingerprint)
             if post.is_firing and (post.fingerprint in self._listed or self._may_post_again(incident, post, present)):
@@ -161,11 +169,11 @@ class Holdings:
             elif post.is_firing:
                 is_whole &= self._is_held(post)
             elif sent and not sent.is_firing and not sent.is_swallowed:
-                ends += self._corrected(outgoings, post, sent)
+                ends += self._corrected(outgoings, post, sent, present)
             elif self._is_end_due(post, present.now):
                 if not self._is_true(incident, post, present):
                     is_whole &= post.fingerprint in self._listed or self._has_successor(incident, post)
-                elif self._needs_page(post):
+                elif self._needs_page(post, going_on):
                     yield outgoings.late(post)
                 else:
                     ends.append(outgoings.end(post, is_listed=post.fingerprint in self._listed))
@@ -209,25 +217,36 @@ class Holdings:
             return post.is_unheard or self._mutes.cover(post.labels, now)
         return not self._is_held(post) or now >= post.may_end_at.get(self.url, 0.0)
 
-    def _needs_page(self, post: Post) -> bool:
-        is_muted = post.fingerprint in self._mutes.listed
-        return not (self._is_held(post) or post.is_unheard or post.end_notified_by or is_muted)
+    def _needs_page(self, post: Post, going_on: Collection[AlertGroup]) -> bool:
+        """The groups that are *going_on* need no page about an alert that they have reported. They notify anyway."""
+        if self._is_held(post) or post.is_unheard or post.end_notified_by or post.fingerprint in self._mutes.listed:
+            return False
+        groups = self._mutes.grouping.groups_of(post.fingerprint)
+        return post.is_owed or not groups or not all(group in going_on for group in groups)
 
     def _is_true(self, incident: Incident, post: Post, present: Present) -> bool:
         """An end that comes late must not arrive during the subject's next outage."""
         member = incident.members[post.member]
         is_just_decided = abs(present.now - (post.resolved_at or 0.0)) < LISTED_SECONDS
-        if is_just_decided or not member.has_left or (post.is_late and self._is_held(post)):
+        if is_just_decided or not member.has_left:
             return True
+        if post.is_late and self._is_held(post):
+            # Its end can say that the job has failed again, but only if that can be seen.
+            return (
+                not member.record.job
+                or present.is_seen(member.record.job)
+                or isinstance(present.health(member.record), Good)
+            )
         return isinstance(present.health(member.record), Good) or present.is_being_replaced(member.record)
 
-    def _corrected(self, outgoings: Outgoings, post: Post, sent: _Sent) -> list[Outgoing]:
-        """If the fault returns while its end waits for the group's turn, the text must say so."""
+    def _corrected(self, outgoings: Outgoings, post: Post, sent: _Sent, present: Present) -> list[Outgoing]:
+        """If the fault returns while its end waits for the group's turn, the text says so until it is good again."""
         groups = self._mutes.grouping.groups_of(post.fingerprint)
         if self.url in post.end_notified_by or any(outgoings.now - sent.at >= each.interval_seconds for each in groups):
             return []  # After a group's turn, it would be one more update.
         end = outgoings.end(post, is_listed=True)
-        return [end] if end.content != sent.content else []
+        is_known = bool(end.change) or isinstance(present.health(end.member.record), Good)
+        return [end] if is_known and end.content != sent.content else []
 
     def _has_successor(self, incident: Incident, post: Post) -> bool:
         """Return whether an alert of a later incident has paged for the subject of *post*."""
