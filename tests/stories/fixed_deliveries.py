@@ -86,4 +86,14 @@ STORIES = {
         setup=Setup.TWO_SERVES,
         seed=1210262,
     ),
+    "inhibited_late_page_loses_its_end": story(
+        Event(278.1, Kind.LEADER_DIES, "", 68.9),
+        Event(537.5, Kind.ALERTMANAGER_CRASHES, "", 60.4),
+        Event(544.2, Kind.QUORUM_LOST, "", 86.7),
+        Event(571.8, Kind.SERVE_STOPS, "first", 64.5),
+        Event(571.8, Kind.SERVE_STOPS, "second", 64.5),
+        setup=Setup.TWO_SERVES,
+        routes=Routes.OWN,
+        seed=40418,
+    ),
 }

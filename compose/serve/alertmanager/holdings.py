@@ -297,9 +297,14 @@ class Holdings:
             post.holders.pop(self.url, None)
 
     def _note_unmuted(self, post: Post, now: float) -> None:
-        """Alertmanager forgets a page after twice `repeat_interval`, and has repeated it until the mute began."""
+        """Let an end follow a new page, if Alertmanager may not know the old one.
+
+        It forgets a page after twice `repeat_interval`, and has repeated it until the mute began.
+        """
         repeats = [group.repeat_seconds for group in self._mutes.grouping.groups_of(post.fingerprint)]
-        if any(now >= max(post.posted_at, post.muted_since - seconds) + 2 * seconds for seconds in repeats):
+        is_forgotten = any(now >= max(post.posted_at, post.muted_since - seconds) + 2 * seconds for seconds in repeats)
+        may_be_unsent = post.is_late and post.muted_since < post.may_end_at.get(self.url, 0.0)
+        if is_forgotten or may_be_unsent:
             post.holders, post.receipts = dict.fromkeys(post.holders, ""), {}
             self._sent.pop(post.fingerprint, None)
         post.muted_since = 0.0
