@@ -194,7 +194,7 @@ def a_swallowed_end_is_not_posted_again(monkeypatch):
 
 
 def a_restarted_alertmanager_gets_only_the_end(monkeypatch):
-    monkeypatch.setattr(Holdings, "_needs_page", lambda _, post: post.is_owed and not post.is_late)
+    monkeypatch.setattr(Holdings, "_needs_page", lambda *_: False)
 
 
 FAULTS = {name: plant for name, plant in dict(globals()).items() if getattr(plant, "__module__", "") == __name__}

@@ -257,10 +257,15 @@ def clients_are_lost(dice):
 
 
 def machines_die(dice):
-    """The leader shares a machine with a client. Each process then finds the dead clients by its own probes."""
-    at = dice.between((30, 60))
-    dice.add(at, Kind.CLIENTS_DIE, "edge-1 store-1", dice.between((70, 90)))
-    dice.add(at + dice.between((0, 1.5)), Kind.LEADER_DIES, seconds=20)
+    """The leader shares a machine with a client. Each process then finds the dead clients by its own probes.
+
+    Whether they disagree depends on the phase of their reads, so it has five outages, and a restart after each.
+    """
+    for number in range(5):
+        at = dice.between((30, 60)) + 240 * number
+        dice.add(at, Kind.CLIENTS_DIE, "edge-1 store-1", dice.between((70, 90)))
+        dice.add(at + dice.between((0, 1.5)), Kind.LEADER_DIES, seconds=20)
+        dice.add(at + 170, Kind.SERVE_STOPS, "second", dice.between((2, 8)))
 
 
 def first_serve_is_away(dice):

@@ -32,9 +32,9 @@ FOUND_BY = {
     "peers_do_not_agree_on_an_incident": (40, Breach.PAGED_TWICE),
     "the_follower_never_takes_over": (14, Breach.NO_END),
     "acknowledgements_outlast_the_end": (8, Breach.NO_END),
-    "both_processes_always_decide": (134, Breach.PAGED_TWICE),
+    "both_processes_always_decide": (38, Breach.PAGED_TWICE),
     "a_swallowed_end_is_not_posted_again": (2, Breach.NO_END),
-    "a_restarted_alertmanager_gets_only_the_end": (113, Breach.NO_END),
+    "a_restarted_alertmanager_gets_only_the_end": (17, Breach.NO_END),
 }
 """A seed that finds each fault, and what the judge then says. `make stories-planted SEED=0` prints them."""
 
