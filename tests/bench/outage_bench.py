@@ -69,6 +69,7 @@ def start(stack, way, commit, nomad, receiver):
         generate.build(parse_settings(text), folder / "out")
         program = find_or_explain("alertmanager")[0][-1]
         stack.enter_context(run_alertmanager(program.path, folder / "out/alertmanager.yml", folder / "data", port))
+        text += "delivery: direct\n" if commit else ""  # Without it, 0.7.0 posts no alerts.
     file.write_text(text)
     process, port = stack.enter_context(serving(commit, folder, "-f", file, *options))
     return Watcher(psutil.Process(process.pid), port, path)
