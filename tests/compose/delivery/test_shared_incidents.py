@@ -85,7 +85,7 @@ def test_a_reboot_of_the_monitoring_does_not_resolve_a_job_that_is_down_again(wo
     for serve in world.serves:
         serve.start()
 
-    assert ["a b c/", "a c/b", "a/c"] == world.up("c").wait(400).got()
+    assert ["a b c/", "a/b c"] == world.up("c").wait(400).got()
 
 
 @pytest.mark.parametrize(("lag", "messages"), [(8, ["a b/"]), (20, ["a/", "a b/"])])
