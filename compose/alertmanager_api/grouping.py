@@ -38,6 +38,11 @@ class AlertGroup(NamedTuple):
     repeat_seconds: float
 
     @property
+    def turn_seconds(self) -> float:
+        """The longest time from a change to its notification."""
+        return max(self.wait_seconds, self.interval_seconds)
+
+    @property
     def takes_foreign_alerts(self) -> bool:
         """Whether the alerts of other programs can join it."""
         return not any(name in {"alertname", ABOUT} for name, _ in self.labels)

@@ -5,7 +5,7 @@ from dataclasses import replace
 from msgspec import structs
 
 from compose.serve.alertmanager.acknowledging import Acknowledging
-from compose.serve.alertmanager.holdings import Holdings
+from compose.serve.alertmanager.difference import _Difference
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.sender import AlertmanagerSender
@@ -190,11 +190,11 @@ def acknowledgements_outlast_the_end(monkeypatch):
 
 def a_swallowed_end_is_not_posted_again(monkeypatch):
     monkeypatch.setattr(Mutes, "cover", lambda *_: False)
-    monkeypatch.setattr(Holdings, "_is_end_due", lambda holdings, post, _: holdings.url in post.holders or post.is_owed)
+    monkeypatch.setattr(_Difference, "_is_end_due", lambda self, post: self._url in post.holders or post.is_owed)
 
 
 def a_restarted_alertmanager_gets_only_the_end(monkeypatch):
-    monkeypatch.setattr(Holdings, "_needs_page", lambda *_: False)
+    monkeypatch.setattr(_Difference, "_needs_page", lambda *_: False)
 
 
 FAULTS = {name: plant for name, plant in dict(globals()).items() if getattr(plant, "__module__", "") == __name__}

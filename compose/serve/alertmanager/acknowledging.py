@@ -55,7 +55,7 @@ class Acknowledging:
         # If a receiver is failing, the ends of these still wait in the group, and would go out alone.
         alerts += (self._wanted.labels(incident, member) for member in incident.members.values() if member.has_left)
         changed_at = max(post.resolved_at or post.posted_at for post in covered)
-        turns = (max(group.wait_seconds, group.interval_seconds) for group in self._groups_of(covered))
+        turns = (group.turn_seconds for group in self._groups_of(covered))
         starts_at = max(self._now, changed_at + max(turns, default=0.0) + NOTIFIED_SECONDS) + self._ahead_seconds
         return Silence(
             matchers=matchers_of(alerts),

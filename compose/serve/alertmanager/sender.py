@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from compose.alertmanager_api.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
 from compose.serve.alertmanager.bodies import AlertWriter, Outgoing
+from compose.serve.alertmanager.difference import lacking
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.serve.alertmanager.others import OWN_ALERTS
@@ -80,7 +81,7 @@ class AlertmanagerSender:
         feed = self._feed
         with feed.lock:
             present = self._posting.follow()
-            has_news = self._posting.has_news(present) or bool(self._holdings.lacking(present))
+            has_news = self._posting.has_news(present) or bool(lacking(self._posting, self._holdings, present))
             # Only a process that decides takes over the alerts that it finds.
             has_taken_over = feed.region_state.peers.decides and not self._read_as_decider
             size = feed.size
@@ -105,7 +106,7 @@ class AlertmanagerSender:
         """Post what the Alertmanager lacks. Even an empty list shows whether it accepts alerts. Raises AlertmanagerError."""
         feed = self._feed
         with feed.lock:
-            posts = self._holdings.lacking(self._posting.present())
+            posts = lacking(self._posting, self._holdings, self._posting.present())
             left_behind = [alert for each in posts for alert in self._left_behind(each)]
         writer = self._writer()
         firing = [each for each in posts if each.is_firing]

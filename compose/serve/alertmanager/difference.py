@@ -1,0 +1,172 @@
+"""Gives the alerts that one Alertmanager lacks. Pure.
+
+Alertmanager sends an end only if it remembers the page, and if nothing mutes the alert at that moment. So each of its
+processes has an alert as firing before it gets the end, and an end that was muted is posted again.
+"""
+
+from collections.abc import Collection, Iterator
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from compose.alertmanager_api.grouping import AlertGroup
+from compose.serve.alertmanager.bodies import Outgoing, Outgoings
+from compose.serve.alertmanager.holdings import LISTED_SECONDS, NOTIFIED_SECONDS, Holdings, Sent
+from compose.serve.alertmanager.others import RENEWED_SECONDS
+from compose.serve.alertmanager.posting import Posting
+from compose.serve.incidents.incident import Incident, Post
+from telemetry.alerting.health import BAD, Good, Health
+from telemetry.watching.present import Present
+
+RESEND_SECONDS = 60.0
+"""The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+
+
+def lacking(posting: Posting, holdings: Holdings, present: Present) -> list[Outgoing]:
+    """Return copies of the alerts to send, in order."""
+    found: list[Outgoing] = []
+    for incident in posting.feed.table.incidents.values():
+        if incident.posts:
+            difference = _Difference(incident, posting, holdings, present)
+            found += difference.for_decider() if posting.decides(incident) else difference.for_standby()
+    copies = (each._replace(post=replace(each.post), member=replace(each.member)) for each in found)
+    return sorted(copies, key=lambda each: each.order)
+
+
+class _Difference:
+    """The posts of one incident, beside the holdings."""
+
+    def __init__(self, incident: Incident, posting: Posting, holdings: Holdings, present: Present) -> None:
+        self._incident = incident
+        self._posting = posting
+        self._holdings = holdings
+        self._present = present
+        self._url = holdings.url
+        self._mutes = holdings.mutes
+        self._now = present.now
+        self._outgoings = Outgoings(incident, present)
+
+    def for_decider(self) -> list[Outgoing]:
+        """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
+        forms = (self._firing(post) if post.is_firing else self._ended(post) for post in self._incident.posts)
+        due = list(filter(None, forms))
+        if any(not each.is_firing for each in due) and any(map(self._is_missing, self._incident.posts)):
+            return [each for each in due if each.is_firing]
+        return due
+
+    def for_standby(self) -> Iterator[Outgoing]:
+        """Do only what the process that decides has left undone, for example because it is cut off from here."""
+        for post in self._incident.posts:
+            if not self._holdings.is_listed(post):
+                if self._is_lost_by_restart(post):
+                    yield self._outgoings.firing(post, is_listed=False)
+            elif not post.is_firing:
+                if self._is_end_overdue(post):
+                    yield self._outgoings.end(post, is_listed=True)
+            elif self._is_renewal_overdue(post):
+                yield self._outgoings.firing(post, is_listed=True)
+
+    def _firing(self, post: Post) -> Outgoing | None:
+        if not self._holdings.is_listed(post):
+            return self._outgoings.firing(post, is_listed=False) if self._may_post_again(post) else None
+        outgoing, sent = self._outgoings.firing(post, is_listed=True), self._holdings.sent(post)
+        # All alerts are repeated in the same moment, which takes one request.
+        is_fresh = sent is not None and self._now // RESEND_SECONDS == sent.at // RESEND_SECONDS
+        return None if sent and is_fresh and sent.content == outgoing.content else outgoing
+
+    def _ended(self, post: Post) -> Outgoing | None:
+        if sent := self._sent_end(post):
+            return self._corrected(post, sent)
+        if not (self._is_end_due(post) and self._is_true(post)):
+            return None
+        if self._needs_page(post):
+            return self._outgoings.late(post)
+        return self._outgoings.end(post, is_listed=self._holdings.is_listed(post))
+
+    def _sent_end(self, post: Post) -> Sent | None:
+        sent = self._holdings.sent(post)
+        return sent if sent and not sent.is_firing and not sent.is_swallowed else None
+
+    def _is_missing(self, post: Post) -> bool:
+        """Return whether the Alertmanager has lost *post* in a restart, and gets neither it nor its end for now."""
+        if self._holdings.is_listed(post):
+            return False
+        if post.is_firing:
+            return not self._holdings.is_held(post) and not self._may_post_again(post)
+        is_withheld = not self._sent_end(post) and self._is_end_due(post) and not self._is_true(post)
+        return is_withheld and not self._has_successor(post)
+
+    def _may_post_again(self, post: Post) -> bool:
+        """Return whether to post a firing alert that is not listed. Another process may have ended it, or a file be old."""
+        if self._holdings.is_held(post):
+            record = self._incident.members[post.member].record
+            return self._present.may_page_again(record) and not self._has_successor(post)
+        return post.is_owed or self._holdings.was_listed(post) or self._health(post) is BAD
+
+    def _is_end_due(self, post: Post) -> bool:
+        if self._url not in post.holders and not (post.is_owed and not post.is_unheard):
+            return False
+        if not self._holdings.is_listed(post):
+            return not self._mutes.cover(post.labels, self._now)
+        if post.fingerprint in self._mutes.listed:
+            # If the reason is unknown, only the list of firing alerts can show when it is over.
+            return post.is_unheard or self._mutes.cover(post.labels, self._now)
+        return not self._holdings.is_held(post) or self._now >= post.may_end_at.get(self._url, 0.0)
+
+    def _needs_page(self, post: Post) -> bool:
+        """A group that goes on needs no page about an alert that it has reported. It notifies anyway."""
+        is_known = self._holdings.is_held(post) or bool(post.end_notified_by)
+        if is_known or post.is_unheard or post.fingerprint in self._mutes.listed:
+            return False
+        groups = self._holdings.groups_of(post)
+        return post.is_owed or not groups or not all(group in self._going_on for group in groups)
+
+    @cached_property
+    def _going_on(self) -> Collection[AlertGroup]:
+        """The groups with an alert that notifies, and is known to be bad."""
+        heard = (post for post in self._incident.posts if post.is_firing and not post.muted_since)
+        return self._holdings.groups_of(*(post for post in heard if self._health(post) is BAD))
+
+    def _is_true(self, post: Post) -> bool:
+        """An end that comes late must not arrive during the subject's next outage."""
+        member = self._incident.members[post.member]
+        is_just_decided = abs(self._now - (post.resolved_at or 0.0)) < LISTED_SECONDS
+        if is_just_decided or not member.has_left or isinstance(self._health(post), Good):
+            return True
+        if post.is_late and self._holdings.is_held(post):
+            # Its end can say that the job has failed again, but only if that can be seen.
+            return not member.record.job or self._present.is_seen(member.record.job)
+        return self._present.is_being_replaced(member.record)
+
+    def _corrected(self, post: Post, sent: Sent) -> Outgoing | None:
+        """If the fault returns while its end waits for the group's turn, the text says so until it is good again."""
+        intervals = (group.interval_seconds for group in self._holdings.groups_of(post))
+        if self._url in post.end_notified_by or any(self._now - sent.at >= seconds for seconds in intervals):
+            return None  # After a group's turn, it would be one more update.
+        end = self._outgoings.end(post, is_listed=True)
+        is_known = bool(end.change) or isinstance(self._health(post), Good)
+        return end if is_known and end.content != sent.content else None
+
+    def _has_successor(self, post: Post) -> bool:
+        """Return whether an alert of a later incident has paged for the subject of *post*."""
+        later = self._posting.feed.table.incident_of(self._incident.members[post.member].record)
+        if later is None or later is self._incident:
+            return False
+        return any(each.member == post.member and each.is_firing and not each.is_owed for each in later.posts)
+
+    def _is_lost_by_restart(self, post: Post) -> bool:
+        is_open = post.is_firing and self._incident.members[post.member].is_open
+        return is_open and self._holdings.was_listed(post) and not self._holdings.is_held(post)
+
+    def _is_end_overdue(self, post: Post) -> bool:
+        due_at = max(post.resolved_at or 0.0, post.may_end_at.get(self._url, 0.0)) + NOTIFIED_SECONDS
+        is_muted = post.fingerprint in self._mutes.listed
+        return self._now >= due_at and isinstance(self._health(post), Good) and not is_muted
+
+    def _is_renewal_overdue(self, post: Post) -> bool:
+        renewals = self._posting.others.signatures.get(post.fingerprint), self._holdings.sent(post)
+        renewed_at = max((each.at for each in renewals if each), default=0.0)
+        return bool(renewed_at) and abs(self._now - renewed_at) > 2 * RENEWED_SECONDS
+
+    def _health(self, post: Post) -> Health:
+        return self._present.health(self._incident.members[post.member].record)
