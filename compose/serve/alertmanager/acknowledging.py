@@ -19,6 +19,8 @@ from compose.serve.incidents.incident import Incident, Post
 VALID_SECONDS = 120.0
 """An acknowledgement outlasts a restart of `serve`, and expires this soon after `serve` has died."""
 RENEW_SECONDS = 30.0
+ENDS_SECONDS = 3.0
+"""Each Alertmanager gets an end within this time. They replicate the lifting of a silence at once, but no alert."""
 
 
 class Acknowledging:
@@ -83,6 +85,10 @@ class Acknowledging:
             return False
         records = (incident.members[post.member].record for incident, post in covered if post.is_firing)
         return answer.acknowledgement.covers(max(map(self._wanted.present.outage_began_at, records)), self._now)
+
+    def may_lift_at(self, answer: SilencedAnswer) -> float:
+        """Return when every Alertmanager has the ends. Until then, one could repeat the page of a job that works."""
+        return max((post.resolved_at or 0.0 for _, post in self.covered_by(answer)), default=0.0) + ENDS_SECONDS
 
     def extended(self, silence: Silence) -> Silence | None:
         """Return *silence* with a later end, if that is due."""

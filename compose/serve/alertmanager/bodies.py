@@ -80,7 +80,7 @@ class Outgoings:
 
     def late(self, post: Post) -> Outgoing:
         """Return an ended *post* as a page which says that it is over."""
-        return Outgoing(self._incident, post, self._incident.members[post.member], True, False, OVER)
+        return Outgoing(self._incident, post, self._incident.members[post.member], True, False, OVER, (OVER,))
 
     def end(self, post: Post, *, is_listed: bool) -> Outgoing:
         """Return the end of *post*."""

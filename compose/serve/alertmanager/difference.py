@@ -81,6 +81,9 @@ class _Difference:
             return None
         if self._needs_page(post):
             return self._outgoings.late(post)
+        if self._awaits_late_page(post):
+            late, sent = self._outgoings.late(post), self._holdings.sent(post)
+            return None if sent and sent.content == late.content else late
         return self._outgoings.end(post, is_listed=self._holdings.is_listed(post))
 
     def _sent_end(self, post: Post) -> Sent | None:
@@ -120,6 +123,11 @@ class _Difference:
             return False
         groups = self._holdings.groups_of(post)
         return post.is_owed or not groups or not all(group in self._going_on for group in groups)
+
+    def _awaits_late_page(self, post: Post) -> bool:
+        """An acknowledgement is lifted just after the end. Alertmanager could send that end, and then the late page."""
+        is_acknowledged = post.fingerprint in self._mutes.acknowledged and not post.is_unheard
+        return is_acknowledged and (post.is_late or self._holdings.may_have_forgotten(post, self._now))
 
     @cached_property
     def _going_on(self) -> Collection[AlertGroup]:

@@ -29,12 +29,16 @@ class Mutes:
         """The firing alerts that Alertmanager calls muted."""
         self.by_person: set[Fingerprint] = set()
         """The part of *listed* that is silenced, and not only acknowledged."""
+        self.acknowledged: set[Fingerprint] = set()
+        """The part of *listed* that is only acknowledged."""
         for alert in (each for each in listed if each.is_muted):
             silence_ids = set(alert.status.silenced_by or ()).difference(lifted)
             if silence_ids or alert.status.inhibited_by:
                 self.listed.add(fingerprint_of(alert.labels))
             if silence_ids - answers.keys():
                 self.by_person.add(fingerprint_of(alert.labels))
+            elif silence_ids and not alert.status.inhibited_by:
+                self.acknowledged.add(fingerprint_of(alert.labels))
 
     def cover(self, labels: Mapping[str, str], now: float) -> bool:
         """Return whether a known silence or inhibition mutes an alert with *labels*, even if that does not fire."""

@@ -2,12 +2,12 @@
 
 import logging
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, ListedAlert, Silence
 from compose.alertmanager_api.grouping import Grouping
-from compose.serve.alertmanager.acknowledging import RENEW_SECONDS, Acknowledging
+from compose.serve.alertmanager.acknowledging import ENDS_SECONDS, RENEW_SECONDS, Acknowledging
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.answering.silenced import SilencedAnswer, ahead_seconds, answers_in, as_held_back
@@ -30,16 +30,19 @@ class AnswerSilencer:
         self._silences: list[Silence] = []
         self._answers: list[SilencedAnswer] = []
         self._lifted: set[str] = set()
+        self._lifts_at: dict[str, float] = {}
+        """When to lift each acknowledgement that no longer applies."""
         self._ahead_seconds = 0.0
         self._is_fresh = False
         self._read_at = self._failed_at = -math.inf
 
     @property
     def is_due(self) -> bool:
-        """Whether a silence may need to be extended, or has ended. That cannot wait for the next read of the alerts."""
+        """Whether a silence may need to be extended, or lifted, or has ended. That cannot wait for the next read."""
         now = self._feed.clock.monotonic()
         needs_renewal = bool(self._answers) and now - self._read_at >= RENEW_SECONDS
-        return (needs_renewal or self._has_any_ended()) and not self.is_pausing
+        needs_lifting = any(at <= self._feed.clock.wall() for at in self._lifts_at.values())
+        return (needs_renewal or needs_lifting or self._has_any_ended()) and not self.is_pausing
 
     @property
     def is_pausing(self) -> bool:
@@ -71,10 +74,11 @@ class AnswerSilencer:
 
     def keep(self, api: Alertmanagers, *, is_hung: bool) -> bool:
         """Extend or lift each acknowledgement, just before the alerts are posted. Return whether any was lifted."""
+        waiting, self._lifts_at = self._lifts_at, {}
         if not self._answers or self.is_pausing:
             return False
         with self._feed.lock:
-            changes = list(self._changes())
+            changes = list(self._changes(waiting))
         try:
             for silence, extended in changes:
                 if extended is None:
@@ -108,7 +112,7 @@ class AnswerSilencer:
                 kind = AnswerKind.QUIET if answer.is_quiet else AnswerKind.ACKNOWLEDGED
                 self._feed.sent.add_answer(records, kind, answer.person, answer.at)
 
-    def _changes(self) -> Iterator[tuple[Silence, Silence | None]]:
+    def _changes(self, waiting: Mapping[str, float]) -> Iterator[tuple[Silence, Silence | None]]:
         """Yield each acknowledgement to extend, or with None to lift. A standby lifts only those of ended incidents."""
         posting = self._posting
         acknowledging = Acknowledging(posting.wanted(posting.present()), self._ahead_seconds)
@@ -121,7 +125,11 @@ class AnswerSilencer:
             # Two senders can replace one silence before their Alertmanagers have told each other.
             identity = repr((silence.comment, silence.matchers))
             if identity in kept or not acknowledging.applies(answer):
-                yield silence, None
+                lifts_at = min(waiting.get(silence.id, math.inf), acknowledging.may_lift_at(answer))
+                if 0 < lifts_at - self._feed.clock.wall() <= ENDS_SECONDS:
+                    self._lifts_at[silence.id] = lifts_at
+                else:
+                    yield silence, None
             elif extended := acknowledging.extended(silence):
                 yield silence, extended
             kept.add(identity)

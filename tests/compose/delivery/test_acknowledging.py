@@ -390,3 +390,24 @@ def test_an_upgrade_signs_no_link_and_no_peer_can_read_a_signature():
     assert query[SIGNATURE].encode() not in bytes(world.serve.region_state.peers.standing().incidents)
     world.serve.start(text=SETTINGS)
     assert world.wait(5).serve.answers.of_link(query) is None
+
+
+@pytest.mark.parametrize(("replicas", "is_forgotten"), [(2, False), (1, True)])
+def test_an_acknowledgement_is_lifted_only_when_no_alertmanager_could_repeat_its_page(replicas, is_forgotten):
+    """Silences are replicated, and alerts are not. A repeat is overdue, so the next turn of any replica sends it."""
+    world = World(alertmanagers=replicas, text=SIGNED).wait(10).down("web").wait(PAGE_SECONDS + 4)
+    answer(world)
+    world.wait(3 * REPEAT if is_forgotten else REPEAT + 50)
+    stale_at_lift = []
+    end_silence = world.alertmanager.end_silence
+
+    def lift(silence_id):
+        firing = (alert for each in world.alertmanagers for alert in each.firing())
+        stale_at_lift.append([alert for alert in firing if alert.annotations.get("change") != "over"])
+        end_silence(silence_id)
+
+    world.alertmanager.end_silence = lift
+    world.up("web").wait(100)
+
+    assert [[]] == stale_at_lift
+    assert (["web/", "web/", "/web"] if is_forgotten else ["web/", "/web"]) == world.got()
