@@ -4,7 +4,7 @@ Alertmanager sends an end only if it remembers the page, and if nothing mutes th
 processes has an alert as firing before it gets the end, and an end that was muted is posted again.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -20,6 +20,8 @@ from telemetry.watching.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+EARLIER_ENDS_MAX = 50
+"""The most ends that go with each change. In a larger incident, the requests would grow with the square of its jobs."""
 
 
 def lacking(posting: Posting, holdings: Holdings, present: Present) -> list[Outgoing]:
@@ -52,7 +54,7 @@ class _Difference:
         due = list(filter(None, forms))
         if any(not each.is_firing for each in due) and any(map(self._is_missing, self._incident.posts)):
             return [each for each in due if each.is_firing]
-        return due
+        return [*due, *self._earlier_ends(due)]
 
     def for_standby(self) -> Iterator[Outgoing]:
         """Do only what the process that decides has left undone, for example because it is cut off from here."""
@@ -85,6 +87,33 @@ class _Difference:
             late, sent = self._outgoings.late(post), self._holdings.sent(post)
             return None if sent and sent.content == late.content else late
         return self._outgoings.end(post, is_listed=self._holdings.is_listed(post))
+
+    def _earlier_ends(self, due: Sequence[Outgoing]) -> list[Outgoing]:
+        """Return the ends that the message about *due* must repeat.
+
+        A reload puts the ends that Alertmanager still holds back into their groups. It sends them again, unless the
+        group's last message had them all.
+        """
+        news = [each.post for each in due if self._is_news(each)]
+        if not (news and self._incident.shared):
+            return []
+        notifying = self._holdings.groups_of(*news)
+        posted = {each.post.fingerprint for each in due}
+        ends = [post for post in self._incident.posts if post.fingerprint not in posted and self._sent_end(post)]
+        if len(ends) > EARLIER_ENDS_MAX:
+            return []
+        return [self._outgoings.end(post, is_listed=True) for post in ends if self._may_repeat(post, notifying)]
+
+    def _is_news(self, outgoing: Outgoing) -> bool:
+        is_change = not outgoing.is_listed if outgoing.is_firing else not self._sent_end(outgoing.post)
+        return is_change and not self._mutes.cover(outgoing.post.labels, self._now)
+
+    def _may_repeat(self, post: Post, notifying: set[AlertGroup]) -> bool:
+        """An end opens each of its groups. In a slow one that has nothing to say, the next page would wait for its turn."""
+        idle = self._holdings.groups_of(post) - notifying
+        if post.is_firing or post.is_unheard or any(group.interval_seconds > NOTIFIED_SECONDS for group in idle):
+            return False
+        return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
 
     def _sent_end(self, post: Post) -> Sent | None:
         sent = self._holdings.sent(post)

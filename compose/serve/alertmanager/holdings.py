@@ -149,8 +149,8 @@ class Holdings:
             return
         waits = [0.0]
         for group in self.groups_of(post):
-            is_idle = was_muted or (group in self._muted_groups and group not in self._heard_groups)
-            waits.append(group.interval_seconds if is_idle else group.wait_seconds)
+            is_idle = group in self._muted_groups and group not in self._heard_groups
+            waits.append(group.interval_seconds if was_muted or (is_idle and post.is_owed) else group.wait_seconds)
         post.holders[self.url] = self.started_at
         post.end_sent_at.pop(self.url, None)
         post.may_end_at[self.url] = now + max(waits) + NOTIFIED_SECONDS

@@ -8,7 +8,10 @@ from compose.serve.answering.silenced import answer_in, as_held_back
 
 
 class Mutes:
-    """Alertmanager's clock is *ahead_seconds* ahead. The *lifted* silences have been ended since it *listed* its alerts."""
+    """Alertmanager's clock is *ahead_seconds* ahead. The *lifted* silences have been ended since it *listed* its alerts.
+
+    Unless the *silences* have just been read, and so *are_current*, they hold back no page.
+    """
 
     def __init__(
         self,
@@ -18,6 +21,7 @@ class Mutes:
         *,
         ahead_seconds: float = 0.0,
         lifted: Collection[str] = (),
+        are_current: bool = False,
     ) -> None:
         self.grouping = grouping
         self._inhibited = Inhibited(grouping, [alert.labels for alert in listed])
@@ -25,6 +29,7 @@ class Mutes:
         self._ahead_seconds = ahead_seconds
         answers = {each.id: answer for each in silences if (answer := answer_in(each))}
         self._quiet_hours = [answer.silence for answer in answers.values() if answer.is_quiet]
+        self._of_persons = [each for each in silences if each.id not in answers] if are_current else []
         self.listed: set[Fingerprint] = set()
         """The firing alerts that Alertmanager calls muted."""
         self.by_person: set[Fingerprint] = set()
@@ -43,6 +48,10 @@ class Mutes:
     def cover(self, labels: Mapping[str, str], now: float) -> bool:
         """Return whether a known silence or inhibition mutes an alert with *labels*, even if that does not fire."""
         return self._any_covers(self._silences, labels, now) or self._inhibited.has(labels)
+
+    def silence(self, labels: Mapping[str, str], now: float) -> bool:
+        """Return whether a person's silence is known to cover an alert with *labels* now."""
+        return self._any_covers(self._of_persons, labels, now)
 
     def hold_back(self, labels: Mapping[str, str], now: float) -> bool:
         """Return whether a quiet hour holds back a new alert with *labels*."""

@@ -105,9 +105,21 @@ class Posting:
         )
         return present
 
-    def has_news(self, present: Present) -> bool:
-        """Return whether `decide` would change anything."""
-        return any(map(self.wanted(present).changes_of, self._decided()))
+    def note_news(self, present: Present) -> bool:
+        """Return whether `decide` would change anything. A member that is no longer held back is owed a page from now on."""
+        wanted, has_news = self.wanted(present), False
+        for incident in self._decided():
+            changes = wanted.changes_of(incident)
+            has_news |= bool(changes)
+            for post in changes.new:
+                incident.members[post.member].is_muted = False
+        return has_news
+
+    @property
+    def holds_back(self) -> bool:
+        """Whether a member waits for the end of a silence, which a person can expire at any time."""
+        members = (member for incident in self._decided() for member in incident.members.values())
+        return any(member.is_muted and not member.has_left for member in members)
 
     def decide(self, present: Present) -> None:
         """Store the wanted alerts. Call it only while an Alertmanager answers, so that a late alert is known as such."""
@@ -176,6 +188,9 @@ class Posting:
         for post in changes.new:
             incident.members[post.member].is_muted = False
             self._keep(incident, post)
+        for post, successor in changes.replaced:
+            successor.is_owed = post.is_owed or post.is_unheard
+            post.is_unheard = True
         self._note_message(incident, changes.new, changes.ended, is_of_peer=False)
         incident.was_attempted |= bool(changes.new)
 
@@ -205,10 +220,11 @@ class Posting:
         self.posts[post.fingerprint] = incident, post
 
     def _forget(self, incident: Incident, now: float) -> None:
-        """Drop the ends that no Alertmanager needs any more, and then the incident."""
+        """Drop the ends that no Alertmanager needs any more, and then the incident. The updates of a shared one repeat them."""
+        has_updates = incident.shared is not None and not incident.is_over
 
         def is_needed(post: Post) -> bool:
-            if post.resolved_at is None or (post.is_owed and not post.is_unheard):
+            if post.resolved_at is None or ((post.is_owed or has_updates) and not post.is_unheard):
                 return True
             is_recent = bool(post.muted_since) or now - post.resolved_at <= RETENTION_SECONDS
             return is_recent and not post.holders.keys().isdisjoint(self.alertmanagers)

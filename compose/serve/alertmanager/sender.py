@@ -81,7 +81,7 @@ class AlertmanagerSender:
         feed = self._feed
         with feed.lock:
             present = self._posting.follow()
-            has_news = self._posting.has_news(present) or bool(lacking(self._posting, self._holdings, present))
+            has_news = self._posting.note_news(present) or bool(lacking(self._posting, self._holdings, present))
             # Only a process that decides takes over the alerts that it finds.
             has_taken_over = feed.region_state.peers.decides and not self._read_as_decider
             size = feed.size
@@ -283,7 +283,7 @@ class AlertmanagerSender:
             self._copied_changes = copied_changes
             self._read_as_decider = feed.region_state.peers.decides
             self._holdings.compare(started_at, listed, feed.clock.wall())
-            is_needed = has_news or self._holdings.awaits_ends
+            is_needed = has_news or self._holdings.awaits_ends or self._posting.holds_back
             receipts = self._holdings.unchecked_receipts()
         self.silencer.read(self.api, listed, is_needed=is_needed)
         for receipt in receipts:

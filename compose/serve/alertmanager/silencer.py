@@ -70,7 +70,10 @@ class AnswerSilencer:
     def mutes(self, grouping: Grouping, listed: Sequence[ListedAlert]) -> Mutes:
         """Return what mutes the alerts now."""
         silences = [silence for silence in self._silences if silence.id not in self._lifted]
-        return Mutes(grouping, listed, silences, ahead_seconds=self._ahead_seconds, lifted=self._lifted)
+        are_current = self._feed.clock.monotonic() - self._read_at < PAUSE_SECONDS
+        return Mutes(
+            grouping, listed, silences, ahead_seconds=self._ahead_seconds, lifted=self._lifted, are_current=are_current
+        )
 
     def keep(self, api: Alertmanagers, *, is_hung: bool) -> bool:
         """Extend or lift each acknowledgement, just before the alerts are posted. Return whether any was lifted."""

@@ -40,6 +40,8 @@ class AlertChanges:
     left: list[Member] = field(default_factory=list)
     held_back: list[Member] = field(default_factory=list)
     """They get no alert for now, and none afterwards if they recover meanwhile."""
+    replaced: list[tuple[Post, Post]] = field(default_factory=list)
+    """Each silenced alert that has *ended*, with the *new* one that takes its place in every group. One end is enough."""
 
     def __bool__(self) -> bool:
         return bool(self.new or self.ended or self.left or self.held_back)
@@ -82,6 +84,9 @@ class Wanted:
                 changes.ended += posts
                 lacking.append(member)
         self._add_alerts(changes, incident, lacking, staying)
+        successors = {post.member: post for post in changes.new if post.is_firing and not post.is_unheard}
+        pairs = ((post, successors[post.member]) for post in changes.ended if post.member in successors)
+        changes.replaced += (pair for pair in pairs if self._is_replaced(*pair))
         return changes
 
     def labels(self, incident: Incident, member: Member) -> dict[str, str]:
@@ -100,19 +105,27 @@ class Wanted:
         for member in down:
             post = self._new_post((incident, member))
             adds_nothing = news.is_implied(member, implied) and reached.issuperset(self._groups_of(post))
-            if adds_nothing or self._is_held_back(post, member):
+            if adds_nothing or self._is_held_back(incident, member, post):
                 if not member.is_muted:
                     changes.held_back.append(member)
             elif not self._follows_late_page(post):
                 changes.new.append(post)
 
+    def _is_replaced(self, post: Post, successor: Post) -> bool:
+        is_silenced = post.fingerprint in self.mutes.by_person
+        return is_silenced and set(self._groups_of(post)) <= set(self._groups_of(successor))
+
     def _groups_of(self, post: Post) -> Sequence[AlertGroup]:
         return self.mutes.grouping.groups_of(post.fingerprint)
 
-    def _is_held_back(self, post: Post, member: Member) -> bool:
+    def _is_held_back(self, incident: Incident, member: Member, post: Post) -> bool:
         """Nothing holds back a page about a lost quorum or leader. The end of a mute must not page for a job that works."""
         if (member.is_muted or post.is_unheard) and self.present.seems_to_work(member.record):
             return True
+        if incident.shared and member.record.job and self.mutes.silence(post.labels, self.present.now):
+            return (
+                True  # It would open a group that sends nothing, and the first page would wait for that group's turn.
+            )
         return member.record.alert not in OUTAGE and self.mutes.hold_back(post.labels, self.present.now)
 
     def _follows_late_page(self, post: Post) -> bool:
