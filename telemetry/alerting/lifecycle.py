@@ -1,13 +1,12 @@
 """The state machine of one alert about one subject. Times are Unix seconds. Pure.
 
-    Inactive ─▶ Pending ─▶ AwaitingPeer ─▶ AwaitingRead ─▶ Due ─▶ Firing ◀─▶ Recovering ─▶ Resolved
+    Inactive ─▶ Pending ─▶ AwaitingRead ─▶ Due ─▶ Firing ◀─▶ Recovering ─▶ Resolved
 
-A record opens when a finding has lasted for the alert's `for`. Three things end it: an evaluator clears it, a peer has
-seen its end, or it expires. A missing finding ends nothing. A state that has nothing to wait for is skipped.
+A record opens when a finding has lasted for the alert's `for`. Three things end it: an evaluator clears it, it expires, or
+the process that decides has ended it. A missing finding ends nothing. A state that has nothing to wait for is skipped.
 """
 
 import dataclasses
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -34,7 +33,6 @@ class Timer(NamedTuple):
 
     since: float
     is_start_seen: bool
-    due_at: float = math.inf
 
 
 # The states without a record.
@@ -64,13 +62,6 @@ class Suspected:
 @dataclass(frozen=True, slots=True)
 class Pending:
     """Its finding has not yet lasted for the alert's `for`."""
-
-    timer: Timer
-
-
-@dataclass(frozen=True, slots=True)
-class AwaitingPeer:
-    """A peer may be about to open the record. With two records, the incident could get two titles."""
 
     timer: Timer
 
@@ -120,7 +111,7 @@ class Resolved:
     record: AlertRecord
 
 
-Waiting = Suspected | Pending | AwaitingPeer | AwaitingRead | Due
+Waiting = Suspected | Pending | AwaitingRead | Due
 Open = Firing | Recovering
 SubjectState = Inactive | Restored | Waiting | Open | Resolved
 INACTIVE = Inactive()
@@ -140,7 +131,7 @@ class Opened(NamedTuple):
 
 
 class PeerOpened(NamedTuple):
-    """A peer has this open record."""
+    """A peer, a stored incident or Alertmanager has this open record. It gives labels, and says nothing of the health."""
 
     record: AlertRecord
 
@@ -172,8 +163,6 @@ class AlertSituation(NamedTuple):
     """The last ended record of each subject."""
     for_seconds: float = 0.0
     steady_seconds: float = 0.0
-    peer_seconds: float = 0.0
-    """How long a due finding waits for a peer."""
     read_times: ReadTimes | None = None
     """Set if the alert is about jobs, and a reader confirms them."""
 
@@ -201,7 +190,7 @@ def _while_closed(state: SubjectState, event: SubjectEvent, situation: AlertSitu
         case Opened(record):
             return Firing(record)
         case PeerOpened(record) if not _has_ended_here(record, situation):
-            return Firing(record, is_adopted=True)
+            return Firing(replace(record, unknown_since=record.unknown_since or situation.now), is_adopted=True)
         case PeerOpened() | PeerEnded() | TimePassed():
             return state
     return INACTIVE
@@ -239,10 +228,6 @@ def _with_finding(state: SubjectState, finding: Finding, situation: AlertSituati
     is_just_off = last is not None and last.ending is Ending.TURNED_OFF and now - last.ended_at < TURNED_OFF_SECONDS
     if not has_lasted or (is_just_off and finding.owner[1] == INFO):
         return Pending(timer)
-
-    timer = timer._replace(due_at=min(now, timer.due_at))
-    if 0 <= now - timer.due_at < situation.peer_seconds:
-        return AwaitingPeer(timer)
 
     asked_at = _asked_at(state, now)
     if situation.alert is not JOB_DOWN or _is_read_since(finding.subject, asked_at - FRESH_SECONDS, situation):
@@ -303,14 +288,13 @@ def _with_age(state: Open, event: TimePassed, situation: AlertSituation) -> Subj
 
 
 def _with_record_of_peer(state: Open, theirs: AlertRecord, situation: AlertSituation) -> Open:
-    """Of two records about one outage, the older wins. A record that the peer confirms must not expire here."""
+    """Take the record of the process that decides. One that it confirms must not expire here."""
     mine = state.record
     if _has_ended_here(theirs, situation):
         return state
-    if theirs.opened_at < mine.opened_at:
-        return dataclasses.replace(state, record=theirs, is_adopted=True)
-    is_confirmed_by_peer = theirs.opened_at == mine.opened_at and not theirs.unknown_since
-    if is_confirmed_by_peer and 0 < mine.unknown_since < situation.now - RENEWAL_SECONDS:
+    if theirs.opened_at != mine.opened_at:
+        return dataclasses.replace(state, record=replace(theirs, unknown_since=mine.unknown_since), is_adopted=True)
+    if not theirs.unknown_since and 0 < mine.unknown_since < situation.now - RENEWAL_SECONDS:
         return dataclasses.replace(state, record=replace(mine, evidence=theirs.evidence, unknown_since=situation.now))
     return state
 

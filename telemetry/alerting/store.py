@@ -22,10 +22,6 @@ from telemetry.alerting.thresholds import JobRules, Thresholds
 from telemetry.catalogue import verdicts as series
 from telemetry.metrics.registry import Sampled
 
-DEFER_SECONDS = 3.0
-"""How long a process waits for the one that decides to open a due alert. Otherwise their incident titles could differ."""
-PEER_SECONDS = 12.0
-"""How long a starting process waits for a peer that restarts with it, and may have the record of a due alert."""
 STARTING_SECONDS = 600.0
 """Nothing expires this soon after a start, so that the evaluators can first confirm the stored records."""
 
@@ -41,8 +37,6 @@ class AlertStore:
         """Whether this process has peers, and none of them has answered yet."""
         self.is_clock_doubtful = False
         """Whether the clock may be ahead. Nothing expires then."""
-        self.decider_seen_at = -math.inf
-        """When another process last answered that it decides."""
         self._lock = threading.Lock()
         self._tables = {name: AlertTable(alert) for name, alert in BY_NAME.items()}
         self._first_evaluated_at = math.inf
@@ -77,8 +71,7 @@ class AlertStore:
         self, table: AlertTable, results: Sequence[Result], early: Sequence[Candidate], now: float
     ) -> None:
         alert = table.alert
-        peer_seconds = self._peer_seconds(now) if alert.can_share else 0.0
-        due = table.evaluate(results, self.thresholds, peer_seconds, now, self.rules_of)
+        due = table.evaluate(results, self.thresholds, now, self.rules_of)
         if not due:
             return
         incidents = {}
@@ -92,12 +85,6 @@ class AlertStore:
 
         table.open_records(records_of(table, due, incidents, steady_seconds, now), now)
 
-    def _peer_seconds(self, now: float) -> float:
-        """Return how long a due finding waits for a peer."""
-        if self.awaits_peer and now - self._first_evaluated_at < PEER_SECONDS:
-            return PEER_SECONDS
-        return DEFER_SECONDS if now - self.decider_seen_at <= GAP_SECONDS else 0.0
-
     def _pass_time(self, now: float) -> None:
         if abs(now - self._aged_at) < GAP_SECONDS:
             return
@@ -109,7 +96,7 @@ class AlertStore:
         return now - self._first_evaluated_at >= STARTING_SECONDS and not self.is_clock_doubtful
 
     def learn(self, theirs: Iterable[AlertRecord], now: float) -> None:
-        """Merge a peer's records. A record that the peer lacks stays as it is."""
+        """Copy the records of the process that decides. A record that it lacks stays as it is."""
         records = [record for record in theirs if record.is_known and not record.definition.is_own]
         opened = {record.key: record for record in records if not record.ended_at}
         with self._lock:

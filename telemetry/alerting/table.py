@@ -80,7 +80,6 @@ class AlertTable:
         self,
         results: Sequence[Result],
         thresholds: Thresholds,
-        peer_seconds: float,
         now: float,
         rules_of: Callable[[Subject], JobRules] = lambda _: (),
     ) -> list[Due]:
@@ -95,7 +94,6 @@ class AlertTable:
                 situations[rules] = self._situation(now)._replace(
                     for_seconds=own.for_seconds(self.alert),
                     steady_seconds=own.steady(self.alert),
-                    peer_seconds=peer_seconds,
                 )
             situation = situations[rules]
             if isinstance(event, Finding) and event.replaces_record:
@@ -122,11 +120,11 @@ class AlertTable:
             log.info("opened alert=%s subject=%r cause=%r", record.alert, "/".join(record.subject), record.cause)
 
     def learn_open(self, theirs: AlertRecord, now: float) -> None:
-        """Merge a peer's open record."""
+        """Copy a peer's open record."""
         self._advance(theirs.subject, PeerOpened(theirs), self._situation(now))
 
     def learn_end(self, theirs: AlertRecord, now: float, *, is_reopened: bool) -> None:
-        """Merge a peer's ended record. *is_reopened* means that the peer also has a later, open one."""
+        """Copy a peer's ended record. *is_reopened* means that the peer also has a later, open one."""
         subject = theirs.subject
         last = self.ended.get(subject)
         if subject in self.open:

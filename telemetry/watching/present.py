@@ -48,7 +48,6 @@ class Present:
         self._workload = region_state.workload
         self._visibility = region_state.visibility
         self._sees_jobs = sees_jobs(region_state, now)
-        self._bad_at_peers = region_state.peers.confirmed(now)
         self._doubted = doubted
 
     @property
@@ -71,8 +70,6 @@ class Present:
             return Good(self.now, Ending.EXPIRED)
         if self._enabled is not None and record.alert not in self._enabled:
             return Good(record.ended_at or self.now, record.ending or Ending.TURNED_OFF)
-        if key in self._bad_at_peers:
-            return BAD
         if (latest := self._alerts.open.get(key)) is not None:
             return BAD if not latest.unknown_since and record.alert in self._alerts.current else UNKNOWN
         may_go_on = record.ending is Ending.REPLACED and record.alert == JOB_DOWN.name

@@ -1,7 +1,4 @@
-"""Processes that watch the same region read each other's records, and the incidents of the one that decides.
-
-So an outage that only one of them sees still pages.
-"""
+"""Of the processes that watch a region, one decides. The others copy its records and incidents, and it takes nothing."""
 
 import logging
 from collections.abc import Mapping
@@ -56,7 +53,7 @@ def with_peers(settings: ExporterSettings) -> SavedState:
 
 
 class PeerReader:
-    """Passes one peer's records to the alert store. If the peer is this process, nothing changes."""
+    """Reads one peer, and copies its records unless this process decides. If the peer is this process, nothing changes."""
 
     task = "peers"
 
@@ -88,11 +85,10 @@ class PeerReader:
         if theirs.started_at == region_state.started_at:
             region_state.peers.own_address = urlsplit(self._url).netloc
         else:
-            region_state.alert_store.learn(theirs.records, now)
-            region_state.alert_store.awaits_peer = False
-            region_state.peers.note(self._url, theirs.records, now, theirs.started_at, theirs.standing)
             if not region_state.peers.decides:
-                region_state.alert_store.decider_seen_at = now
+                region_state.alert_store.learn(theirs.records, now)
+            region_state.alert_store.awaits_peer = False
+            region_state.peers.note(self._url, now, theirs.started_at, theirs.standing)
         return max(ROUND_SECONDS, len(theirs.records) / RECORDS_PER_SECOND)
 
     def _record(self, *, has_failed: bool) -> None:

@@ -5,18 +5,17 @@ one begins when it has read that. So the two never decide at once, unless they c
 """
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import NamedTuple
 
 import msgspec
-
-from telemetry.alerting.alerts import BY_NAME
-from telemetry.alerting.records import AlertRecord, RecordKey
 
 SILENT_SECONDS = 4.0
 """A peer whose reads have failed for this long counts as gone."""
 KEPT_SECONDS = 15.0
 """The same, while a read hangs."""
+START_SECONDS = 12.0
+"""How long a starting process waits for a peer that restarts with it, and may have newer incidents."""
 OUTSEEN_SECONDS = 3.0
 """After an election in Nomad, one process always sees a moment earlier. That is no reason to hand over."""
 
@@ -46,7 +45,6 @@ class PeerView(NamedTuple):
 
     at: float
     started_at: float
-    confirmed: frozenset[RecordKey]
     standing: Standing
 
     @property
@@ -68,6 +66,7 @@ class PeerViews:
         """Takes the incidents of a peer, and whether that has decided them. After a start, none may have."""
         self._started_at = started_at
         self._first_read_at = math.inf
+        self._has_met_peer = False
         self._outseen_at = math.inf
         self._hands_over = False
         self._views: dict[str, PeerView] = {}
@@ -81,14 +80,10 @@ class PeerViews:
             incidents=msgspec.Raw(self.own_incidents()),
         )
 
-    def note(
-        self, address: str, records: Iterable[AlertRecord], now: float, started_at: float, standing: Standing
-    ) -> None:
+    def note(self, address: str, now: float, started_at: float, standing: Standing) -> None:
         """Store the answer of the peer at *address*, and choose who decides."""
-        sees_jobs = standing.abilities.sees_jobs
-        confirmed = frozenset(record.key for record in records if _is_confirmed(record, sees_jobs=sees_jobs))
         before = self._views.get(address)
-        view = PeerView(now, started_at, confirmed, standing)
+        view = PeerView(now, started_at, standing)
         has_just_stopped = before is not None and before.decides and before.started_at == started_at
         if self.decides:
             self._hands_over = self._must_stop(view, now)
@@ -97,6 +92,7 @@ class PeerViews:
         if not self.decides:
             self.copy(bytes(standing.incidents), view.decides or has_just_stopped)
         self._views[address] = view
+        self._has_met_peer = True
         self._begin_if_free(now)
 
     def note_failure(self, address: str, now: float) -> None:
@@ -110,10 +106,6 @@ class PeerViews:
         """Return whether this process decides. It begins to even if no reader reports that its peers are gone."""
         self._begin_if_free(now)
         return self.decides
-
-    def confirmed(self, now: float) -> frozenset[RecordKey]:
-        """Return the subjects that a peer sees as bad."""
-        return frozenset[RecordKey]().union(*(view.confirmed for view in self.answering(now)))
 
     def answering(self, now: float) -> list[PeerView]:
         """Return the views of the peers that answer."""
@@ -132,7 +124,7 @@ class PeerViews:
         others = self.answering(now)
         if self.decides or any(view.decides for view in others):
             return
-        if not others and not self._views and abs(now - self._first_read_at) < SILENT_SECONDS:
+        if not self._has_met_peer and abs(now - self._first_read_at) < START_SECONDS:
             return
         # Abilities change from one read to the next, so both processes could think that they see more.
         own = self._hands_over, self._started_at
@@ -146,9 +138,3 @@ class PeerViews:
 
 def _rank(view: PeerView) -> tuple[Abilities, float]:
     return view.standing.abilities, -view.started_at
-
-
-def _is_confirmed(record: AlertRecord, *, sees_jobs: bool) -> bool:
-    if record.ended_at or record.unknown_since or not record.is_known or BY_NAME[record.alert].is_own:
-        return False
-    return sees_jobs or not record.job

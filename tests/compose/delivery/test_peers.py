@@ -86,8 +86,8 @@ def test_only_the_older_process_decides_if_their_first_requests_cross():
     older, younger = (PeerViews(started_at, has_peers=True) for started_at in (1.0, 2.0))
     of_older, of_younger = older.standing(), younger.standing()
 
-    older.note("younger", (), 3.0, 2.0, of_younger)
-    younger.note("older", (), 3.0, 1.0, of_older)
+    older.note("younger", 3.0, 2.0, of_younger)
+    younger.note("older", 3.0, 1.0, of_older)
 
     assert (True, False) == (older.decides, younger.decides)
 
@@ -180,3 +180,27 @@ def test_a_restart_of_all_monitoring_loses_no_end_while_the_other_jobs_are_recov
 
     assert ["a b c/", "b c/a"] == world.wait(400).got()
     assert "/b c" == world.up("b", "c").wait(100).got()[-1]
+
+
+def test_the_deciding_process_takes_no_record_of_its_standby():
+    world = World(serves=2).wait(20)
+    decider, standby = world.serves
+    standby.region_state.alert_store.evaluate({JOB_DOWN: [Finding(("default", "a", "g"))]}, world.now)
+
+    decider.read_peers()
+
+    assert (1, []) == (len(standby.region_state.alert_store.records()), decider.region_state.alert_store.records())
+
+
+def test_a_process_with_an_old_file_waits_for_the_peer_that_restarts_with_it():
+    world = World(serves=2).wait(20).down("a").wait(30).up("a").wait(200)
+    old, newer = world.serves
+    old.is_running = False
+    world.down("a").wait(100).alertmanager.restart()
+    newer.is_running = False
+    old.start(keeps_state=False)
+
+    world.wait(10)
+    newer.start()
+
+    assert ["a/", "/a", "a/", "/a"] == world.wait(60).up("a").wait(60).got()

@@ -7,7 +7,6 @@ from telemetry.alerting.alerts import GONE_SECONDS, JOB_DOWN, RETENTION_SECONDS
 from telemetry.alerting.lifecycle import (
     INACTIVE,
     AlertSituation,
-    AwaitingPeer,
     AwaitingRead,
     Due,
     Firing,
@@ -40,14 +39,14 @@ def at(now, gap_seconds=1.0, ended=None, **more):
 def test_a_finding_passes_through_every_state_in_order_before_it_fires():
     read_times = ReadTimes()
     state, states = INACTIVE, []
-    for now in range(100, 107):
-        read_times.all_read_at = now if now == 106 else 0
-        state = advance(state, Finding(WEB), at(now, for_seconds=2, peer_seconds=3, read_times=read_times))
+    for now in range(100, 104):
+        read_times.all_read_at = now if now == 103 else 0
+        state = advance(state, Finding(WEB), at(now, for_seconds=2, read_times=read_times))
         states.append(type(state))
 
-    assert [Pending] * 2 + [AwaitingPeer] * 3 + [AwaitingRead, Due] == states
+    assert [Pending, Pending, AwaitingRead, Due] == states
     assert state.is_confirmed
-    assert Firing(RECORD) == advance(state, Opened(RECORD), at(106))
+    assert Firing(RECORD) == advance(state, Opened(RECORD), at(103))
 
 
 def test_a_page_is_due_without_a_read_if_nomad_does_not_answer():
@@ -126,6 +125,16 @@ def test_a_peer_ends_a_record_only_if_it_is_unconfirmed_or_the_peer_has_reopened
     assert isinstance(advance(state, PeerEnded(ENDED, is_reopened), at(160)), expected)
 
 
-def test_the_record_of_a_peer_is_adopted_unless_its_outage_has_ended_here():
-    assert Firing(RECORD, is_adopted=True) == advance(INACTIVE, PeerOpened(RECORD), at(160))
+def test_the_record_of_a_peer_is_adopted_as_unknown_unless_its_outage_has_ended_here():
+    assert Firing(replace(RECORD, unknown_since=160), is_adopted=True) == advance(INACTIVE, PeerOpened(RECORD), at(160))
     assert INACTIVE == advance(INACTIVE, PeerOpened(RECORD), at(160, ended={WEB: ENDED}))
+
+
+@pytest.mark.parametrize("opened_at", [99, 101])
+@pytest.mark.parametrize(("mine", "theirs"), [(0, 120), (120, 0)])
+def test_the_record_of_the_deciding_process_replaces_the_own_one_but_not_its_health(opened_at, mine, theirs):
+    copied = replace(RECORD, opened_at=opened_at, number=2, unknown_since=theirs)
+
+    state = advance(Firing(replace(RECORD, unknown_since=mine)), PeerOpened(copied), at(160))
+
+    assert replace(copied, unknown_since=mine) == state.record
