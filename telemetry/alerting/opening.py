@@ -51,7 +51,7 @@ def records_of(
         is_flapping = _is_flapping(alert, state, table.ended.get(subject), steady_seconds)
         record = _record(alert, state, number, steady_seconds if is_flapping else 0.0, now)
         if subject in incidents:
-            record = _in_shared_incident(record, incidents[subject])
+            record = record.in_shared_incident(incidents[subject])
         elif not is_taken_over(alert, state):
             record = _in_own_incident(record)
         records.append(record)
@@ -149,10 +149,6 @@ def _text(finding: Finding, prefix: str) -> str:
     if finding.revert_to is not None:
         text = f"{text[:_LETTERS_BEFORE_REVERT]} To go back, revert to version {finding.revert_to}."
     return (prefix + text)[:CAUSE_LETTERS_MAX].replace("\t", " ")
-
-
-def _in_shared_incident(record: AlertRecord, incident: SharedIncident) -> AlertRecord:
-    return replace(record, incident=incident.incident, together="yes", about=incident.title, shared_incident=incident)
 
 
 def _in_own_incident(record: AlertRecord) -> AlertRecord:

@@ -252,6 +252,10 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """Return the record with another *brief*."""
         return replace(self, details=replace(self.details or CauseDetails(), brief=brief))
 
+    def in_shared_incident(self, shared: SharedIncident) -> AlertRecord:
+        """Return the record with the labels of *shared*."""
+        return replace(self, incident=shared.incident, together="yes", about=shared.title, shared_incident=shared)
+
     @property
     def key(self) -> RecordKey:
         """Its alert and subject."""

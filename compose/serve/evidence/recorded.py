@@ -203,5 +203,8 @@ class IncidentHistory:
 
     def _with(self, records: Iterable[AlertRecord]) -> list[AlertRecord]:
         stored = [*self._stored.ended, *filter(None, [self._stored.unreachable])]
-        known = {(each.opened_at, each.alert, each.subject): each for each in (*stored, *records)}
+        known = {record_id(each): each for each in stored}
+        # An ended record keeps the incident in which it was stored. After a restart, only this file knows that.
+        settled = {key for key, each in known.items() if each.ended_at}
+        known |= {record_id(each): each for each in records if not (each.ended_at and record_id(each) in settled)}
         return [known[key] for key in sorted(known) if known[key].is_known]

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from compose.serve.incidents.sent import SentMessages
 from compose.serve.incidents.table import IncidentTable
-from telemetry.alerting.records import RecordKey
+from telemetry.alerting.records import AlertRecord, RecordKey, SharedIncident
 from telemetry.shared.clock import Clock
 from telemetry.watching.present import Present
 from telemetry.watching.region_state import RegionState
@@ -28,6 +28,8 @@ class IncidentFeed:
     lock: threading.RLock = field(default_factory=threading.RLock)
     sent: SentMessages = field(init=False)
     _is_removed: bool = False
+    _kept_in: dict[tuple[RecordKey, float], SharedIncident] = field(default_factory=dict)
+    """The incident of each record that would have joined another one, had its subject not been a member already."""
 
     def __post_init__(self) -> None:
         self.sent = SentMessages(self.clock)
@@ -37,6 +39,15 @@ class IncidentFeed:
         """Return what is known now."""
         enabled = self.table.messages.rules
         return Present(self.region_state, self.clock.wall(), doubted, is_removed=self._is_removed, enabled=enabled)
+
+    def records(self) -> list[AlertRecord]:
+        """Return the open and the ended records, each in the incident that has notified it. The history reads these."""
+        records = {(record.key, record.opened_at): record for record in self.region_state.alert_store.records()}
+        with self.lock:
+            self._kept_in |= {(record.key, record.opened_at): shared for record, shared in self.table.kept_records()}
+            self._kept_in = {key: shared for key, shared in self._kept_in.items() if key in records}
+            records |= {key: records[key].in_shared_incident(shared) for key, shared in self._kept_in.items()}
+        return list(records.values())
 
     def end_all(self) -> None:
         """Let every member expire, because the region has been removed from the settings."""

@@ -3,7 +3,6 @@
 from functools import cached_property
 
 import msgspec
-from msgspec.structs import replace
 
 from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
 from telemetry.alerting.alerts import AT_RISK
@@ -187,7 +186,4 @@ class Incident(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     def as_labelled(self, record: AlertRecord) -> AlertRecord:
         """Return *record* with the labels of this incident. The alert store may have counted it to another one."""
-        if self.shared is None:
-            return record
-        shared = self.shared
-        return replace(record, incident=shared.incident, together="yes", about=shared.title, shared_incident=shared)
+        return record.in_shared_incident(self.shared) if self.shared else record

@@ -120,6 +120,13 @@ class IncidentTable:
         members = (member for incident in self.incidents.values() for member in incident.members.values())
         return (member.record for member in members if member.is_open and not member.has_left)
 
+    def kept_records(self) -> Iterator[tuple[AlertRecord, SharedIncident]]:
+        """Yield each record whose own cause is not that of its shared incident."""
+        for incident in self.incidents.values():
+            if shared := incident.shared:
+                records = (member.record for member in incident.members.values())
+                yield from ((record, shared) for record in records if record.incident != shared.incident)
+
     def _group_of(self, record: AlertRecord) -> str:
         return record.incident if record.together else self._own_group(record)
 

@@ -195,9 +195,7 @@ class WatchedRegion:
         )
         status = self.exporter.status()
         sent = self.delivery.feed.sent.hand_over()
-        records = region_state.alert_store.records() + self._reachability.follow(
-            status.quorum, now, has_paged=has_paged
-        )
+        records = self.delivery.feed.records() + self._reachability.follow(status.quorum, now, has_paged=has_paged)
         try:
             self.incident_history.take(
                 records,

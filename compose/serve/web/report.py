@@ -194,7 +194,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
     everything = _availability(job_history, since, until, choice)
     jobs = sorted((job for job in everything if choice.has_job(job.namespace, job.team)), key=worst_first)
     failed = [runs for runs in job_history.failed_runs(since, until) if choice.has_job(runs.namespace, runs.team)]
-    incidents = watched.incident_history.incidents(watched.exporter.region_state.alert_store.records())
+    incidents = watched.incident_history.incidents(watched.delivery.feed.records())
     chosen = _chosen_incidents(incidents, choice, since, now)
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
 

@@ -16,12 +16,12 @@ from compose.serve.answering.links import FIRED_SECONDS
 from compose.serve.evidence.exchanges import StoredExchange
 from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
+from compose.serve.evidence.tallies import RecordId, record_id
 from compose.serve.incidents.describing import Describer
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web.members import RecordId, id_of, number_of, regrouped, shared_numbers
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.summaries import Summary, SummaryWriter
 from compose.serve.web.visitors import Rights
@@ -108,12 +108,11 @@ class RegionView:
 
     @cached_property
     def _all(self) -> list[RecordedIncident]:
-        recorded = self.watched.incident_history.incidents(self.region_state.alert_store.records())
-        return regrouped(recorded, shared_numbers(self.watched.delivery.feed))
+        return self.watched.incident_history.incidents(self.watched.delivery.feed.records())
 
     @cached_property
     def _all_by_record(self) -> dict[RecordId, RecordedIncident]:
-        return {id_of(record): incident for incident in self._all for record in incident.records}
+        return {record_id(record): incident for incident in self._all for record in incident.records}
 
     @cached_property
     def _summaries(self) -> SummaryWriter:
@@ -196,9 +195,9 @@ class RegionView:
     def title(self, incident: RecordedIncident) -> str:
         """Return the title. A shared incident's title requires access to every alert that it describes."""
         summary = self.summary(incident)
-        if not number_of(incident):
+        if not incident.first.shared_incident:
             return summary.message.effect
-        whole = self._all_by_record[id_of(incident.first)]
+        whole = self._all_by_record[record_id(incident.first)]
         described = (record for record in whole.records if incident.ended_at or not record.ended_at)
         if all(map(self.rights.reads, described)) and self.rights.reads_cause_of(summary.lead):
             return summary.message.effect
@@ -215,7 +214,7 @@ class RegionView:
 
     def exchanges(self, incident: RecordedIncident) -> list[StoredExchange]:
         """Return the messages and answers of *incident*. They name no job, so every reader of a part sees them all."""
-        whole = self._all_by_record[id_of(incident.first)]
+        whole = self._all_by_record[record_id(incident.first)]
         return self.watched.incident_history.exchanges(whole.records, self.watched.delivery.feed.sent.uncollected)
 
     def server_logs(self, records: Sequence[AlertRecord]) -> tuple[str, ...]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from compose.serve.alertmanager.links import LINK
+from compose.serve.evidence.recorded import IncidentHistory
 from telemetry.alerting import alerts
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import Cause, CauseKind
@@ -214,3 +215,31 @@ def test_a_teams_page_keeps_its_link_if_a_record_of_another_incident_takes_its_p
 
     links = (alert.annotations[LINK].partition("&fired=")[0] for alert in (*page.firing, *end.resolved))
     assert 1 == len(set(links))
+
+
+def test_the_history_keeps_a_job_in_the_incident_that_has_notified_it(tmp_path):
+    """The next record of `a` has another cause, and opens before any message has called `a` over."""
+    world = World().down("a", "b", cause=LOST).wait(100)
+    world.down("a", cause=Cause(CauseKind.DRIVER, "docker"), replaces_record=True).wait(1)
+    world.down("a", cause=Cause(CauseKind.DRIVER, "docker")).wait(100)
+    history, feed = IncidentHistory(tmp_path / "incidents.json"), world.serve.posting.feed
+    assert 2 == len({record.incident for record in feed.region_state.alert_store.records()})
+    assert 1 == len(history.incidents(feed.records()))
+
+    world.up("a", "b").wait(1_000)
+    history.take(feed.records(), {}, world.now)
+    world.serve.start()
+
+    assert ["a b/", "/a b"] == world.got()
+    assert 1 == len(IncidentHistory(tmp_path / "incidents.json").incidents(world.serve.posting.feed.records()))
+
+
+@pytest.mark.parametrize("team", ["", "shop"])
+def test_a_reload_repeats_no_update_about_recovered_jobs(world, team):
+    world.down("a", "b", cause=LOST, team=team).down("c", cause=LOST).wait(60).up("a").wait(100).up("b").wait(100)
+    before = world.got(), world.got("shop")
+
+    world.alertmanager.model.reload()
+
+    assert ["a b c/", "b c/a", "c/a b"] == before[0]
+    assert before == (world.wait(200).got(), world.got("shop"))

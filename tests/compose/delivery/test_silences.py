@@ -2,12 +2,14 @@
 
 import pytest
 
+from compose.alertmanager_api.api import Matcher
 from compose.alertmanager_api.maintenance import Where, plan_agent
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import AT_RISK, QUORUM_LOST
+from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertEvidence
 from telemetry.alerting.results import Finding
-from tests.compose.delivery.world import LOST, SETTINGS, TURN, World
+from tests.compose.delivery.world import LOST, PAGE_SECONDS, SETTINGS, TURN, World
 
 THREE = SETTINGS.replace(
     '4646"}]', '4646"}, {name: s2, address: "127.0.0.2:4646"}, {name: s3, address: "127.0.0.3:4646"}]'
@@ -53,3 +55,48 @@ def test_a_warning_that_begins_and_ends_under_a_lost_quorum_sends_nothing(phase)
     world.wait(10).findings[QUORUM_LOST].clear()
 
     assert ["NomadQuorumLost/", "/NomadQuorumLost"] == world.wait(400).got()
+
+
+def test_silenced_jobs_do_not_delay_the_first_page_of_their_incident(world):
+    world.alertmanager.silence("a")
+    world.wait(20).down("a", cause=LOST).wait(15)
+
+    assert ["b/"] == world.down("b", cause=LOST).wait(PAGE_SECONDS).got()
+
+
+@pytest.mark.parametrize("phase", [0, 15, 30])
+def test_a_shared_incident_pages_soon_after_a_person_has_expired_its_silence(world, phase):
+    silence_id = world.alertmanager.model.silence([Matcher("namespace", "default")], 3_600)
+    assert [] == world.wait(20).down("a", "b", cause=LOST).wait(100 + phase).got()
+
+    world.alertmanager.end_silence(silence_id)
+
+    assert ["a b/"] == world.wait(15).got()
+
+
+def test_a_silence_that_cannot_be_read_again_holds_back_no_alert():
+    world = World()
+    world.alertmanager.silence("a")
+    assert [] == world.wait(20).down("a", cause=LOST).wait(30).alertmanager.firing()
+
+    world.alertmanager.allows_reads = False
+
+    assert 1 == len(world.wait(30).alertmanager.firing())
+
+
+def test_an_outage_that_outlasts_its_silence_while_alertmanager_is_away_is_reported():
+    world = World()
+    world.alertmanager.silence("a", 100)
+    world.wait(20).down("a", cause=LOST).wait(30).alertmanager.model.stop()
+    world.wait(100).up("a").wait(60).alertmanager.restart()
+
+    assert ["a/", "/a"] == world.wait(200).got()
+
+
+def test_a_job_that_outlasts_its_silenced_cause_ends_once_as_recovered():
+    world = World().down("db").wait(30).down("a", "b", cause=Cause(CauseKind.JOB, "db", namespace="default")).wait(60)
+    world.alertmanager.model.silence([Matcher("caused_by", "default/db")], 400)
+    world.up("db", "b").wait(380).up("a").wait(200)
+
+    ends = [alert for each in world.alertmanager.notifications for alert in each.flush.resolved]
+    assert ["RESOLVED"] == [alert.annotations["ending"] for alert in ends if alert.labels["exported_job"] == "a"]
