@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-1d103ad1
+- name: outrider/demo/built-7ce27682
   time_intervals: []

@@ -127,7 +127,7 @@ def _details(finding: Finding, flapping_note: str, pending_since: float) -> Caus
         has_survivor=finding.has_survivor,
         is_of_family=finding.is_of_family,
         unmarked=_text(finding, flapping_note) if finding.names_cause else "",
-        caused_by=(cause.job or ()) if cause else (),
+        caused_by=(cause.job or cause.through or ()) if cause else (),
         is_indirect=bool(cause and cause.through),
         brief=_brief(finding.brief, flapping_note, pending_since),
     )

@@ -96,4 +96,24 @@ STORIES = {
         routes=Routes.OWN,
         seed=40418,
     ),
+    "reload_repeats_the_ends_of_an_incident": story(
+        Event(5, Kind.CRASH, "gate", FOREVER),
+        Event(5, Kind.CRASH, "mail", 60),
+        Event(5, Kind.CRASH, "wiki", 150),
+        Event(330, Kind.ALERTMANAGER_RELOADS, "", 1),
+    ),
+    "page_after_a_silence_waits_for_its_group": story(
+        Event(5, Kind.SILENCE_JOB, "db", 105),
+        Event(10, Kind.CHECKS_FAIL, "db", FOREVER),
+        Event(15, Kind.CRASH, "api", FOREVER),
+    ),
+    "replaced_alert_delays_the_end": story(
+        Event(30, Kind.CHECKS_FAIL, "db", 77.6),
+        Event(36.2, Kind.CHECKS_FAIL, "api", 201.2),
+        Event(61, Kind.SERVICE_FAILS, "IS_DOWN", 213.7),
+        Event(150, Kind.SILENCE_JOB, "db", 378.7),
+        setup=Setup.TWO_SERVES,
+        routes=Routes.OWN_FOR_TEAM,
+        seed=20426,
+    ),
 }

@@ -19,12 +19,6 @@ STORIES = {
         Event(305, Kind.STATE_LOST, "first", 70),
         setup=Setup.NOTIFY,
     ),
-    known_faults.reload_repeats_the_ends_of_an_incident: story(
-        Event(5, Kind.CRASH, "gate", FOREVER),
-        Event(5, Kind.CRASH, "mail", 60),
-        Event(5, Kind.CRASH, "wiki", 150),
-        Event(330, Kind.ALERTMANAGER_RELOADS, "", 1),
-    ),
     known_faults.reminder_rings_for_a_job_that_works: story(
         Event(30, Kind.CHECKS_FAIL, "db", 69.9),
         Event(35.7, Kind.CRASH, "cart", 145),
@@ -37,11 +31,6 @@ STORIES = {
         Event(614.5, Kind.QUORUM_LOST, "", 2.1),
         setup=Setup.NOTIFY,
         seed=5103,
-    ),
-    known_faults.page_after_a_silence_waits_for_its_group: story(
-        Event(5, Kind.SILENCE_JOB, "db", 105),
-        Event(10, Kind.CHECKS_FAIL, "db", FOREVER),
-        Event(15, Kind.CRASH, "api", FOREVER),
     ),
 }
 

@@ -1,7 +1,9 @@
 """Writes posts as the alerts of Alertmanager's API. Each has its own texts, and the templates list those that they get."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import islice
 from typing import NamedTuple
 
 import msgspec
@@ -12,17 +14,18 @@ from compose.alertmanager_api.api import ListedAlert, PostedAlert
 from compose.alertmanager_api.grouping import Fingerprint
 from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.links import LINK, SHARED_LINK, PostedLinks, team_of
+from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import is_of_process
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.answering.silenced import moment
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.incident import Incident, Member, Post
-from compose.serve.messages.fields import DOWN_AGAIN, Message, began_at, end_of, minute
+from compose.serve.messages.fields import DOWN_AGAIN, Message, began_at, end_of, minute, name_of
 from compose.serve.messages.shared import Mentioned
 from compose.serve.messages.writer import AFFECTED_JOBS
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.health import BAD
-from telemetry.alerting.records import AlertRecord, Ending
+from telemetry.alerting.records import NAMES_MAX, AlertRecord, Ending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.shared.durations import go_duration
 from telemetry.watching.present import Present
@@ -46,6 +49,8 @@ class Outgoing(NamedTuple):
     content: tuple[object, ...] = ()
     since: float = 0.0
     """When the trouble of its incident began."""
+    silenced: Sequence[Post] = ()
+    """Of an end: the alerts of its incident that Alertmanager leaves out of the message."""
 
     @property
     def is_late(self) -> bool:
@@ -62,8 +67,9 @@ class Outgoing(NamedTuple):
 class Outgoings:
     """The forms in which the posts of one incident can be sent now."""
 
-    def __init__(self, incident: Incident, present: Present) -> None:
+    def __init__(self, incident: Incident, present: Present, mutes: Mutes) -> None:
         self.now = present.now
+        self._mutes = mutes
         self._incident = incident
         self._present = present
 
@@ -86,7 +92,7 @@ class Outgoings:
         """Return the end of *post*."""
         member = self._incident.members[post.member]
         change = AGAIN if member.has_left and self._present.is_down_again(member.record) else ""
-        return Outgoing(self._incident, post, member, False, is_listed, change, (change,), self._since)
+        return Outgoing(self._incident, post, member, False, is_listed, change, (change,), self._since, self._silenced)
 
     @cached_property
     def _first_at(self) -> float:
@@ -95,6 +101,12 @@ class Outgoings:
     @cached_property
     def _since(self) -> float:
         return min(began_at(member.record) for member in self._incident.members.values())
+
+    @cached_property
+    def _silenced(self) -> list[Post]:
+        named = (post for post in self._incident.posts if not (post.is_unheard or post.end_notified_by))
+        silenced = (post for post in named if self._mutes.silence(post.labels, self.now))
+        return list(islice(silenced, NAMES_MAX + 1)) if self._incident.shared else []
 
     @cached_property
     def _causes(self) -> int:
@@ -185,6 +197,7 @@ class AlertWriter:
             annotations["incident_duration"] = (
                 go_duration(record.ended_at - shared.opened_at) if record.ended_at else ""
             )
+            annotations["silenced"] = _silenced_names(outgoing, is_private=is_private)
         if is_private:
             annotations[AFFECTED_JOBS] = annotations["affected"] = ""
         if outgoing.is_late:
@@ -226,6 +239,19 @@ class AlertWriter:
         if outgoing.change == AGAIN:
             return replace(message, end=message.end._replace(outcome=f"{DOWN_AGAIN} {message.end.outcome}"))
         return message
+
+
+def _silenced_names(outgoing: Outgoing, *, is_private: bool) -> str:
+    """The last message of an incident must name its silenced jobs. Alertmanager sends no end for them afterwards."""
+    incident = outgoing.incident
+    team = team_of(incident, outgoing.post)
+    reaches_team = bool(team) and (is_private or not outgoing.member.is_page)
+    posts = [post for post in outgoing.silenced if not reaches_team or team_of(incident, post) == team]
+    members = (incident.members[post.member] for post in posts[:NAMES_MAX])
+    names = [f"{name_of(each.record)} ({'over' if each.has_left else 'not over'})" for each in members]
+    if len(posts) > NAMES_MAX:
+        names.append("and more")
+    return ", ".join(dict.fromkeys(names))
 
 
 def _printed(message: Message) -> dict[str, str]:

@@ -20,6 +20,8 @@ from telemetry.watching.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+DOUBT_SECONDS = 45.0
+"""A job with checks needs 30 s longer to prove its recovery to a new process than one without."""
 EARLIER_ENDS_MAX = 50
 """The most ends that go with each change. In a larger incident, the requests would grow with the square of its jobs."""
 
@@ -46,7 +48,7 @@ class _Difference:
         self._url = holdings.url
         self._mutes = holdings.mutes
         self._now = present.now
-        self._outgoings = Outgoings(incident, present)
+        self._outgoings = Outgoings(incident, present, holdings.mutes)
 
     def for_decider(self) -> list[Outgoing]:
         """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
@@ -92,10 +94,10 @@ class _Difference:
         """Return the ends that the message about *due* must repeat.
 
         A reload puts the ends that Alertmanager still holds back into their groups. It sends them again, unless the
-        group's last message had them all.
+        group's last message had them all, or has closed it.
         """
         news = [each.post for each in due if self._is_news(each)]
-        if not (news and self._incident.shared):
+        if not (news and self._incident.shared) or self._incident.is_over:
             return []
         notifying = self._holdings.groups_of(*news)
         posted = {each.post.fingerprint for each in due}
@@ -105,7 +107,8 @@ class _Difference:
         return [self._outgoings.end(post, is_listed=True) for post in ends if self._may_repeat(post, notifying)]
 
     def _is_news(self, outgoing: Outgoing) -> bool:
-        is_change = not outgoing.is_listed if outgoing.is_firing else not self._sent_end(outgoing.post)
+        """An end that is posted again may cause no message, and must not cause one through the earlier ends."""
+        is_change = outgoing.is_firing != self._holdings.is_listed(outgoing.post)
         return is_change and not self._mutes.cover(outgoing.post.labels, self._now)
 
     def _may_repeat(self, post: Post, notifying: set[AlertGroup]) -> bool:
@@ -133,7 +136,18 @@ class _Difference:
         if self._holdings.is_held(post):
             record = self._incident.members[post.member].record
             return self._present.may_page_again(record) and not self._has_successor(post)
-        return post.is_owed or self._holdings.was_listed(post) or self._health(post) is BAD
+        if post.is_owed or self._holdings.was_listed(post) or self._health(post) is BAD:
+            return True
+        job = self._incident.members[post.member].record.job
+        return bool(job) and self._present.is_seen(job) and self._has_waiting_end
+
+    @cached_property
+    def _has_waiting_end(self) -> bool:
+        """Whether an end has waited for so long that a job which is still in doubt is not merely proving its recovery."""
+        old = (
+            post for post in self._incident.posts if post.resolved_at and self._now - post.resolved_at > DOUBT_SECONDS
+        )
+        return any(self._is_end_due(post) and not (self._sent_end(post) or post.end_notified_by) for post in old)
 
     def _is_end_due(self, post: Post) -> bool:
         if self._url not in post.holders and not (post.is_owed and not post.is_unheard):

@@ -211,3 +211,23 @@ def test_the_remedy_comes_first_and_only_while_the_alert_fires():
     page, end = notifying.phone.got
     assert (START_S2, "It was: Server s2 times out.") == (page.lines[0], end.lines[1])
     assert posting.alertmanager.notifications[0].data["alerts"][0]["annotations"]["description"].startswith(START_S2)
+
+
+@pytest.mark.skipif(not AMTOOLS, reason=ABSENT)
+@pytest.mark.parametrize(("recovered", "line"), [("abc", "Silenced: a (over)"), ("bc", "Silenced: a (not over)")])
+def test_the_end_of_an_incident_names_its_silenced_job(recovered, line, tmp_path):
+    world = with_alertmanager.World().down("a", "b", "c", cause=DRIVER).wait(60)
+    world.alertmanager.silence("a")
+
+    end = world.wait(30).up(*recovered).wait(60).alertmanager.notifications[-1]
+
+    title, *lines = rendered(AMTOOLS[-1], tmp_path, end.data).splitlines()
+    assert ("RESOLVED: b and c work again", True) == (title, line in lines)
+
+
+def test_a_team_does_not_learn_the_name_of_a_silenced_job_of_others():
+    world = with_alertmanager.World().down("secret", cause=DRIVER).wait(5).down("b", team="shop", cause=DRIVER).wait(60)
+    world.alertmanager.silence("secret")
+
+    assert ["b/", "/b"] == world.wait(30).up("b").wait(60).got("shop")
+    assert "secret" not in repr([each for each in world.alertmanager.notifications if each.receiver == "shop"])

@@ -204,3 +204,12 @@ def test_a_process_with_an_old_file_waits_for_the_peer_that_restarts_with_it():
     newer.start()
 
     assert ["a/", "/a", "a/", "/a"] == world.wait(60).up("a").wait(60).got()
+
+
+def test_an_update_survives_a_restart_of_all_monitoring_with_a_dead_peer_and_a_job_in_doubt():
+    world = World(serves=2).wait(20).down("a", "b", "c", cause=LOST).wait(60)
+    world.serves[1].is_running = False
+    world.down("c", cause=LOST, may_open=False).wait(30).up("a").wait(2).alertmanager.restart()
+    world.serve.start()
+
+    assert ["a b c/", "b c/a"] == world.wait(200).got()

@@ -100,3 +100,10 @@ def test_a_job_that_outlasts_its_silenced_cause_ends_once_as_recovered():
 
     ends = [alert for each in world.alertmanager.notifications for alert in each.flush.resolved]
     assert ["RESOLVED"] == [alert.annotations["ending"] for alert in ends if alert.labels["exported_job"] == "a"]
+
+
+@pytest.mark.parametrize("seconds", range(1, 9))
+def test_a_silence_that_begins_around_a_shared_page_does_not_repeat_it_for_the_other_jobs(world, seconds):
+    world.wait(20).down("a", "b", "c", cause=LOST).wait(seconds).alertmanager.silence("a")
+
+    assert world.wait(200).got() in (["a b c/"], ["b c/"])
