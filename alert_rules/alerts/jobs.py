@@ -16,9 +16,10 @@ from alert_rules.model.spec import Number, Special, decided
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import JOBS, Also
 from telemetry.alerting import alerts
+from telemetry.alerting.read_times import SETTLE_SECONDS
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.alerts.warnings import GENERAL
-from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
+from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, GATHER_MISSED_SECONDS
 
 EVENT_SECONDS = 1.0
 """Delay from a change on a client to the exporter. Clients report to the servers within 0.2 s."""
@@ -72,6 +73,18 @@ DOWN = decided(
         ),
     ),
     fault="job-down",
+)
+
+WAS_DOWN = decided(
+    alerts.JOB_WAS_DOWN,
+    group=Group.JOB_HEALTH,
+    onset=Onset(scrapes=1, seconds=SETTLE_SECONDS + GATHER_MISSED_SECONDS),
+    promise=Promise(90),
+    hold_why="The outage is over, so a `for` has no effect. The promised time counts from when `serve` sees the job work.",
+    summary=job_summary("{job} was down while Outrider could not see it"),
+    description=CAUSE,
+    panels=("Running allocations", "Last failures"),
+    no_fault="It takes two faults at once: a job fails while `serve` is blind. The stories and the random drill do that.",
 )
 
 CRASH_LOOPING = decided(
@@ -259,6 +272,7 @@ ALLOCATIONS_UNKNOWN = decided(
 
 ALERTS = (
     DOWN,
+    WAS_DOWN,
     CRASH_LOOPING,
     OUT_OF_MEMORY,
     DEPLOYMENT_FAILED,

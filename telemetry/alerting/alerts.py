@@ -219,6 +219,16 @@ JOB_DOWN = _of_group(
     series=workload.DOWN,
     advice=(CAUSE, WHY, REVERT, LOGS),
 )
+JOB_WAS_DOWN = _of_job(
+    "NomadJobWasDown",
+    titles=Titles("{name} {was} down", "{name} {was} down"),
+    step="No repair is needed now. Find out why it failed, because that can happen again.",
+    is_notice=True,
+    series=workload.DOWN,
+    advice=(CAUSE, WHY),
+)
+JOB_OUTAGES = (JOB_DOWN, JOB_WAS_DOWN)
+"""The alerts that report an outage of a job, while it lasts or afterwards."""
 SIDECAR_DOWN = _of_group(
     "NomadJobSidecarDown",
     titles=Titles("{name} {has} a dead sidecar", "{name} run{s} {its} sidecars again"),

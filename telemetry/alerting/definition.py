@@ -10,16 +10,17 @@ from telemetry.catalogue.metric import Metric
 class Titles(NamedTuple):
     """The titles of an alert's messages, after the severity or RESOLVED. A lock screen shows about 35 letters of them.
 
-    `{name}` stands for the subject, and each label of the subject is a field too. `{is}`, `{has}`, `{does}`, `{its}` and
-    `{s}` follow the number of jobs in a shared incident. `{still}` is empty unless the alert has been turned off.
+    `{name}` stands for the subject, and each label of the subject is a field too. `{is}`, `{was}`, `{has}`, `{does}`,
+    `{its}` and `{s}` follow the number of jobs in a shared incident. `{still}` is empty unless the alert has been
+    turned off.
     """
 
     effect: str
     recovery: str
 
 
-_SINGULAR = {"is": "is", "has": "has", "does": "does", "its": "its", "s": "s"}
-_PLURAL = {"is": "are", "has": "have", "does": "do", "its": "their", "s": ""}
+_SINGULAR = {"is": "is", "was": "was", "has": "has", "does": "does", "its": "its", "s": "s"}
+_PLURAL = {"is": "are", "was": "were", "has": "have", "does": "do", "its": "their", "s": ""}
 
 
 def filled_title(template: str, labels: Mapping[str, str], name: str, *, is_plural: bool, still: str = "") -> str:
@@ -78,6 +79,8 @@ class AlertDefinition:
     """Whether the argument of its records is a title, such as "Quorum lost: 2 of 3 servers are down"."""
     is_of_runs: bool = False
     """Whether it is about the runs of a batch job. It ends if the job becomes a service."""
+    is_notice: bool = False
+    """Whether it reports the past. Its records have ended from the start, and its health is always good."""
     step: str = ""
     """What to do, unless the finding knows better. Without it, the spec's description must begin with what to do."""
     advice: tuple[str | Command, ...] = ("{cause}",)

@@ -42,7 +42,7 @@ def records_of(
     """Return a record for each of the *due* findings. *incidents* has those that share one."""
     alert = table.alert
     earlier = (*table.ended.values(), *table.open.values())
-    latest = {record.subject[_JOB]: record for record in earlier if not record.is_of_missed_outage}
+    latest = {record.subject[_JOB]: record for record in earlier}
     records = []
     for state in due:
         subject = state.finding.subject

@@ -27,8 +27,6 @@ TEXT_BYTES_MAX = 2_048
 
 Subject = tuple[str, ...]
 """The values of an alert's `subject` labels."""
-NO_GROUP = ""
-"""In place of the group, it marks a NomadJobDown record about outages that were over when `serve` could see again."""
 
 
 class RecordKey(NamedTuple):
@@ -289,11 +287,6 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether it is about a batch job that Nomad collects by itself, or about a family of them."""
         is_periodic = self.definition is RUN_MISSED  # A restore can make such a job vanish too.
         return self.definition.is_of_runs and self.evidence.may_vanish and not is_periodic
-
-    @property
-    def is_of_missed_outage(self) -> bool:
-        """Whether it reports afterwards that a job was down while `serve` could not see it."""
-        return self.subject[2:] == (NO_GROUP,) and bool(self.job)
 
     @property
     def is_of_unreachable_region(self) -> bool:

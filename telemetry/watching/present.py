@@ -66,6 +66,8 @@ class Present:
     def health(self, record: AlertRecord) -> Health:
         """Return the health of the subject of *record*, which may be about an earlier outage."""
         key = record.key
+        if record.definition.is_notice:
+            return Good(record.ended_at)
         if self._is_removed:
             return Good(self.now, Ending.EXPIRED)
         if self._enabled is not None and record.alert not in self._enabled:
@@ -81,11 +83,10 @@ class Present:
         return health
 
     def is_down_again(self, record: AlertRecord) -> bool:
-        """Return whether the subject of an ended *record* has failed again. That of a missed outage is the whole job."""
+        """Return whether the subject of an ended *record* has failed again."""
         latest = self.open_record(record.key)
         has_later_alert = latest is not None and 0 < record.ended_at < latest.opened_at
-        is_bad = has_later_alert or self.health(record) is BAD
-        return is_bad or (record.is_of_missed_outage and self.has_outage(record.job))
+        return has_later_alert or self.health(record) is BAD
 
     def may_page_again(self, record: AlertRecord) -> bool:
         """Return whether a page that another process has ended is due again. A new outage first has its usual wait."""
@@ -102,10 +103,6 @@ class Present:
     def note_reported(self, missed: Collection[AlertRecord]) -> None:
         """Store these `missed_outages`, so that neither a peer nor the next process reports them."""
         self._store.learn(missed, self.now)
-
-    def has_page(self, job: Subject) -> bool:
-        """Return whether a group of *job* has an open NomadJobDown record."""
-        return job in self._alerts.down_jobs
 
     def is_seen(self, job: Subject) -> bool:
         """Return whether the view of *job* is current."""

@@ -45,7 +45,8 @@ def missing(spec):
         yield f"{spec.alert} needs a promised time: set `promise` in its spec"
     if spec.fault and spec.promise != PROMISES.get(spec.alert):
         yield f"{spec.alert} has a fault, so the drill needs the same promise: add it to tests/drill/promises.py"
-    if spec.judged and spec.alert not in {case.alert for case in RECOVERY_CASES}:
+    can_open = spec.judged and not spec.judged.is_notice
+    if can_open and spec.alert not in {case.alert for case in RECOVERY_CASES}:
         yield f"{spec.alert} needs a case that breaks and repairs its subject: add it to tests/telemetry/recovery/cases.py"
     for part in (_cases, _panels, _fault):
         yield from (f"{spec.alert} needs {what}" for what in part(spec))

@@ -37,7 +37,7 @@ def test_a_restart_after_an_unseen_outage_is_not_quoted_as_its_cause():
 
     verdict = tell(story(Setup.ONE_SERVE, *events, until=260))
 
-    [report] = (text for _, text in verdict.texts if "(late, now over) shop/proxy" in text)
+    [report] = (text for _, text in verdict.texts if "WARNING: (late, now over) shop/proxy" in text)
     assert "template" not in report
 
 

@@ -38,6 +38,8 @@ class News:
 def health_in(incident: Incident, member: Member, present: Present) -> Health:
     """Return the health of *member*. A message that lists jobs calls none over while a group of it is down."""
     health, job = present.health(member.record), member.record.job
+    if member.record.definition.is_notice:
+        return health
     if incident.shared and isinstance(health, Good) and health.ending is Ending.RECOVERED:
         return UNKNOWN if job and present.has_outage(job) and not is_named_by_group(incident, member) else health
     return health

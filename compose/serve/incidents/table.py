@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from alert_rules.choices.settings import Severity
 from compose.serve.incidents.incident import Incident, Member, MemberId, cause_of, member_id
 from compose.serve.messages.writer import Messages
-from telemetry.alerting.alerts import AT_RISK, JOB_DOWN
+from telemetry.alerting.alerts import AT_RISK, JOB_OUTAGES, JOB_WAS_DOWN
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import (
     AlertRecord,
@@ -51,21 +51,19 @@ class IncidentTable:
     def follow(self, present: Present, is_mine: Callable[[AlertRecord], bool], *, by_team: bool = False) -> None:
         """Update the members whose record *is_mine* to decide.
 
-        With *by_team*, each team's missed outages get their own incident.
+        With *by_team*, each team gets its own notice about missed outages.
         """
         self.index()
         for incident in self.incidents.values():
             for member in incident.members.values():
                 if not member.has_left and is_mine(member.record):
                     self._update(incident, member, present)
-        for incident in self._unannounced(is_mine):
-            self._drop_paged(incident, present)
         records = {member_id(each): each for each in present.open_records}
         for name, record in records.items():
             if name not in self._memberships and is_mine(record) and self._is_news(record, present):
                 self.admit(record, present.now)
         missed = [each for each in present.missed_outages() if is_mine(each) and not self.incident_of(each)]
-        self._admit_missed(missed, present, by_team=by_team)
+        self._admit_notices(missed, present, by_team=by_team)
         self._note_handled(records, present.now)
 
     def index(self) -> None:
@@ -138,9 +136,9 @@ class IncidentTable:
         self.incidents[key] = incident
         return incident
 
-    def _admit_missed(self, missed: Sequence[AlertRecord], present: Present, *, by_team: bool) -> None:
-        """Open one incident for the outages that were over when `serve` could see again. Its first message is late."""
-        if not missed or JOB_DOWN.name not in self.messages.rules:
+    def _admit_notices(self, missed: Sequence[AlertRecord], present: Present, *, by_team: bool) -> None:
+        """Group the outages that were over when `serve` could see again, but for those that a message has named."""
+        if not missed or JOB_WAS_DOWN.name not in self.messages.rules:
             return
         reports = sorted(report for incident in self.incidents.values() for report in _reported_jobs(incident))
         named_at = {job: at for at, job in reports}
@@ -182,18 +180,6 @@ class IncidentTable:
             member.record = _with_end(before, present.ended_record(before.key))
         _follow_cause(member, present)
 
-    def _unannounced(self, is_mine: Callable[[AlertRecord], bool]) -> list[Incident]:
-        shared = (each for each in self._open_groups.values() if each.shared and not each.is_announced)
-        return [incident for incident in shared if all(is_mine(each.record) for each in incident.members.values())]
-
-    def _drop_paged(self, incident: Incident, present: Present) -> None:
-        """Drop each missed outage whose job has a page by now, because it would hold back the message about the others."""
-        for name, member in list(incident.members.items()):
-            if member.record.is_of_missed_outage and present.has_page(member.record.job):
-                del incident.members[name]
-                if self._memberships.get(name) is incident:
-                    del self._memberships[name]
-
 
 def awaits_company(incident: Incident, present: Present) -> bool:
     """Return whether the first message about jobs waits for other jobs that fail with the same cause."""
@@ -218,9 +204,9 @@ def shared_of(record: AlertRecord) -> SharedIncident | None:
 
 
 def _reported_jobs(incident: Incident) -> Iterator[tuple[float, Subject]]:
-    """Yield each job that has a page, with the last time that it was called down."""
+    """Yield each job that has a page or a notice, with the last time that it was called down."""
     for name, member in incident.members.items():
-        if member.record.alert == JOB_DOWN.name:
+        if member.record.definition in JOB_OUTAGES:
             times = (told.last_called_down(name) for told in incident.told.values())
             yield max((member.joined_at, *times)), member.record.job
 

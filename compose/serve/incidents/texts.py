@@ -62,7 +62,7 @@ class NotificationWriter:
         )
 
     def _firing(self, lead: Message, others: Sequence[Member], news: News, reminder: str) -> Iterator[str]:
-        if news.is_late and not news.down[0].record.is_of_missed_outage:
+        if news.is_late and not news.down[0].record.definition.is_notice:
             yield f"This message is late. The alert ended at {minute(max(each.record.ended_at for each in news.down))}."
         yield lead.first_line
         yield lead.step

@@ -16,6 +16,7 @@ LATE_AND_OVER = "(late, now over)"
 DOWN_AGAIN = "earlier alert only, failing again:"
 """Begins the outcome in the end of such a message, if its subject has failed in between."""
 
+_END_OF_NOTICE = "This only closes the notice about a past outage."
 _ACTS_ON_JOBS = frozenset({Ending.STOPPED, Ending.PURGED, Ending.SCALED_TO_ZERO})
 
 
@@ -95,8 +96,6 @@ def name_of(record: AlertRecord) -> str:
 
 def effect_of(record: AlertRecord) -> str:
     """Return the title of *record* while it fires."""
-    if record.is_of_missed_outage:
-        return f"{name_of(record)} was down"
     effect = record.title or headline(record.definition.titles.effect, record, name_of(record))
     return f"{effect} (flapping)" if record.is_flapping else effect
 
@@ -128,13 +127,16 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
         still = "still " if ending is Ending.TURNED_OFF else ""
         effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
         return AlertEnd(ending.word, effect, ending.explanation)
+    outcome = headline(titles.recovery, first, name, is_plural=is_plural)
+    if first.definition.is_notice:
+        return AlertEnd(ending.word, f"{LATE_AND_OVER} {outcome}", _END_OF_NOTICE)
     start = min(map(began_at, records))
     seconds = max(map(_worked_again_at, records)) - start
     lasted = "It lasted"
     if first.definition is JOB_DOWN:
         lasted = "The outage lasted" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
-    return AlertEnd(ending.word, headline(titles.recovery, first, name, is_plural=is_plural), detail)
+    return AlertEnd(ending.word, outcome, detail)
 
 
 def _worked_again_at(record: AlertRecord) -> float:

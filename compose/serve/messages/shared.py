@@ -16,7 +16,7 @@ from compose.serve.messages.fields import (
     job_name,
     name_of,
 )
-from telemetry.alerting.alerts import JOB_DOWN
+from telemetry.alerting.alerts import JOB_DOWN, JOB_OUTAGES, JOB_WAS_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, IncidentDetails, SharedIncident, Subject
 from telemetry.alerting.shared_causes import FIRST_LINES_MAX, shortened_line
@@ -67,7 +67,7 @@ class SharedWriter:
         culprit = lead.culprit if has_its_cause and lead.culprit in in_title else ()
         if len(in_title) > 1:
             message = replace(message, effect=_effect(lead, in_title, culprit=culprit, is_open_ended=is_open_ended))
-            if lead.definition is JOB_DOWN and not (details.kind and has_its_cause):
+            if lead.definition in JOB_OUTAGES and not (details.kind and has_its_cause):
                 message = self._as_example(message, lead, down)
         # The warning about a client also names the jobs that it may affect.
         at_risk = details.jobs if is_first and not lead.job and not self.shared.is_page else ()
@@ -96,12 +96,12 @@ class SharedWriter:
             at_risk = () if self.shared.is_page else details.jobs
             return {"rank": member.rank, "affected": ", ".join(sorted(map(job_name, at_risk)))}
         titles, late = record.definition.titles, f"{LATE_AND_OVER} " if is_late else ""
-        effect = "%s were down" if record.is_of_missed_outage else headline(titles.effect, record, "%s", is_plural=True)
+        effect = headline(titles.effect, record, "%s", is_plural=True)
         parts = {"rank": member.rank, "job": job_name(record.job), "effect_of_jobs": late + effect}
         has_its_cause = self._has_its_cause(record)
         if has_its_cause and record.culprit == record.job:
             parts["effect_of_culprit"] = late + headline(titles.effect, record, job_name(record.job))
-        if record.definition is JOB_DOWN and not (details.kind and has_its_cause):
+        if record.definition in JOB_OUTAGES and not (details.kind and has_its_cause):
             parts["step_of_jobs"] = self._step(message, record, are_alike=True)
             parts["step_of_unlike_jobs"] = self._step(message, record, are_alike=False)
         if record.ended_at and since:
@@ -120,7 +120,7 @@ class SharedWriter:
 
     def _step(self, message: Message, lead: AlertRecord, *, are_alike: bool) -> str:
         """Return what to do about jobs without a shared cause. Their errors may or may not be *alike*."""
-        if lead.is_of_missed_outage:
+        if lead.definition is JOB_WAS_DOWN:
             return "No repair is needed now. Find out why they failed, because that can happen again."
         if self.shared.details and self.shared.details.kind:
             return f"Each has its own error now. For {message.name}: {message.step}"
@@ -149,8 +149,6 @@ def _alike(lead: AlertRecord, records: Iterable[AlertRecord]) -> list[Subject]:
 
 
 def _effect(lead: AlertRecord, jobs: Sequence[Subject], *, culprit: Subject, is_open_ended: bool) -> str:
-    if lead.is_of_missed_outage:
-        return f"{_names(jobs)} were down"
     effect = lead.definition.titles.effect
     if not culprit:
         return headline(effect, lead, _names(jobs, is_open_ended=is_open_ended), is_plural=True)
@@ -180,7 +178,7 @@ def _end(records: Sequence[AlertRecord], lead: AlertRecord) -> AlertEnd:
 
 def _affected(records: Sequence[AlertRecord], at_risk: Collection[Subject], *, has_job_in_title: bool) -> list[str]:
     """Return the names of the jobs, those that are down first. A title about one job names only one of its groups."""
-    pages = [record for record in records if record.alert == JOB_DOWN.name]
+    pages = [record for record in records if record.definition in JOB_OUTAGES]
     paged = {record.job for record in pages}
     warned = {record.job for record in records if record.job} - paged
     note = " (warning)" if paged or not has_job_in_title else ""

@@ -69,15 +69,12 @@ class ServiceAudience:
             is_notified = is_told(incident, name)
             if self._table.messages.severity(member.record) == INFO:
                 member.mute(now, is_muted=True)
-            elif not member.record.ended_at or (member.record.is_of_missed_outage and not member.has_left):
+            elif not member.record.ended_at or (member.record.definition.is_notice and not member.has_left):
                 is_silenced = any(each.covers(incident, member, is_notified=is_notified) for each in silences)
                 is_inhibited = not is_notified and self._inhibitions.hide(member)
                 # A flapping job's alert stays open while the job works. The end of a silence must not page for it.
                 stays_muted = member.is_muted and present.seems_to_work(member.record)
                 member.mute(now, is_muted=is_silenced or is_inhibited or stays_muted)
-            elif member.record.is_of_missed_outage and not is_notified:
-                # The service has refused this warning. A job that has a page by now must not hold back the others.
-                member.is_muted |= present.has_page(member.record.job)
             elif not is_notified and not member.has_left:
                 member.is_muted |= member.record.ended_at - member.joined_at < self.gather_seconds(incident, member)
 

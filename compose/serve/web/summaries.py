@@ -70,7 +70,7 @@ class SummaryWriter:
     def _ended_title(self, incident: RecordedIncident, lead: AlertRecord, message: Message) -> str:
         """Return a title that cannot be taken for the present."""
         past = in_the_past(message.effect)
-        if past != message.effect or lead.is_of_missed_outage:
+        if past != message.effect or lead.definition.is_notice:
             return past
         shared = incident.first.shared_incident
         end = self._writer(shared).end(lead, incident.records).end if shared else message.end

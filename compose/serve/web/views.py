@@ -25,7 +25,7 @@ from compose.serve.running.service import WatchedRegions
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.summaries import Summary, SummaryWriter
 from compose.serve.web.visitors import Rights
-from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
+from telemetry.alerting.alerts import BY_NAME, JOB_DOWN, JOB_OUTAGES
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.alerting.thresholds import INFO
@@ -130,9 +130,9 @@ class RegionView:
         return [RecordedIncident(records) for records in shown if records]
 
     def pages_of(self, jobs: Collection[Subject]) -> list[AlertRecord]:
-        """Return the records of NomadJobDown about *jobs*, which the visitor may read. It does not ask Nomad."""
+        """Return the records about outages of *jobs*, which the visitor may read. It does not ask Nomad."""
         records = (record for incident in self._all for record in incident.records)
-        return [record for record in records if record.alert == JOB_DOWN.name and record.job in jobs]
+        return [record for record in records if record.job in jobs and record.definition in JOB_OUTAGES]
 
     @property
     def hides_open_alerts(self) -> bool:

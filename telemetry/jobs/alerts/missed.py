@@ -1,16 +1,16 @@
-"""Writes a record for each job that was down, and worked again, while `serve` could not see it. Pure.
+"""Writes a NomadJobWasDown record for each job that was down, and worked again, while `serve` could not see it. Pure.
 
-Such a record has ended from the start, and names no group. So it can neither delay nor hide a page about its job. The
-`serve` that decides gives it to an incident and to the alert store, where it shows that the outage has been reported.
+Such a record has ended from the start. The `serve` that decides sends it, and gives it to the alert store, where it shows
+that the outage has been reported.
 """
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
 
-from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.alerts import JOB_DOWN, JOB_OUTAGES, JOB_WAS_DOWN, RETENTION_SECONDS
 from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.read_times import SETTLE_SECONDS
-from telemetry.alerting.records import CAUSE_LETTERS_MAX, NO_GROUP, AlertRecord, Brief, CauseDetails, Ending
+from telemetry.alerting.records import CAUSE_LETTERS_MAX, AlertRecord, Brief, CauseDetails, Ending
 from telemetry.alerting.store import AlertStore
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of
 from telemetry.jobs.jobs import JobKey, JobState
@@ -20,8 +20,6 @@ from telemetry.jobs.statements import Statement
 from telemetry.jobs.visibility import Visibility
 from telemetry.jobs.wording import ending_within
 from telemetry.shared.durations import short_duration
-
-_STEP = "No repair is needed now. Find out why it failed, because that can happen again."
 
 
 class MissedOutages:
@@ -52,12 +50,12 @@ class MissedOutages:
     ) -> None:
         """Update `due` after the *evaluated* jobs have changed. It waits for the jobs that are just recovering."""
         now = moment.now
-        if not moment.thresholds.is_enabled(JOB_DOWN):
+        if not all(map(moment.thresholds.is_enabled, JOB_OUTAGES)):
             self.due = ()
             return
         for key, job in evaluated.items():
             for group in job.groups.values():
-                if group.missed and job.owner.notifies and job.owner.has_alert(JOB_DOWN):
+                if group.missed and _gets_notices(job):
                     # As after a page, the failures of the outage open no warning of their own.
                     group.dismiss_failures(group.missed[-1].end, now)
                     self._jobs.add(key)
@@ -77,6 +75,11 @@ class MissedOutages:
             self.due = [_record(case, found) for case, found in unreported if not _has_outage(case.job)]
 
 
+def _gets_notices(job: JobState) -> bool:
+    """An outage that would not have paged gets no notice."""
+    return job.owner.notifies and all(map(job.owner.has_alert, JOB_OUTAGES))
+
+
 def _is_undecided(job: JobState) -> bool:
     return job.owner.notifies and any(group.unseen_down_time for group in job.groups.values()) and _has_outage(job)
 
@@ -87,11 +90,12 @@ def _has_outage(job: JobState) -> bool:
 
 def _unreported(case: JobCase, store: AlertStore) -> Iterator[tuple[GroupCase, MissedOutage]]:
     """Yield the outages of a job that no record has followed, here or at a peer. Records are kept for a day."""
-    if not case.job.owner.notifies or not case.job.owner.has_alert(JOB_DOWN):
+    if not _gets_notices(case.job):
         return
     now = case.moment.now
+    notice = store.last_ended(JOB_WAS_DOWN, case.key)
     for group in groups_of(case):
-        records = (store.last_ended(JOB_DOWN, (*case.key, name)) for name in (group.name, NO_GROUP))
+        records = (notice, store.last_ended(JOB_DOWN, group.subject))
         reported_until = max((now - RETENTION_SECONDS, *(record.ended_at for record in records if record)))
         is_paged = group.group.followed_at > reported_until
         for outage in () if is_paged else group.group.missed:
@@ -111,16 +115,16 @@ def _record(case: JobCase, outages: Sequence[tuple[GroupCase, MissedOutage]]) ->
     text = f"{down} for {length}{times} while Outrider could not see it. {_failure(worst, own)}"
     text = text.strip()[:CAUSE_LETTERS_MAX]
     end = max(outage.end for _, outage in outages)
-    brief = Brief(cause=text, step=_STEP, since=round(own[0].start), recovered_at=round(end), is_only_group=True)
+    brief = Brief(cause=text, since=round(own[0].start), recovered_at=round(end))
     team, _, runbook = case.job.owner.labels
     return AlertRecord(
-        alert=JOB_DOWN.name,
-        subject=(*case.key, NO_GROUP),
+        alert=JOB_WAS_DOWN.name,
+        subject=case.key,
         opened_at=case.moment.now,
         ended_at=case.moment.now,
         ending=Ending.RECOVERED,
         number=1,
-        owner=(team, "warning", runbook),
+        owner=(team, "", runbook),  # The severity in a job's `meta` must not make a page of it.
         cause=text,
         details=CauseDetails(has_logs=False, brief=brief),
     )

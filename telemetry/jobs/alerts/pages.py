@@ -202,7 +202,7 @@ def page_samples(
         else:
             yield Sampled(series.DOWN, 0.0, (*key, "", *jobs[key[:2]].owner.labels))
     for page in alert_store.ended(JOB_DOWN, now - ENDED_SECONDS):
-        if page.subject not in pages and not page.is_of_missed_outage:
+        if page.subject not in pages:
             yield Sampled(series.PAGED, 0.0, (*page.subject, page.together, *page.owner))
 
 

@@ -89,7 +89,7 @@ def _of_incident(lead, shown, *, is_firing):
         title = of_several % f"{', '.join(jobs[: min(2, len(jobs) - 1)])} and {last}"
     if len(jobs) > 1 and "step_of_jobs" in fields:
         cause = f"{fields['name']}: {cause}"
-    pages = [alert for alert in of_jobs if alert.labels["alertname"] == "NomadJobDown"]
+    pages = [alert for alert in of_jobs if alert.labels["alertname"] in {"NomadJobDown", "NomadJobWasDown"}]
     note = " (warning)" if pages or "job" not in fields else ""
     warned = [job + note for job in _jobs(of_jobs) if job not in _jobs(pages)]
     has_groups = is_firing and len(jobs) == 1 and len(pages) > 1

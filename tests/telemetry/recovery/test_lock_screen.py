@@ -60,7 +60,8 @@ SHOWN = {
 
 
 def test_every_alert_has_a_lock_screen():
-    assert sorted(BY_NAME) == sorted(SHOWN)
+    """test_missed_outages.py has that of the notice."""
+    assert sorted(name for name, alert in BY_NAME.items() if not alert.is_notice) == sorted(SHOWN)
 
 
 @pytest.mark.slow

@@ -1,15 +1,21 @@
 """An outage that was over when `serve` could see again is in the history, and gets one quiet message."""
 
+from dataclasses import replace
+
 import pytest
 
+from telemetry.alerting.thresholds import Thresholds
+from telemetry.jobs.owner import Default
 from tests.telemetry.recovery.installations import installed
 from tests.telemetry.recovery.jobs import Job, always, never
+from tests.telemetry.recovery.person import Mood
 from tests.telemetry.recovery.test_availability import near, recording
 from tests.telemetry.recovery.world import Delivery, living
 
 pytestmark = pytest.mark.slow
 
 LATE = "WARNING: (late, now over) "
+END = "RESOLVED: (late, now over) "
 
 
 @pytest.fixture(params=[Delivery.NOTIFY, Delivery.DIRECT], ids=lambda each: each.value)
@@ -52,6 +58,12 @@ def about_jobs(world):
     return [message.text for message in messages if message.is_firing]
 
 
+def all_titles(world):
+    """Return the titles of the messages about jobs, with the ends."""
+    messages = (each for each in world.person.received if any(alert.get("exported_job") for alert in each.alerts))
+    return [message.text.partition("\n")[0] for message in messages]
+
+
 def titles(world):
     return [text.partition("\n")[0] for text in about_jobs(world)]
 
@@ -66,7 +78,81 @@ def test_an_unseen_outage_gets_one_quiet_message(world, blind, seconds):
     world.run(400)
     [text] = about_jobs(world)
     assert f"Down for {'1m 0s' if seconds == 60 else '2m 15s'} while Outrider could not see it. Exit code 1." in text
-    assert [] == world.person.open_alerts()
+    assert "Alert: NomadJobWasDown" in text
+
+
+@pytest.mark.parametrize(
+    ("delivery", "is_pager", "has_end"),
+    [(Delivery.NOTIFY, False, False), (Delivery.NOTIFY, True, True), (Delivery.DIRECT, False, True)],
+)
+def test_only_a_pager_and_alertmanager_get_the_end(delivery, is_pager, has_end):
+    with living(0, delivery) as world:
+        world.run(20)
+        crash_unseen(world, serving(world, "web"))
+        if is_pager:
+            world.first.delivery.service.is_pager = True
+        world.run(400)
+
+        ends = [f"{END}shop/web was down"] if has_end else []
+        assert [f"{LATE}shop/web was down", *ends] == all_titles(world)
+        assert 1 == len({message.key for message in world.person.received})
+        assert all(incident.is_over for incident in world.first.delivery.table.incidents.values())
+
+
+def test_the_end_neither_waits_for_a_new_outage_nor_mentions_it():
+    with living(0) as world:
+        world.run(20)
+        api, web = serving(world, "api", "web")
+        crash_unseen(world, [api, web])
+        assert world.run_until(lambda: titles(world), 60)
+
+        web.live()[0].crash(delay=600)
+        world.run(120)
+
+        both = "shop/api and shop/web were down"
+        assert ["CRITICAL: shop/web is down", f"{END}{both}", f"{LATE}{both}"] == sorted(all_titles(world))
+        [end] = (message.text for message in world.person.received if not message.is_firing)
+        assert "again" not in end
+        assert ["NomadJobDown"] == [alert.get("alertname") for alert in world.person.open_alerts()]
+
+
+def test_a_page_does_not_drop_a_notice_that_waits_for_its_service():
+    with living(0, Delivery.NOTIFY) as world:
+        world.run(20)
+        api, web = serving(world, "api", "web")
+        crash_unseen(world, [api, web])
+        world.service.mood = Mood.IS_DOWN
+        world.run(40)
+        web.live()[0].crash(delay=600)
+        world.run(60)
+
+        world.service.mood = Mood.ACCEPTS
+        world.run(120)
+
+        assert ["CRITICAL: shop/web is down", f"{LATE}shop/api and shop/web were down"] == sorted(all_titles(world))
+
+
+def test_a_critical_job_gets_only_a_warning(world):
+    crash_unseen(world, serving(world, "web", meta={"outrider_severity": "critical"}))
+    world.run(75)
+
+    assert [f"{LATE}shop/web was down"] == titles(world)
+
+
+@pytest.mark.parametrize("alert", ["NomadJobDown", "NomadJobWasDown"])
+@pytest.mark.parametrize("scope", ["one job", "all jobs"])
+def test_either_alert_turns_the_notice_off(world, alert, scope):
+    [job] = serving(world, "web")
+    off = {(alert, "enabled"): 0.0}
+    if scope == "all jobs":
+        chosen = {"thresholds": Thresholds(off)}
+    else:
+        chosen = {"job_defaults": (Default(job="web", settings={}, rules=tuple(off.items())),)}
+    world.first._settings = replace(world.first._settings, **chosen)
+    crash_unseen(world, [job])
+    world.run(100)
+
+    assert [] == titles(world)
 
 
 def test_all_jobs_share_the_message_although_they_recover_at_different_times(world):
@@ -274,7 +360,7 @@ def test_no_alert_that_reaches_a_team_names_the_job_of_another(files):
         crash_unseen(world, jobs)
         assert world.run_until(lambda: titles(world), 60)
 
-        alerts = world.alertmanager.alerts_named("NomadJobDown")
+        alerts = world.alertmanager.alerts_named("NomadJobWasDown")
         of_teams = [each for each in alerts if each.labels.get("audience") != "operators"]
         assert ["apple", "banana"] == sorted(each.labels["exported_job"] for each in of_teams)
         for each in of_teams:

@@ -48,7 +48,9 @@ RUNS = [
 
 
 def test_every_alert_has_a_case():
-    assert set(BY_NAME) == {each.alert for each in CASES}, "add a case to tests/telemetry/recovery/cases.py"
+    can_open = {name for name, alert in BY_NAME.items() if not alert.is_notice}
+
+    assert can_open == {each.alert for each in CASES}, "add a case to tests/telemetry/recovery/cases.py"
 
 
 @every_seed
