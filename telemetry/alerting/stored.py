@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from telemetry.alerting.alerts import AT_RISK, SERVER_UNHEALTHY
+from telemetry.alerting.alerts import AT_RISK, JOB_DOWN, JOB_WAS_DOWN, SERVER_UNHEALTHY
 from telemetry.alerting.causes import CauseKind
-from telemetry.alerting.records import AlertRecord, CauseDetails, IncidentDetails, SharedIncident
+from telemetry.alerting.records import AlertRecord, CauseDetails, IncidentDetails, RecordKey, SharedIncident
 
 _NEVER_RAN = re.compile("does not exist|driver failure|waits for the (old|download)")
 _GOOD_VERSION = re.compile(r" To go back, revert to version ([0-9]{1,18})\.\Z")
@@ -50,8 +50,21 @@ def unpacked(records: Sequence[AlertRecord]) -> list[AlertRecord]:
                 incidents[shared.identity] = _former_incident(shared)
             shared = replace(shared, details=incidents[shared.identity])
         details = record.details or former_details(record.cause)
-        result.append(_with_servers(replace(record, shared_incident=shared, details=details)))
+        result.append(_with_servers(replace(renamed(record), shared_incident=shared, details=details)))
     return result
+
+
+def renamed_key(key: RecordKey) -> RecordKey:
+    """Return today's form of a stored *key*. Release 0.7.0 stored NomadJobWasDown as NomadJobDown with an empty group."""
+    if key.alert == JOB_DOWN.name and key.subject[2:] == ("",):
+        return RecordKey(JOB_WAS_DOWN.name, key.subject[:2])
+    return key
+
+
+def renamed(record: AlertRecord) -> AlertRecord:
+    """Return a stored *record* with its `renamed_key`."""
+    key = renamed_key(record.key)
+    return record if key == record.key else replace(record, alert=key.alert, subject=key.subject)
 
 
 def _with_servers(record: AlertRecord) -> AlertRecord:

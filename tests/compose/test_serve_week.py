@@ -11,7 +11,9 @@ from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.history import tables
 from telemetry.history.availability import AvailabilityState, IntervalKind
 from telemetry.history.buffer import HistoryWrite, JobRow
+from telemetry.watching.state.saved_state import decoded
 from tests.compose.test_serve_pages import DAY, NOW, ODD, down, nomad, serve, without_tags  # noqa: F401
+from tests.releases.test_stored_delivery import stored
 
 HOUR = 3_600.0
 WEB, API, CALM, PAYROLL = ("default", "web"), ("default", "api"), ("default", "calm"), ("hr", "payroll")
@@ -61,6 +63,17 @@ def test_the_week_begins_with_what_was_down_for_how_long_and_what_was_noisy(page
         "The down time adds up to 13m 0s, and web had the most: 12m 0s in 2 outages.",
         "The noisiest was api, with 3 alerts and 6 messages.",
     ] == sentences(pages.get("week"))
+
+
+def test_the_link_of_a_stored_notice_opens_its_page(pages):
+    [first, second] = decoded(stored("67a2f9de", "unseen-checks.json")).records
+    at = NOW - HOUR
+    pages.store(*(replace(record, opened_at=at, ended_at=at) for record in (first, second)))
+
+    page = without_tags(pages.get(f"incident?alert=NomadJobDown&incident={first.incident}"))
+
+    assert "shop/api and shop/web were down" in page
+    assert "while Outrider could not see it" in page
 
 
 def test_a_quiet_week_says_how_much_of_it_was_seen(pages):

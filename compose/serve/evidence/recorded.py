@@ -21,8 +21,8 @@ from compose.serve.evidence.tallies import AlertTally, RecordId, record_id, upda
 from compose.serve.incidents.sent import Exchange
 from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.causes import JobKey
-from telemetry.alerting.records import AlertRecord, Subject
-from telemetry.alerting.stored import former_details, packed, unpacked
+from telemetry.alerting.records import AlertRecord, RecordKey, Subject
+from telemetry.alerting.stored import former_details, packed, renamed_key, unpacked
 from telemetry.cluster.leadership import Sighting, with_sighting
 from telemetry.shared.compiled import compiled
 from telemetry.shared.whole_files import File, Way, is_missing, write_files
@@ -52,7 +52,15 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
 def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
     """Return the content of a file with all its details, whichever release wrote it."""
     snapshots = [replace(each, details=each.details or former_details(each.cause)) for each in stored.snapshots]
-    return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots)
+    tallies = [replace(tally, record=_renamed_id(tally.record)) for tally in stored.tallies]
+    exchanges = [replace(each, records=tuple(map(_renamed_id, each.records))) for each in stored.exchanges]
+    return replace(stored, ended=unpacked(stored.ended), snapshots=snapshots, tallies=tallies, exchanges=exchanges)
+
+
+def _renamed_id(stored: RecordId) -> RecordId:
+    opened_at, alert, subject = stored
+    key = renamed_key(RecordKey(alert, subject))
+    return opened_at, key.alert, key.subject
 
 
 def _answered_incidents(records: list[AlertRecord], exchanges: list[StoredExchange]) -> set[object]:
