@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.drill.judge import reading
 from tests.drill.judge.notifications import Notification
-from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Subject
+from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Subject, topic_of
 from tests.stories.truth import AT_RISK, MANY_CLIENTS, QUORUM, subject_of
 from tests.telemetry.recovery.person import LATE
 
@@ -81,13 +81,13 @@ def _name(alert):
 
 
 def _subject(alert):
-    name = alert.get("alertname")
+    name = topic_of(alert.get("alertname"))
     return subject_of(alert.get("exported_job")) if name == JOB_DOWN else _SUBJECTS.get(name)
 
 
 def _others(alerts):
     """Return what keeps an incident open beside its jobs that are down."""
-    firing = (alert for alert in alerts if alert.is_firing and alert.get("alertname") != JOB_DOWN)
+    firing = (alert for alert in alerts if alert.is_firing and topic_of(alert.get("alertname")) != JOB_DOWN)
     return frozenset(_subject(alert) or _warning(alert) for alert in firing)
 
 

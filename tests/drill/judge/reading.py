@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 from tests.drill.judge.notifications import Notification
-from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Subject
+from tests.drill.judge.truth import CLIENT, JOB_DOWN, WARNING, Subject, topic_of
 
 _ALERT = re.compile(r"^\W*Alert:\W* (\w+)$", re.MULTILINE)
 _LIST = re.compile(r"^\W*(New|Over|Affected|Also):\W* (.*)$", re.MULTILINE)
@@ -37,7 +37,7 @@ def lists_of(text: str) -> dict[str, list[str]]:
 def read(at: float, incident: str, title: str, text: str, jobs: Iterable[str], *, is_shared: bool) -> Notification:
     """Return what a message says about the *jobs*, which are given as `namespace/name`."""
     word, _, effect = title.partition(": ")
-    alert = alert_of(text)
+    alert = topic_of(alert_of(text))
     lists = lists_of(text)
     is_end = not word.startswith(_FIRING)
     patterns = {job: re.compile(rf"{job_pattern(job)}(?: \(group ([\w-]+)\))?") for job in jobs}

@@ -12,9 +12,15 @@ from tests.drill.judge.allowances import Terms
 from tests.drill.judge.spans import Spans
 
 JOB_DOWN = "NomadJobDown"
+JOB_WAS_DOWN = "NomadJobWasDown"
 CLIENT = "client"
 WARNING = "a warning about"
 """The topics of a client that is away, and of any warning about a job."""
+
+
+def topic_of(alert: str) -> str:
+    """Return the topic of *alert*. A notice about a past outage is judged against the same outages as a page."""
+    return JOB_DOWN if alert == JOB_WAS_DOWN else alert
 
 
 class Subject(NamedTuple):

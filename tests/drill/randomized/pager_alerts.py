@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from tests.drill.judge.truth import Subject
+from tests.drill.judge.truth import Subject, topic_of
 from tests.drill.randomized.record import CRITICAL, Notice
 
 
@@ -65,7 +65,7 @@ class PagerAlert:
 
 def own_subject(notice: Notice) -> Subject:
     """Return the alert of *notice*, with its job or client, and its group."""
-    return Subject(notice.alert, notice.job or notice.client, notice.group)
+    return Subject(topic_of(notice.alert), notice.job or notice.client, notice.group)
 
 
 def alerts_of(notices: Iterable[Notice]) -> list[PagerAlert]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from tests.drill.judge.pages import Duty
 from tests.drill.judge.promises import Judge
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import JOB_DOWN, Mishap, Subject, SubjectTruth, Truth
+from tests.drill.judge.truth import JOB_DOWN, Mishap, Subject, SubjectTruth, Truth, topic_of
 from tests.drill.judge.violations import Breach, Violation
 from tests.drill.randomized import pager_reader
 from tests.drill.randomized.cluster_subjects import BLIND, PAGES, RULES_FAIL, ClusterSubjects
@@ -103,7 +103,7 @@ class PagerJudging:
 
     def _of_second_incidents(self) -> Iterator[Violation]:
         """Find a job that is in two incidents, even if the second one has other news."""
-        pages = pager_reader.by_alert(alert for alert in self._alerts if alert.name == JOB_DOWN)
+        pages = pager_reader.by_alert(alert for alert in self._alerts if topic_of(alert.name) == JOB_DOWN)
         violations = Judge(self._truth(self._groups), pages).violations()
         return (violation for violation in violations if violation.breach is Breach.PAGED_TWICE)
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from statistics import median
 
-from tests.drill.judge.truth import JOB_DOWN
+from tests.drill.judge.truth import JOB_DOWN, topic_of
 from tests.drill.randomized import report_check
 from tests.drill.randomized.findings import Finding
 from tests.drill.randomized.judgement import Judgement, limits
@@ -72,7 +72,7 @@ def time_line(record: Record, violation: Finding) -> list[Event]:
 
 def _is_relevant(message: Message, job: Job | None) -> bool:
     """Leave out warnings about jobs, and pages about other jobs."""
-    if alert := serves_alert(message):
+    if alert := topic_of(serves_alert(message)):
         if alert != JOB_DOWN:
             return not alert.startswith(("NomadJob", "NomadDeployment"))
         return job is not None and is_about(message, job.key)

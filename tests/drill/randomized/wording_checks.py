@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from tests.drill.judge.allowances import MARGIN, STEADY
 from tests.drill.judge.mentions import Incident
 from tests.drill.judge.spans import Spans
-from tests.drill.judge.truth import JOB_DOWN
+from tests.drill.judge.truth import JOB_DOWN, topic_of
 from tests.drill.randomized.cluster_subjects import LEADER, NO_LEADER, QUORUM_LOST, cut_off
 from tests.drill.randomized.findings import Finding, Flaw
 from tests.drill.randomized.label_reader import alert_in_title
@@ -106,7 +106,7 @@ def _of_incident(judging: MessageJudging, incident: Incident) -> Iterator[Findin
     message = judging.message_of(first)
     if judging.receiver == OWNERS and first.is_shared:
         yield Finding(Flaw.TEXT, first.at, first.at, "a team got a list of jobs", receiver=OWNERS)
-    is_about_jobs = (serves_alert(message) or alert_in_title(message)) == JOB_DOWN
+    is_about_jobs = topic_of(serves_alert(message) or alert_in_title(message)) == JOB_DOWN
     if is_about_jobs and not first.is_end and not (first.down or first.over):
         yield Finding(Flaw.TEXT, first.at, first.at, "no job is named", receiver=judging.receiver)
 
