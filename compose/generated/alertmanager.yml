@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-7ce27682
+- name: outrider/demo/built-38414387
   time_intervals: []

@@ -104,6 +104,10 @@ class Present:
         """Store these `missed_outages`, so that neither a peer nor the next process reports them."""
         self._store.learn(missed, self.now)
 
+    def has_page(self, job: Subject) -> bool:
+        """Return whether a group of *job* has an open NomadJobDown record."""
+        return job in self._alerts.down_jobs
+
     def is_seen(self, job: Subject) -> bool:
         """Return whether the view of *job* is current."""
         return self._sees_jobs and job[0] not in self._visibility.denied

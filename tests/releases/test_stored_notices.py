@@ -75,16 +75,14 @@ def test_a_stored_notice_that_fires_in_alertmanager_gets_its_end():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("is_pager", "titles"), [(True, [END]), (False, [])])
-def test_a_stored_notice_of_notify_ends_only_for_a_pager(is_pager, titles):
+def test_a_stored_notice_of_notify_gets_its_end():
     with after_the_outage(Delivery.NOTIFY) as world:
         start(world, file("notifications"))
-        world.first.delivery.service.is_pager = is_pager
         [key] = world.first.delivery.table.incidents
         world.run(200)
 
-        assert titles == all_titles(world)
-        assert [key] * len(titles) == [message.key for message in world.person.received]
+        assert [END] == all_titles(world)
+        assert [key] == [message.key for message in world.person.received]
         assert {} == world.first.delivery.table.incidents
 
 

@@ -22,6 +22,7 @@ from telemetry.alerting.records import (
     SharedIncident,
     Subject,
 )
+from telemetry.alerting.stored import renamed
 
 STAMP = "__outrider__"
 
@@ -131,7 +132,7 @@ def read_stamp(alert: ListedAlert, place: tuple[str, str]) -> Stamped | None:
             record.incident, record.about, jobs=alert.annotations.get(AFFECTED_JOBS, ""), **stamp.incident._asdict()
         )
         record = replace(record, shared_incident=shared)
-    return Stamped(record, stamp.posted_at, stamp.signature)
+    return Stamped(renamed(record), stamp.posted_at, stamp.signature)
 
 
 def _without_texts(brief: Brief) -> Brief:

@@ -58,6 +58,8 @@ class IncidentTable:
             for member in incident.members.values():
                 if not member.has_left and is_mine(member.record):
                     self._update(incident, member, present)
+        for incident in self._unannounced(is_mine):
+            self._drop_paged(incident, present)
         records = {member_id(each): each for each in present.open_records}
         for name, record in records.items():
             if name not in self._memberships and is_mine(record) and self._is_news(record, present):
@@ -179,6 +181,18 @@ class IncidentTable:
         else:
             member.record = _with_end(before, present.ended_record(before.key))
         _follow_cause(member, present)
+
+    def _unannounced(self, is_mine: Callable[[AlertRecord], bool]) -> list[Incident]:
+        shared = (each for each in self._open_groups.values() if each.shared and not each.is_announced)
+        return [incident for incident in shared if all(is_mine(each.record) for each in incident.members.values())]
+
+    def _drop_paged(self, incident: Incident, present: Present) -> None:
+        """Take each job that has a page by now out of an unsent notice, which would say that it needs no repair."""
+        for name, member in list(incident.members.items()):
+            if member.record.definition.is_notice and present.has_page(member.record.job):
+                del incident.members[name]
+                if self._memberships.get(name) is incident:
+                    del self._memberships[name]
 
 
 def awaits_company(incident: Incident, present: Present) -> bool:

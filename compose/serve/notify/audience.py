@@ -75,6 +75,9 @@ class ServiceAudience:
                 # A flapping job's alert stays open while the job works. The end of a silence must not page for it.
                 stays_muted = member.is_muted and present.seems_to_work(member.record)
                 member.mute(now, is_muted=is_silenced or is_inhibited or stays_muted)
+            elif member.record.definition.is_notice and not is_notified:
+                # The service has refused this notice. It must not call a job over that has a page by now.
+                member.is_muted |= present.has_page(member.record.job)
             elif not is_notified and not member.has_left:
                 member.is_muted |= member.record.ended_at - member.joined_at < self.gather_seconds(incident, member)
 

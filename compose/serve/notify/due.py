@@ -29,14 +29,9 @@ class DueMessage:
         """Whether it only ends warnings about stray failures, or about jobs that are gone. That is no news to a person."""
         return not self.news.down and all(not each.is_page and _ends_quietly(each.record) for each in self.news.over)
 
-    @property
-    def is_only_for_pagers(self) -> bool:
-        """Whether it only ends a notice. A notice is sent once, but a pager must close its key."""
-        return not self.news.down and all(each.record.definition.is_notice for each in self.news.over)
-
 
 def _ends_quietly(record: AlertRecord) -> bool:
-    if record.evidence.is_stray:
+    if record.evidence.is_stray or record.definition.is_notice:
         return True
     is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job
     return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)

@@ -147,7 +147,7 @@ class Notifier:
         due = deciding.due(incident, told, is_pager=service.is_pager)
         if due is None:
             return None
-        if not _is_wanted(due, service):
+        if due.is_only_for_programs and not service.needs_every_end:
             notification = memory.written(incident, told, due, deciding)
             memory.note_attempt(incident, due, notification)  # The incident's link shows the end.
             note_sent(incident, told, due, notification.at, is_confirmed=True)
@@ -276,12 +276,6 @@ class Notifier:
                 f"{service.name} has been failing for {duration_in_words(seconds)}: {delay.reason}. Unsent: {unsent}",
                 seconds,
             )
-
-
-def _is_wanted(due: DueMessage, service: NotifyService) -> bool:
-    if due.is_only_for_pagers:
-        return service.is_pager
-    return service.needs_every_end or not due.is_only_for_programs
 
 
 def _is_for_programs(service: NotifyService) -> tuple[bool, bool]:

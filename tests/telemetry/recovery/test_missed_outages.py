@@ -81,22 +81,12 @@ def test_an_unseen_outage_gets_one_quiet_message(world, blind, seconds):
     assert "Alert: NomadJobWasDown" in text
 
 
-@pytest.mark.parametrize(
-    ("delivery", "is_pager", "has_end"),
-    [(Delivery.NOTIFY, False, False), (Delivery.NOTIFY, True, True), (Delivery.DIRECT, False, True)],
-)
-def test_only_a_pager_and_alertmanager_get_the_end(delivery, is_pager, has_end):
-    with living(0, delivery) as world:
-        world.run(20)
-        crash_unseen(world, serving(world, "web"))
-        if is_pager:
-            world.first.delivery.service.is_pager = True
-        world.run(400)
+def test_a_webhook_gets_the_notice_once_and_then_its_end(world):
+    crash_unseen(world, serving(world, "web"))
+    world.run(400)
 
-        ends = [f"{END}shop/web was down"] if has_end else []
-        assert [f"{LATE}shop/web was down", *ends] == all_titles(world)
-        assert 1 == len({message.key for message in world.person.received})
-        assert all(incident.is_over for incident in world.first.delivery.table.incidents.values())
+    assert [f"{LATE}shop/web was down", f"{END}shop/web was down"] == all_titles(world)
+    assert [] == world.person.open_alerts()
 
 
 def test_the_end_neither_waits_for_a_new_outage_nor_mentions_it():
@@ -116,7 +106,7 @@ def test_the_end_neither_waits_for_a_new_outage_nor_mentions_it():
         assert ["NomadJobDown"] == [alert.get("alertname") for alert in world.person.open_alerts()]
 
 
-def test_a_page_does_not_drop_a_notice_that_waits_for_its_service():
+def test_a_notice_that_has_waited_for_its_service_leaves_out_a_job_with_a_page():
     with living(0, Delivery.NOTIFY) as world:
         world.run(20)
         api, web = serving(world, "api", "web")
@@ -129,7 +119,7 @@ def test_a_page_does_not_drop_a_notice_that_waits_for_its_service():
         world.service.mood = Mood.ACCEPTS
         world.run(120)
 
-        assert ["CRITICAL: shop/web is down", f"{LATE}shop/api and shop/web were down"] == sorted(all_titles(world))
+        assert ["CRITICAL: shop/web is down", f"{LATE}shop/api was down"] == sorted(titles(world))
 
 
 def test_a_critical_job_gets_only_a_warning(world):
