@@ -19,7 +19,14 @@ from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.policies.reverts import is_fixed_by_revert
 from telemetry.jobs.policies.shortfall import lacks_nothing
 from telemetry.jobs.policies.steadiness import is_steady, serves_steadily
-from telemetry.jobs.policies.unseen import MissedOutage, ended_gaps, missed_outages, proven_down_time, settled_until
+from telemetry.jobs.policies.unseen import (
+    MissedOutage,
+    missed_outages,
+    proven_down_time,
+    seen_down_time,
+    settled_until,
+    without_runs,
+)
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.timeline.model import CATALOG, Counts, Timeline
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, Job, TaskGroup
@@ -277,12 +284,14 @@ class Group:
         """Look for down time that no evaluation has seen. The review goes on until the group works again."""
         state = self.status.state
         since = self.reviewed_until
+        if self.saved_down_time:  # A client may have reported a start only after the save.
+            self.saved_down_time = tuple(without_runs(self.saved_down_time, self.timeline))
         saved = self.saved_down_time
         down = union([*saved, *proven_down_time(self.timeline, since)]) if 0 < since < resumed_at else []
         self.unseen_down_time = tuple(
             Interval(start, resumed_at if end == OPEN else end) for start, end in down if start < resumed_at
         )
-        seen = ended_gaps(since, self.situation(now)) if since and self.has_outage_without_page else []
+        seen = seen_down_time(since, self.situation(now)) if since and self.has_outage_without_page else []
         self.unreported_down_time = tuple(union([*self.unseen_down_time, *seen]))
         missed = {outage.start: outage for outage in self.missed if now - outage.found_at < MISSED_SECONDS}
         if self.unseen_down_time and not state.is_outage:

@@ -32,6 +32,11 @@ def proven_down_time(timeline: Timeline, since: float) -> list[Interval]:
     )
     if not down or (timeline.is_system and timeline.placement.is_elastic):
         return []
+    return without_runs(down, timeline)
+
+
+def without_runs(down: Sequence[Interval], timeline: Timeline) -> list[Interval]:
+    """Return the parts of *down* in which no allocation is known to have run."""
     return without(down, union(run for allocation in timeline.allocations for run in allocation.ran))
 
 
@@ -46,9 +51,18 @@ def _unplanned_down_time(since: float, situation: Situation) -> list[Interval]:
     return without(down, situation.across_restarts().timeline.runs) if down else []
 
 
-def ended_gaps(since: float, situation: Situation) -> list[Interval]:
-    """Return the gaps after *since* that are over, and that would count towards a missed outage."""
-    return [gap for gap in _unplanned_down_time(since, situation) if gap.end != OPEN]
+def seen_down_time(since: float, situation: Situation) -> list[Interval]:
+    """Return the down time between *since* and now that would count towards a missed outage.
+
+    The present gap stops growing once it alone proves an outage, because each change is saved.
+    """
+    seen = []
+    for gap in _unplanned_down_time(since, situation):
+        if gap.end != OPEN:
+            seen.append(gap)
+        elif gap.start < situation.now and situation.timeline.present.reason is not Reason.RESTARTED:
+            seen.append(Interval(gap.start, min(situation.now, gap.start + situation.down_after_seconds)))
+    return seen
 
 
 def missed_outages(

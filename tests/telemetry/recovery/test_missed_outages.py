@@ -207,6 +207,41 @@ def test_the_seen_start_of_a_crash_loop_counts_although_nomad_has_dropped_most_o
     assert text.startswith(f"{LATE}shop/web was down\nDown for at least 42s ")
 
 
+@pytest.mark.parametrize(
+    ("seen_seconds", "title"), [(25, f"{LATE}shop/web was down"), (5, "WARNING: shop/web keeps failing")]
+)
+def test_the_gap_in_which_serve_stops_counts_as_far_as_it_was_seen(world, seen_seconds, title):
+    """Nomad drops the events of that gap, and keeps those of the last 15 s of down time."""
+    [job] = serving(world, "web", restarts=100)
+    job.live()[0].crash(delay=27)
+    world.run(seen_seconds)
+    start_serve = stop_serve(world)
+    world.run(30 - seen_seconds)
+    for _ in range(4):
+        crash(world, job, down=5, then_runs=3)
+    world.run(90)
+    start_serve()
+    world.run(100)
+
+    assert [title] == titles(world)
+
+
+def test_a_start_that_its_client_reports_late_shortens_the_saved_gap(world):
+    [job] = serving(world, "web", restarts=100)
+    allocation = job.live()[0]
+    allocation.crash(delay=5)
+    world.run(2)
+    allocation.client.report_seconds = 40.0
+    world.run(24)
+    start_serve = stop_serve(world)
+    allocation.client.report_seconds = 0.0
+    crash(world, job, down=12, then_runs=90)
+    start_serve()
+    world.run(100)
+
+    assert [] == titles(world)
+
+
 @pytest.mark.parametrize("blind", [stop_serve, kill_servers])
 def test_a_steady_run_keeps_a_seen_and_an_unseen_gap_apart(world, blind):
     [job] = serving(world, "web", restarts=100)
