@@ -5,6 +5,9 @@ from typing import NamedTuple
 
 from telemetry.alerting.records import Ending
 
+RECOVERED_SECONDS = 30.0
+"""A run this long is steady, and ends an outage. A task that runs for only seconds has not recovered."""
+
 
 class Doubt(Enum):
     """A subject that is not known to be good."""

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from telemetry.alerting.alerts import JOB
 from telemetry.alerting.definition import AlertDefinition
+from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.alerting.lifecycle import Due
 from telemetry.alerting.records import (
     CAUSE_LETTERS_MAX,
@@ -80,14 +81,25 @@ def _number(alert: AlertDefinition, last: AlertRecord | None, now: float) -> int
 
 
 def _is_flapping(alert: AlertDefinition, state: Due, last: AlertRecord | None, steady_seconds: float) -> bool:
-    """Return whether the finding began soon after a recovery. Outages that the cluster causes do not count."""
+    """Return whether the finding began soon after a recovery. Outages that the cluster causes do not count.
+
+    A finding that began before the recovery was complete disproves it: a client has reported its failures late.
+    """
     if not steady_seconds or last is None or last.ending is not Ending.RECOVERED:
         return False
     cause = state.finding.cause
     keys = {each.key for each in (cause, last.shared_incident) if each}
     culprit = cause.job if cause else last.culprit
     is_of_jobs = all(key.partition(" ")[0] == alert.name for key in keys) or (len(keys) == 1 and bool(culprit))
-    return is_of_jobs and state.timer.since - last.ended_at < steady_seconds
+    return is_of_jobs and 0 <= state.timer.since - _recovery_completed_at(last) < steady_seconds
+
+
+def _recovery_completed_at(record: AlertRecord) -> float:
+    """The record ends later if it was flapping, or if `serve` could not see the recovery."""
+    recovered_at = record.brief.recovered_at
+    if recovered_at <= (record.brief.since or record.opened_at):
+        return record.ended_at  # Checks have no history, so after a restart a task can seem to have served all along.
+    return min(record.ended_at, recovered_at + RECOVERED_SECONDS)
 
 
 def restated(record: AlertRecord, finding: Finding) -> AlertRecord:

@@ -75,3 +75,24 @@ def test_a_proven_purge_ends_a_page_although_nomad_has_lost_another_job():
     verdict = tell(story(Setup.ONE_SERVE, *events, until=400))
 
     assert any(text.startswith("PURGED: shop/pr-1") for _, text in verdict.texts)
+
+
+WIKI_FAILS = Event(30, Kind.CRASH, "wiki", 70)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
+@pytest.mark.parametrize(
+    ("events", "flapping"),
+    [
+        ((WIKI_FAILS, Event(380, Kind.CRASH, "wiki", 70)), [False, True]),
+        ((Event(30, Kind.CRASH, "wiki", 250), Event(85, Kind.CLIENT_LAGS, "wiki", 80)), [False, False]),
+        ((WIKI_FAILS, Event(90, Kind.SERVE_STOPS, "first", 300), Event(500, Kind.CRASH, "wiki", 70)), [False, False]),
+    ],
+    ids=["a relapse", "late task updates fake the recovery", "an old recovery is seen late"],
+)
+def test_only_a_relapse_is_called_flapping(setup, events, flapping):
+    verdict = tell(story(setup, *events, until=600))
+
+    titles = [text.partition("\n")[0] for _, text in verdict.texts if text.startswith("CRITICAL: shop/wiki")]
+    assert flapping == ["(flapping)" in title for title in titles]

@@ -1,16 +1,15 @@
 """Every duration of the policies about task groups, each with its reason.
 
 The thresholds that an operator can set under `rules` are in `telemetry/alerting/alerts.py`.
+`RECOVERED_SECONDS` is in `telemetry/alerting/health.py`, because the alert records need it too.
 """
 
 from telemetry.nomad.job_bodies import STEADY_SECONDS as DEFAULT_MIN_HEALTHY_TIME
 
-# Whether a group works. All policies share these two, through `steadiness`.
+# Whether a group works. All policies share this and `RECOVERED_SECONDS`, through `steadiness`.
 
 SERVED_SECONDS = DEFAULT_MIN_HEALTHY_TIME
 """A new group or a replacement has succeeded once it ran this long: Nomad's default `min_healthy_time`."""
-RECOVERED_SECONDS = 30.0
-"""A run this long is steady, and ends an outage. A task that runs for only seconds has not recovered."""
 
 # The page. The grace period of a replacement is the job's own `healthy_deadline`.
 

@@ -1,7 +1,8 @@
 """When a run is long enough to count. Pure."""
 
+from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.jobs.intervals import Interval, union, without
-from telemetry.jobs.policies.durations import RECOVERED_SECONDS, SERVED_SECONDS
+from telemetry.jobs.policies.durations import SERVED_SECONDS
 from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 
 RUNNING_AGAIN = f"The group has been running again for less than {RECOVERED_SECONDS:.0f} s."
