@@ -96,3 +96,17 @@ def test_only_a_relapse_is_called_flapping(setup, events, flapping):
 
     titles = [text.partition("\n")[0] for _, text in verdict.texts if text.startswith("CRITICAL: shop/wiki")]
     assert flapping == ["(flapping)" in title for title in titles]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
+def test_a_process_without_state_does_not_blame_a_client_that_is_back(setup):
+    events = (
+        Event(5, Kind.CLIENTS_DIE, "edge-1", 130),
+        Event(25, Kind.CRASH, "wiki", 400),
+        Event(305, Kind.STATE_LOST, "first", 70),
+    )
+
+    verdict = tell(story(setup, *events, until=430))
+
+    assert [] == [narration(verdict, finding) for finding in verdict.findings]

@@ -39,7 +39,7 @@ def shared_cause_of(job: JobKey, group: Group, evidence: ClusterEvidence) -> Cau
     broken = last_break(group)
     if broken is None:
         return None
-    if loss := _lost_client(broken, evidence):
+    if loss := _lost_client(timeline, broken, evidence):
         return loss
     nodes = _failing_clients(timeline, broken)
     reboot = _reboot(timeline, broken, evidence)
@@ -109,12 +109,17 @@ def _drain(timeline: Timeline, evidence: ClusterEvidence) -> Cause | None:
     return Cause(CauseKind.DRAIN, latest.client or latest.node[:8], latest.end.stopped_at)
 
 
-def _lost_client(broken: Break, evidence: ClusterEvidence) -> Cause | None:
+def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -> Cause | None:
+    """A loss that only the allocation shows explains nothing once the client is back, and a later task has failed."""
     lost = next((allocation for allocation in broken.allocations if allocation.is_lost), None)
     if lost is None:
         return None
     if lost.node in evidence.lost:
         return evidence.lost[lost.node]
+    is_back = lost.node in evidence.names and lost.node not in evidence.gone
+    replacements = (each for each in timeline.allocations if each.created_at > broken.at)
+    if is_back and any(each.faults.failures for each in replacements):
+        return None
     return Cause(CauseKind.CLIENTS, named_clients([lost.client]), max(lost.changed_at, broken.at))
 
 
