@@ -5,6 +5,7 @@ routes that ask for one of these labels notify. They keep their receivers, times
 """
 
 from collections.abc import Collection, Iterator
+from copy import deepcopy
 from typing import Any
 
 from alert_rules.choices.receivers import Existing
@@ -102,7 +103,8 @@ class TeamRoutes:
             leads_to_jobs = route.is_for_jobs or bool(below)
             if route.passes_on and not leads_to_jobs:
                 continue
-            copy = {key: value for key, value in route.written.items() if key not in _NOT_COPIED and value not in _NULL}
+            written = deepcopy(route.written)  # Two copies that share a list would be written with a YAML anchor.
+            copy = {key: value for key, value in written.items() if key not in _NOT_COPIED and value not in _NULL}
             copy["receiver"] = route.receiver if route.is_for_jobs and route.receiver not in notified else self._nobody
             if "continue" in copy:
                 copy["continue"] = route.passes_on

@@ -182,6 +182,12 @@ def test_a_job_alert_goes_where_random_routes_send_it(tmp_path, seed):
         assert after.notified(labels | {"service": "db"})
 
 
+def test_the_copies_of_a_route_have_no_yaml_anchors(tmp_path):
+    _, text = merge_of(tmp_path, CRITICAL_FIRST, LISTED)
+
+    assert not any(isinstance(event, yaml.AliasEvent) for event in yaml.parse(text))
+
+
 def test_a_merge_for_three_teams_does_not_grow(tmp_path):
     """The inhibit rules take 517 of the lines, because no two sources can share a rule."""
     teams = [{"matchers": [f'team="{team}"'], "receiver": "a"} for team in ("b", "c")]
@@ -189,4 +195,4 @@ def test_a_merge_for_three_teams_does_not_grow(tmp_path):
 
     before, after = merge_of(tmp_path, CRITICAL_FIRST + teams, LISTED, more)
 
-    assert len(after.splitlines()) - len(before.splitlines()) <= 870
+    assert len(after.splitlines()) - len(before.splitlines()) <= 876
