@@ -28,8 +28,11 @@ PEER_WAIT_SECONDS = 4.0
 The second also waits if the first has just died, and NomadQuorumLost has no more time to spare. A longer wait also
 repeats more pages that have just ended, because the second sends the alerts as they were before the wait.
 """
-INCIDENT_INTERVAL_SECONDS = 45.0
-"""Paces the updates of a shared incident. A job's 30 s of health and this wait fit the 100 s in which an end is due."""
+INCIDENT_INTERVAL_SECONDS = 40.0
+"""Paces the updates of a shared incident. An end is due in 100 s: this wait, and a job's 30 s of health twice.
+
+Checks have no history, so a blind period just before the end begins those 30 s again.
+"""
 
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0

@@ -37,7 +37,7 @@ route:
       - region
       - incident
       group_wait: 2s
-      group_interval: 45s
+      group_interval: 40s
     - matchers:
       - exported_job!=""
       - about=""
@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-38414387
+- name: outrider/demo/built-6622d248
   time_intervals: []

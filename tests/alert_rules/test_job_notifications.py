@@ -48,7 +48,7 @@ def test_operators_get_incidents_and_lists_of_warnings_and_teams_get_each_page()
     only_warnings = {"matchers": [*shared["matchers"], 'severity="warning"', 'alertname!="NomadJobDown"']}
 
     assert ["about", "cluster", "region", "incident"] == shared["group_by"]
-    assert "45s" == shared["group_interval"]
+    assert "40s" == shared["group_interval"]
     assert ["alertname", "cluster", "region"] == warnings["group_by"]
     assert [*warnings["group_by"], "namespace", "exported_job", "incident", "about"] == single["group_by"]
     assert [shared | only_warnings, single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))

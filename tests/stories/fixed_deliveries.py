@@ -116,4 +116,11 @@ STORIES = {
         routes=Routes.OWN_FOR_TEAM,
         seed=20426,
     ),
+    "blind_period_just_before_the_end_makes_it_late": story(
+        Event(5, Kind.CHECKS_FAIL, "admin", 66.3),
+        Event(5.7, Kind.CHECKS_FAIL, "gate", 169),
+        Event(6.3, Kind.CHECKS_FAIL, "web", 169),
+        Event(205.4, Kind.CUT_FROM_NOMAD, "first", 61.9),
+        seed=30263,
+    ),
 }

@@ -25,7 +25,7 @@ def test_200_jobs_that_recover_over_ten_minutes_give_one_message_for_each_turn(w
         world.up(job).wait(3)
     world.wait(TURN)
 
-    assert 3 <= len(world.got()) <= 2 + 660 // 45
+    assert 3 <= len(world.got()) <= 2 + 660 // 40
     assert [] == world.alertmanager.firing()
     assert sorted(jobs) == sorted(job for text in world.got() for job in text.partition("/")[2].split())
     assert 2 * 20 == len(world.got("shop"))

@@ -48,7 +48,7 @@ START = 1_800_000_000.0
 LOST = Cause(CauseKind.CLIENTS, "c1", START)
 PAGE_SECONDS = 6
 """One tick of `serve`, and `group_wait`."""
-TURN = 47
+TURN = 42
 """One tick of `serve`, and the `group_interval` of a shared incident."""
 
 
