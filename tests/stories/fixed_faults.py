@@ -460,6 +460,20 @@ STORIES = {
         until=200,
         seed=700042,
     ),
+    "reminder_rings_for_a_flapping_job_that_works": story(
+        Setup.NOTIFY,
+        Event(30, Kind.CHECKS_FAIL, "db", 69.9),
+        Event(35.7, Kind.CRASH, "cart", 145),
+        Event(202.5, Kind.SERVE_STOPS, "first", 56.2),
+        Event(252, Kind.CHECKS_FAIL, "api", 137.5),
+        Event(410.2, Kind.CRASH, "encoder", 131.1),
+        Event(413.3, Kind.QUORUM_LOST, "", 12.7),
+        Event(483, Kind.SERVE_STOPS, "first", 82.9),
+        Event(611.2, Kind.SERVE_STOPS, "first", 8.9),
+        Event(614.5, Kind.QUORUM_LOST, "", 2.1),
+        until=621,
+        seed=5103,
+    ),
     **{
         f"deployment_{seconds}_s_after_a_planned_restart_loses_its_grace": story(
             Setup.ONE_SERVE,

@@ -6,7 +6,6 @@ has a short story for each. When that story passes, delete the function.
 
 from tests.drill.judge.truth import CLIENT
 from tests.drill.judge.violations import Breach
-from tests.stories.events import Kind
 from tests.stories.observer import Fact
 
 
@@ -38,16 +37,9 @@ def client_that_is_back_is_blamed(case):
     return case.breach is Breach.FALSE_CAUSE and case.subject.topic == CLIENT
 
 
-def reminder_rings_for_a_job_that_works(case):
-    """Each start of `serve` begins the five minutes of a flapping job again, and its page repeats meanwhile."""
-    is_reminder = case.breach is Breach.FALSE_DOWN and case.notification.is_reminder
-    return is_reminder and "(flapping)" in case.notification.title and case.had_before(Kind.SERVE_STOPS)
-
-
 KNOWN_FAULTS = (
     late_task_updates_look_like_a_recovery,
     client_that_is_back_is_blamed,
-    reminder_rings_for_a_job_that_works,
 )
 """The first one that fits explains a finding."""
 

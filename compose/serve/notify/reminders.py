@@ -51,7 +51,8 @@ def repeat(
     if any(member.unmuted_at > told.sent_at for member in audible):
         return Reminder.SILENCE_ENDED
     if told.is_page:
-        is_due = any(each.is_page for each in audible)
+        # The page of a flapping job stays open while the job works. That is no reason to ring again.
+        is_due = any(each.is_page and not present.seems_to_work(each.record) for each in audible)
         is_due &= abs(present.now - told.reminded_at) >= _page_gap(told, times, is_pager=is_pager)
     else:
         is_due = not is_pager and abs(present.now - told.reminded_at) >= WARNING_SECONDS
