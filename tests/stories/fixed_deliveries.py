@@ -123,4 +123,10 @@ STORIES = {
         Event(205.4, Kind.CUT_FROM_NOMAD, "first", 61.9),
         seed=30263,
     ),
+    "recovery_during_a_clean_stop_is_sent_twice": story(
+        Event(30, Kind.CRASH, "db", 94.2),
+        Event(85.8, Kind.CRASH, "billing", 276.8),
+        Event(140, Kind.ALERTMANAGER_STOPS, "", 138.6),
+        seed=40040,
+    ),
 }

@@ -125,7 +125,7 @@ class AlertmanagerAnswers:
         state, part = self._acknowledge(key, person, known)
         with self._feed.lock:
             shared = part.shared.incident if part.shared and key == part.key else ""
-            alerts = [post.labels for post in part.posts]
+            alerts = [post.labels for post in _firing(part)]
             wanted = silenced.quiet_matchers(alerts, shared, self._feed.table.messages)
         now = self.now()
         starts_at, ends_at = (moment(now + known.ahead_seconds + seconds) for seconds in (0.0, QUIET_SECONDS))

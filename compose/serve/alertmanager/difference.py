@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from compose.alertmanager_api.grouping import AlertGroup
 from compose.serve.alertmanager.bodies import Outgoing, Outgoings
-from compose.serve.alertmanager.holdings import LISTED_SECONDS, NOTIFIED_SECONDS, Holdings, Sent
+from compose.serve.alertmanager.holdings import NOTIFIED_SECONDS, Holdings, Sent
 from compose.serve.alertmanager.others import RENEWED_SECONDS
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.incidents.incident import Incident, Post
@@ -20,6 +20,8 @@ from telemetry.watching.present import Present
 
 RESEND_SECONDS = 60.0
 """The Alerts API expects a firing alert again every 30 s to 3 minutes."""
+JUST_DECIDED_SECONDS = 10.0
+"""An end stays true for this long, which covers the lifting of an acknowledgement."""
 DOUBT_SECONDS = 45.0
 """A job with checks needs 30 s longer to prove its recovery to a new process than one without."""
 EARLIER_ENDS_MAX = 50
@@ -164,8 +166,11 @@ class _Difference:
         is_known = self._holdings.is_held(post) or bool(post.end_notified_by)
         if is_known or post.is_unheard or post.fingerprint in self._mutes.listed:
             return False
+        return post.is_owed or not self._goes_on(post)
+
+    def _goes_on(self, post: Post) -> bool:
         groups = self._holdings.groups_of(post)
-        return post.is_owed or not groups or not all(group in self._going_on for group in groups)
+        return bool(groups) and all(group in self._going_on for group in groups)
 
     def _awaits_late_page(self, post: Post) -> bool:
         """An acknowledgement is lifted just after the end. Alertmanager could send that end, and then the late page."""
@@ -181,12 +186,13 @@ class _Difference:
     def _is_true(self, post: Post) -> bool:
         """An end that comes late must not arrive during the subject's next outage."""
         member = self._incident.members[post.member]
-        is_just_decided = abs(self._now - (post.resolved_at or 0.0)) < LISTED_SECONDS
+        is_just_decided = abs(self._now - (post.resolved_at or 0.0)) < JUST_DECIDED_SECONDS
         if is_just_decided or not member.has_left or isinstance(self._health(post), Good):
             return True
         if post.is_late and self._holdings.is_held(post):
-            # Its end can say that the job has failed again, but only if that can be seen.
-            return not member.record.job or self._present.is_seen(member.record.job)
+            # Its end can say that the job has failed again, but only if that can be seen, and only in its own title.
+            is_seen = not member.record.job or self._present.is_seen(member.record.job)
+            return is_seen and not self._goes_on(post)
         return self._present.is_being_replaced(member.record)
 
     def _corrected(self, post: Post, sent: Sent) -> Outgoing | None:

@@ -105,14 +105,25 @@ class Holdings:
             else:
                 self._follow_end(post, now)
 
+    def notified_at(self, post: Post) -> float:
+        """Return when every group of *post* has had a turn, and this process has had it for long enough to notify."""
+        turn = max((group.turn_seconds for group in self.groups_of(post)), default=0.0)
+        return max(post.posted_at + turn + NOTIFIED_SECONDS, post.may_end_at.get(self.url, 0.0))
+
+    def pages_without_receipt(self, now: float) -> list[Post]:
+        """Return the notified alerts of shared incidents. A late page about one of them would cause a needless update."""
+        shared = (post for incident, post in self._posting.posts.values() if incident.shared and post.is_firing)
+        heard = (post for post in shared if self.url not in post.receipts and not (post.muted_since or post.is_unheard))
+        return [post for post in heard if self.is_held(post) and now >= self.notified_at(post)]
+
     def unchecked_receipts(self) -> set[str]:
-        """Return the receipts that an earlier process of the Alertmanager has issued for ends which it may not have sent."""
-        unheld = (post for post in self._posts() if self.url in post.receipts and not self.is_held(post))
-        return {post.receipts[self.url] for post in unheld}
+        """Return the receipts that an earlier process of the Alertmanager has issued for alerts that have ended."""
+        ended = (post for post in self._posts() if not post.is_firing and self.url in post.receipts)
+        return {post.receipts[self.url] for post in ended if not self.is_held(post)}
 
     def note_receipt(self, receipt: str, *, is_kept: bool) -> None:
         """A process that has kept the receipt remembers the page too, or has sent its end."""
-        for post in (each for each in self._posts() if each.receipts.get(self.url) == receipt):
+        for post in (each for each in self._posts() if each.receipts.get(self.url) == receipt and not each.is_firing):
             if is_kept:
                 post.holders[self.url] = self.started_at
                 post.end_sent_at.pop(self.url, None)
@@ -153,6 +164,7 @@ class Holdings:
             waits.append(group.interval_seconds if was_muted or (is_idle and post.is_owed) else group.wait_seconds)
         post.holders[self.url] = self.started_at
         post.end_sent_at.pop(self.url, None)
+        post.receipts.pop(self.url, None)
         post.may_end_at[self.url] = now + max(waits) + NOTIFIED_SECONDS
 
     def _follow_firing(self, post: Post, now: float) -> None:
@@ -184,6 +196,7 @@ class Holdings:
         ended_at = end.at if end else post.resolved_at or now
         if is_settled and (goes_on or now - ended_at >= KEPT_SECONDS):
             post.holders.pop(self.url, None)
+            post.receipts.pop(self.url, None)
 
     def _take_over_end(self, post: Post) -> None:
         """Note an end that a peer or an earlier process has posted. Posted again, it would be one more update."""

@@ -1,15 +1,12 @@
 """Tells whether a restarted Alertmanager remembers what it has sent.
 
-If it stops just after it got an end, it may or may not have sent that end. After a clean stop, the end alone is then
-right, and the page would be a false one. After a crash, the page must come first. Its API does not tell the two apart,
-but it saves its silences together with its notification log. So a receipt is a brief silence of nothing, added with the end.
+After a clean stop, an end alone is right, and a page before it would be a needless or a false one. After a crash, the
+page must come first. The API does not tell the two apart, but Alertmanager saves its silences together with its
+notification log. So a receipt is a brief silence of nothing. It is added with an end, and after a shared incident's page.
 """
-
-from collections.abc import Sequence
 
 from compose.alertmanager_api.api import Alertmanagers, Matcher, Silence
 from compose.serve.answering.silenced import moment
-from compose.serve.incidents.incident import Post
 
 RECEIPT = "OutriderReceipt"
 VALID_SECONDS = 10.0
@@ -17,16 +14,18 @@ _COMMENT = "This silences nothing. After a restart, it shows Outrider whether Al
 
 
 class Receipts:
-    """The receipts of the Alertmanager at *url*. One serves all the pages that were sent before it."""
+    """The receipts of one Alertmanager. One serves all the pages that were sent before it."""
 
-    def __init__(self, url: str) -> None:
-        self._url = url
+    def __init__(self) -> None:
         self._id = ""
         self._added_at = 0.0
 
-    def issue(self, api: Alertmanagers, ends: Sequence[Post], now: float, served_at: float) -> str:
-        """Return a receipt for *ends*. *served_at* is *now* on Alertmanager's clock. Raises AlertmanagerError."""
-        if not self._id or any(post.may_end_at.get(self._url, 0.0) > self._added_at for post in ends):
+    def issue(self, api: Alertmanagers, notified_at: float, now: float, served_at: float) -> str:
+        """Return a receipt for the pages that were sent by *notified_at*. Raises AlertmanagerError.
+
+        *served_at* is *now* on Alertmanager's clock.
+        """
+        if not self._id or notified_at > self._added_at:
             receipt = Silence(
                 matchers=(Matcher("alertname", RECEIPT),),
                 starts_at=moment(served_at),

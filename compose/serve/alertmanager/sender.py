@@ -59,7 +59,7 @@ class AlertmanagerSender:
         self._host_clock = host_clock
         self._holdings = Holdings(url, posting)
         self._inhibitors = Inhibitors()
-        self._receipts = Receipts(url)
+        self._receipts = Receipts()
         self._knows_inhibitors = False
         self._grouping = posting.mutes.grouping
         self._listed: Sequence[ListedAlert] = ()
@@ -128,18 +128,22 @@ class AlertmanagerSender:
             raise refused[0].error
 
     def _add_receipt(self, ends: Sequence[Post], writer: AlertWriter) -> None:
-        """Without a receipt, a restart just after an end repeats the page as a late one."""
+        """Without a receipt, a restart around an end repeats the page as a late one."""
         url = self._holdings.url
         ends = [post for post in ends if url not in post.receipts and not (post.is_unheard or post.end_notified_by)]
-        if not ends or self.silencer.is_pausing:
+        now = self._feed.clock.wall()
+        with self._feed.lock:
+            pages = self._holdings.pages_without_receipt(now)
+        times = [*map(self._holdings.notified_at, pages), *(post.may_end_at.get(url, 0.0) for post in ends)]
+        if not times or self.silencer.is_pausing:
             return
         try:
-            receipt = self._receipts.issue(self.api, ends, self._feed.clock.wall(), writer.now)
+            receipt = self._receipts.issue(self.api, max(times), now, writer.now)
         except AlertmanagerError as error:
             self.silencer.note_failure(error)
             return
         with self._feed.lock:
-            for _, post in filter(None, (self._posting.posts.get(each.fingerprint) for each in ends)):
+            for _, post in filter(None, (self._posting.posts.get(each.fingerprint) for each in (*ends, *pages))):
                 post.receipts[url] = receipt
 
     @property
@@ -258,6 +262,7 @@ class AlertmanagerSender:
             self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
             self._holdings.note_mutes(self._posting.mutes, feed.clock.wall())
             self._posting.decide(self._posting.follow())
+        refusal = self._check_receipts() or refusal
         if self.silencer.keep(self.api, is_hung=self._is_hung):
             with feed.lock:
                 self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
@@ -284,12 +289,20 @@ class AlertmanagerSender:
             self._read_as_decider = feed.region_state.peers.decides
             self._holdings.compare(started_at, listed, feed.clock.wall())
             is_needed = has_news or self._holdings.awaits_ends or self._posting.holds_back
-            receipts = self._holdings.unchecked_receipts()
         self.silencer.read(self.api, listed, is_needed=is_needed)
+
+    def _check_receipts(self) -> AlertmanagerError | None:
+        """Return the failure, because no page may depend on these requests."""
+        with self._feed.lock:
+            receipts = self._holdings.unchecked_receipts()
         for receipt in receipts:
-            is_kept = self.api.has_silence(receipt)
-            with feed.lock:
+            try:
+                is_kept = self.api.has_silence(receipt)
+            except AlertmanagerError as error:
+                return error
+            with self._feed.lock:
                 self._holdings.note_receipt(receipt, is_kept=is_kept)
+        return None
 
     def _left_behind(self, outgoing: Outgoing) -> list[ListedAlert]:
         """Return the fall-backs that the end of *outgoing* would let notify, although the outage is over."""

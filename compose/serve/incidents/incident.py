@@ -125,7 +125,7 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     """When each of these processes has had it for long enough to notify."""
     end_sent_at: dict[str, float] = {}
     receipts: dict[str, str] = {}
-    """For each Alertmanager that has got its end, the ID of a receipt. `alertmanager/receipts.py` explains it."""
+    """For each Alertmanager that has sent its page, the ID of a receipt. `alertmanager/receipts.py` explains it."""
     end_notified_by: frozenset[str] = frozenset()
     """The Alertmanagers that have had its end for long enough to notify."""
 

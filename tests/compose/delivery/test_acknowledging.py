@@ -411,3 +411,10 @@ def test_an_acknowledgement_is_lifted_only_when_no_alertmanager_could_repeat_its
 
     assert [[]] == stale_at_lift
     assert (["web/", "web/", "/web"] if is_forgotten else ["web/", "/web"]) == world.got()
+
+
+def test_a_quiet_hour_does_not_cover_a_teams_job_that_was_over_before_it():
+    world = World(text=SIGNED).wait(10).down("a", cause=LOST).down("b", team="shop", cause=LOST).wait(60)
+    answer(world.up("b").wait(100), "quiet")
+
+    assert ["b/", "/b", "b/"] == world.wait(30).down("b", team="shop").wait(30).got("shop")
