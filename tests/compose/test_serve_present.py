@@ -63,6 +63,8 @@ class Outage:
         if self.world.delivery is Delivery.NOTIFY:
             watched.delivery.notifier.answers = process.delivery.notifier.answers
             watched.delivery._feed = process.delivery.notifier.memory.feed
+        else:
+            watched.delivery._feed = process.delivery.feed
 
     def fail(self, *jobs):
         self.broken.update(jobs)

@@ -87,8 +87,14 @@ class Acknowledging:
         return answer.acknowledgement.covers(max(map(self._wanted.present.outage_began_at, records)), self._now)
 
     def may_lift_at(self, answer: SilencedAnswer) -> float:
-        """Return when every Alertmanager has the ends. Until then, one could repeat the page of a job that works."""
-        return max((post.resolved_at or 0.0 for _, post in self.covered_by(answer)), default=0.0) + ENDS_SECONDS
+        """Return when every Alertmanager has the ends. Until then, one could repeat the page of a job that works.
+
+        An alert that has joined waits for nothing.
+        """
+        covered = [post for _, post in self.covered_by(answer)]
+        if any(post.posted_at > answer.at for post in _firing(self._with_mates(covered))):
+            return self._now
+        return max((post.resolved_at or 0.0 for post in covered), default=0.0) + ENDS_SECONDS
 
     def extended(self, silence: Silence) -> Silence | None:
         """Return *silence* with a later end, if that is due."""

@@ -4,7 +4,7 @@ Alertmanager sends an end only if it remembers the page, and if nothing mutes th
 processes has an alert as firing before it gets the end, and an end that was muted is posted again.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -166,11 +166,8 @@ class _Difference:
         is_known = self._holdings.is_held(post) or bool(post.end_notified_by)
         if is_known or post.is_unheard or post.fingerprint in self._mutes.listed:
             return False
-        return post.is_owed or not self._goes_on(post)
-
-    def _goes_on(self, post: Post) -> bool:
         groups = self._holdings.groups_of(post)
-        return bool(groups) and all(group in self._going_on for group in groups)
+        return post.is_owed or not groups or not groups <= self._going_on
 
     def _awaits_late_page(self, post: Post) -> bool:
         """An acknowledgement is lifted just after the end. Alertmanager could send that end, and then the late page."""
@@ -178,7 +175,7 @@ class _Difference:
         return is_acknowledged and (post.is_late or self._holdings.may_have_forgotten(post, self._now))
 
     @cached_property
-    def _going_on(self) -> Collection[AlertGroup]:
+    def _going_on(self) -> set[AlertGroup]:
         """The groups with an alert that notifies, and is known to be bad."""
         heard = (post for post in self._incident.posts if post.is_firing and not post.muted_since)
         return self._holdings.groups_of(*(post for post in heard if self._health(post) is BAD))
@@ -190,9 +187,8 @@ class _Difference:
         if is_just_decided or not member.has_left or isinstance(self._health(post), Good):
             return True
         if post.is_late and self._holdings.is_held(post):
-            # Its end can say that the job has failed again, but only if that can be seen, and only in its own title.
-            is_seen = not member.record.job or self._present.is_seen(member.record.job)
-            return is_seen and not self._goes_on(post)
+            # Its end can say that the job has failed again, but only if that can be seen.
+            return not member.record.job or self._present.is_seen(member.record.job)
         return self._present.is_being_replaced(member.record)
 
     def _corrected(self, post: Post, sent: Sent) -> Outgoing | None:

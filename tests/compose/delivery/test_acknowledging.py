@@ -4,7 +4,7 @@ import pytest
 
 from compose.alertmanager_api.api import Matcher
 from compose.alertmanager_api.silence_words import coverage_of
-from compose.serve.alertmanager.acknowledging import VALID_SECONDS
+from compose.serve.alertmanager.acknowledging import ENDS_SECONDS, VALID_SECONDS
 from compose.serve.alertmanager.receipts import RECEIPT
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
 from compose.serve.answering.links import SIGNATURE, query_in
@@ -142,7 +142,7 @@ def test_the_end_of_a_teams_job_lifts_the_acknowledgement():
     [link] = (each.annotations["incident_url"] for each in world.alertmanager.firing() if "team" not in each.labels)
     world.serve.answers.acknowledge(world.serve.answers.of_link(query_in(link)).key, "ada")
 
-    world.wait(100).up("a").wait(TURN)
+    world.wait(100).up("a").wait(TURN + round(ENDS_SECONDS))
 
     assert (world.got("shop"), world.got(), silences(world)) == (["a/", "/a"], ["a b/", "b/a"], [])
 
@@ -418,3 +418,12 @@ def test_a_quiet_hour_does_not_cover_a_teams_job_that_was_over_before_it():
     answer(world.up("b").wait(100), "quiet")
 
     assert ["b/", "/b", "b/"] == world.wait(30).down("b", team="shop").wait(30).got("shop")
+
+
+def test_a_job_that_joins_as_another_one_ends_lifts_the_acknowledgement_at_once():
+    world = paged("a", "b", cause=LOST)
+    answer(world)
+
+    world.wait(100).up("a").down("c", cause=LOST).wait(2)
+
+    assert not silences(world)
