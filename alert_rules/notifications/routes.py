@@ -34,6 +34,9 @@ INCIDENT_INTERVAL_SECONDS = 40.0
 Checks have no history, so a blind period just before the end begins those 30 s again.
 """
 
+_NOTICES = frozenset(name for name, alert in definitions.BY_NAME.items() if alert.is_notice)
+_WARNINGS = (equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"')
+
 # Prometheus sends the alerts of one evaluation in several requests.
 _BATCH_SECONDS = 2.0
 
@@ -161,14 +164,25 @@ def _routes(
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
         if (group_by := _group_by(settings, [receiver])) != _group_by(settings, settings.receivers):
             route["group_by"] = group_by
-        children: list[dict[str, Any]] = []
-        if alerts is None or job_alerts(alerts):
-            children += _job_routes(settings, receiver, gets_warnings=Severity.WARNING in severities)
-        children += _page_routes(settings, alerts, gets_pages=Severity.CRITICAL in severities)
+        children = _children(settings, receiver, severities, alerts)
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
         yield route | {"routes": children} if children else route
+
+
+def _children(
+    settings: RuleSettings, receiver: Receiver, severities: Collection[Severity], alerts: Collection[str] | None
+) -> list[dict[str, Any]]:
+    """Return the routes below one of *receiver*. A notice is always shared, so it needs only the route for that."""
+    gets_warnings = Severity.WARNING in severities
+    shared = list(_shared_routes(settings, receiver, gets_warnings=gets_warnings))
+    if alerts is not None and _NOTICES.issuperset(alerts):
+        return shared
+    pages = list(_page_routes(settings, alerts, gets_pages=Severity.CRITICAL in severities))
+    if alerts is not None and not job_alerts(alerts):
+        return pages
+    return [*shared, *_job_routes(settings, receiver, gets_warnings=gets_warnings), *pages]
 
 
 def _page_routes(
@@ -184,20 +198,23 @@ def _page_routes(
         yield {"matchers": [equal("severity", Severity.CRITICAL.value)], "group_interval": _interval(settings)}
 
 
-def _job_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings: bool) -> Iterator[dict[str, Any]]:
-    """Yield the routes that group job alerts for *receiver*. The first matching route wins."""
-    region = ["alertname", *equal_labels(settings)]
-    warnings = [equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"']
+def _shared_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings: bool) -> Iterator[dict[str, Any]]:
+    """Yield the route that groups a shared incident for *receiver*. A team gets only its warnings that way."""
     if gets_warnings or not receiver.teams:
         yield {
-            "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(warnings if receiver.teams else ())],
+            "matchers": [equal(TOGETHER, "yes"), f'{ABOUT}!=""', *(_WARNINGS if receiver.teams else ())],
             "group_by": [ABOUT, *equal_labels(settings), INCIDENT],
             "group_wait": format_duration(min(_BATCH_SECONDS, settings.times.group_wait_seconds)),
             "group_interval": format_duration(min(INCIDENT_INTERVAL_SECONDS, settings.times.group_interval_seconds)),
         }
+
+
+def _job_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings: bool) -> Iterator[dict[str, Any]]:
+    """Yield the routes that group the other job alerts for *receiver*. The first matching route wins."""
+    region = ["alertname", *equal_labels(settings)]
     if gets_warnings and not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
-        yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *warnings], "group_by": region}
+        yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *_WARNINGS], "group_by": region}
     # Prometheus resends a resolved alert for 15 minutes. If it shared a group with the next incident, each resend would
     # notify.
     yield {
