@@ -117,7 +117,7 @@ class Post(msgspec.Struct, kw_only=True, omit_defaults=True, dict=True):
     is_late: bool = False
     """Whether an Alertmanager has got it as firing after its end. Its message says that the outage is over."""
     is_unheard: bool = False
-    """Whether it has been silenced or inhibited from its start, or replaced during a silence. Nobody needs its end."""
+    """Whether it has been silenced or inhibited from its start, or a later alert has taken its place. Nobody needs its end."""
     muted_since: float = 0.0
     holders: dict[str, str] = {}
     """The Alertmanagers that need its end, each with the start time of the process that has had it as firing."""

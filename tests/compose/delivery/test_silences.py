@@ -107,3 +107,11 @@ def test_a_silence_that_begins_around_a_shared_page_does_not_repeat_it_for_the_o
     world.wait(20).down("a", "b", "c", cause=LOST).wait(seconds).alertmanager.silence("a")
 
     assert world.wait(200).got() in (["a b c/"], ["b c/"])
+
+
+def test_a_swallowed_end_is_not_posted_again_once_its_job_has_paged_again():
+    world = World().down("a", "b", cause=LOST).wait(60)
+    world.alertmanager.silence("a", 200)
+    world.wait(20).up("a").wait(100).down("a").wait(200)
+
+    assert ["a b/", "a/", "/a"] == world.up("a").wait(200).got()
