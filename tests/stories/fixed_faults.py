@@ -460,6 +460,16 @@ STORIES = {
         until=200,
         seed=700042,
     ),
+    "first_page_that_never_arrived_uses_up_the_early_update": story(
+        Setup.NOTIFY,
+        Event(1, Kind.QUORUM_LOST, "", 76.8),
+        Event(30, Kind.CRASH, "db", 156.8),
+        Event(49.8, Kind.SERVICE_FAILS, "HANGS", 84.4),
+        Event(80, Kind.CHECKS_FAIL, "admin", 112.3),
+        Event(160.2, Kind.CRASH, "billing", 260.4),
+        until=430,
+        seed=61341,
+    ),
     "reminder_rings_for_a_flapping_job_that_works": story(
         Setup.NOTIFY,
         Event(30, Kind.CHECKS_FAIL, "db", 69.9),

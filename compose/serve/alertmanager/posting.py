@@ -123,16 +123,14 @@ class Posting:
 
     def decide(self, present: Present) -> None:
         """Store the wanted alerts. Call it only while an Alertmanager answers, so that a late alert is known as such."""
-        wanted, has_new_posts = self.wanted(present), False
+        wanted = self.wanted(present)
         for incident in self._decided():
             if changes := wanted.changes_of(incident):
-                has_new_posts |= bool(changes.new)
                 self._apply(incident, changes, present.now)
             self._forget(incident, present.now)
         self._index()
-        if has_new_posts:
-            for post in self.wanted(present).superseded():
-                post.is_unheard = True
+        for post in self.wanted(present).superseded():
+            post.is_unheard = True
 
     def learn(self, listed: Sequence[ListedAlert]) -> None:
         """Take over the alerts that no incident has."""

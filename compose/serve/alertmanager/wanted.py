@@ -94,11 +94,10 @@ class Wanted:
         """Return the ends that nobody needs any more: the subject has paged again, and other alerts close their groups."""
         posts = [post for _, post in self.posts.values() if not post.is_unheard]
         paged = {post.member for post in posts if post.is_firing}
-        going_on = {group for post in posts if post.is_firing for group in self._groups_of(post)}
-        ends = (post for post in posts if not post.is_firing and post.member in paged)
-        return [
-            post for post in ends if post.resolved_at != self.present.now and going_on >= set(self._groups_of(post))
-        ]
+        unlisted = (post for post in posts if not post.is_firing and post.fingerprint not in self.others.listed)
+        ends = [post for post in unlisted if post.member in paged]
+        going_on = {group for post in posts if post.is_firing for group in self._groups_of(post)} if ends else set()
+        return [post for post in ends if going_on.issuperset(self._groups_of(post))]
 
     def labels(self, incident: Incident, member: Member) -> dict[str, str]:
         """Return the labels that a new alert about *member* gets."""

@@ -111,6 +111,8 @@ def note_sent(incident: Incident, told: Told, due: DueMessage, now: float, *, is
     """Store that the service has, or may have, got the message."""
     sent = due.news
     told.keys = keys_of(incident, told, due)
+    if told.unconfirmed and told.changed_at == told.first_at and sent.new:
+        told.first_at = now  # The person may get this message first. It must not use up the early update.
     pacing.note(incident, told, sent, now)
     earlier = told.unconfirmed
     owed = _unconfirmed_over(told)
