@@ -31,6 +31,7 @@ from compose.commands.serve_silences import is_warning, lines_of, notifying_serv
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.commands.why import url_option
 from compose.inspection.silence_requests import SilenceAction, SilenceRequest
+from compose.serve.answering.listing import shown_silences
 from compose.settings.file import Settings, load_settings, parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
@@ -213,7 +214,7 @@ def list_command(file: Path, alertmanager: str | None, **options: Any) -> None:
 @click.argument("silence_id", metavar="ID")
 @_address
 def end_command(silence_id: str, file: Path, alertmanager: str | None, **options: Any) -> None:
-    """End the silence with this ID."""
+    """End the silence with this ID, and those that were added together with it."""
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
         if _ask_serve(file, alertmanager, options, partial(_request, SilenceAction.END, id=silence_id)):
             return
@@ -224,8 +225,10 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None, **options
                 f"Alertmanager at {alertmanagers.last} has no silence with the ID {silence_id!r}; "
                 "`outrider silence list` shows the active silences"
             )
-        alertmanagers.end_silence(silence_id)
-        say(f"Ended {silence_id}. It covered {coverage_of(held[silence_id], settings).words}.")
+        rows = (row.parts for row in shown_silences(held.values(), settings, 0.0))
+        for silence in next((parts for parts in rows if held[silence_id] in parts), [held[silence_id]]):
+            alertmanagers.end_silence(silence.id)
+            say(f"Ended {silence.id}. It covered {coverage_of(silence, settings).words}.")
 
 
 def _alertmanagers_and_settings(file: Path, url: str | None) -> tuple[Alertmanagers, Settings]:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec.structs import replace
 
 from telemetry.alerting.alerts import JOB
+from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.alerting.lifecycle import Due
@@ -139,10 +140,15 @@ def _details(finding: Finding, flapping_note: str, pending_since: float) -> Caus
         has_survivor=finding.has_survivor,
         is_of_family=finding.is_of_family,
         unmarked=_text(finding, flapping_note) if finding.names_cause else "",
-        caused_by=(cause.job or cause.through or ()) if cause else (),
+        caused_by=_blamed_job(cause) if cause else (),
         is_indirect=bool(cause and cause.through),
         brief=_brief(finding.brief, flapping_note, pending_since),
     )
+
+
+def _blamed_job(cause: Cause) -> Subject:
+    """A changed variable is work on the job that reads it, so that job's silence covers its dependants."""
+    return cause.job or (cause.through if cause.kind is CauseKind.VARIABLE else None) or ()
 
 
 def _brief(brief: Brief, flapping_note: str, pending_since: float) -> Brief:

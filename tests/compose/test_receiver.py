@@ -140,6 +140,11 @@ def test_the_page_has_the_alerts_in_full(receiver):
             {"ending": "STOPPED", "outcome": "db was stopped, not fixed", "ended": "This is no recovery."},
             ["STOPPED: db was stopped, not fixed", "    This is no recovery."],
         ),
+        (
+            "resolved",
+            {"ending": "STOPPED", "outcome": "db was stopped", "silenced": "web (over)"},
+            ["STOPPED: db was stopped", "    Silenced: web (over)"],
+        ),
         ("resolved", {}, ["EXPIRED: db is down"]),
     ],
 )

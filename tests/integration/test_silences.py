@@ -131,6 +131,16 @@ def test_a_server_is_silenced_for_maintenance(single):
     assert f"has no silence with the ID '{silence_id}'" in again.stderr
 
 
+def test_ending_the_silence_of_a_job_ends_that_of_its_dependants(single):
+    single.file.write_text(single.file.read_text() + 'serve: {address: "127.0.0.1:1"}\n')
+    own, of_dependants = ID.findall(single.outrider("silence", "--job", "db", "--for", "1h").stdout)
+
+    ended = single.outrider("silence", "end", own)
+
+    assert f"Ended {of_dependants}." in ended.stdout
+    assert "Nothing is silenced" in single.outrider("silence", "list").stdout
+
+
 def test_the_risk_is_silenced_too_when_asked_for(single):
     """With --with-risk the warning of the region is suppressed, the loss of the quorum is not."""
     done = single.outrider("silence", "server-2", "--for", "30m", "--with-risk")

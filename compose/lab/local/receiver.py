@@ -140,7 +140,8 @@ def _message_of_serve(alerts: list[Alert]) -> list[str]:
     fields = lead.annotations
     title = _headline(lead, written) + (f" in {fields['place']}" if "place" in fields else "")
     if lead.status != "firing":
-        return [f"{_ending(lead)}: {title}", fields.get("ended_of_jobs") or fields.get("ended", "")]
+        silenced = f"Silenced: {fields['silenced']}" if "silenced" in fields else ""
+        return [f"{_ending(lead)}: {title}", fields.get("ended_of_jobs") or fields.get("ended", ""), silenced]
     return [f"{_state(lead)}: {title}", *(fields.get(name, "") for name in ("cause", "next_step", "command"))]
 
 

@@ -243,3 +243,13 @@ def test_a_reload_repeats_no_update_about_recovered_jobs(world, team):
 
     assert ["a b c/", "b c/a", "c/a b"] == before[0]
     assert before == (world.wait(200).got(), world.got("shop"))
+
+
+@pytest.mark.parametrize(("kind", "label"), [(CauseKind.VARIABLE, "default/db"), (CauseKind.CLIENTS, None)])
+def test_a_jobs_silence_covers_its_dependants_after_a_changed_variable_but_not_after_a_lost_client(kind, label):
+    cause = Cause(kind, "x", START, namespace="default")
+    world = World().down("db", cause=cause).down("api", cause=cause._replace(through=("default", "db")))
+
+    labels = {name_of(alert.labels): alert.labels.get("caused_by") for alert in world.wait(30).alertmanager.firing()}
+
+    assert {"db": None, "api": label} == labels
