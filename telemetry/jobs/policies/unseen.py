@@ -32,7 +32,7 @@ def proven_down_time(timeline: Timeline, since: float) -> list[Interval]:
     )
     if not down or (timeline.is_system and timeline.placement.is_elastic):
         return []
-    return without_runs(down, timeline)
+    return without(without_runs(down, timeline), _forgotten_time(timeline))
 
 
 def without_runs(down: Sequence[Interval], timeline: Timeline) -> list[Interval]:
@@ -95,8 +95,13 @@ def settled_until(status: GroupStatus, timeline: Timeline) -> float:
 def _unread_time(timeline: Timeline) -> list[Interval]:
     """Return the time in which tasks were restarted, and whose events Nomad dropped before they were read."""
     unread = [part for allocation in timeline.allocations for part in allocation.tasks.unseen]
-    unread += (Interval(each.created_at, each.tasks.forgotten_until) for each in timeline.allocations)
-    return union(part for part in unread if part.start < part.end)
+    return union([*(part for part in unread if part.start < part.end), *_forgotten_time(timeline)])
+
+
+def _forgotten_time(timeline: Timeline) -> list[Interval]:
+    """Return the time before the oldest events of each allocation. It may have served for all of it."""
+    parts = (Interval(each.created_at, each.tasks.forgotten_until) for each in timeline.allocations)
+    return union(part for part in parts if part.start < part.end)
 
 
 def _by_outage(gaps: Sequence[Interval], unread: Sequence[Interval]) -> list[list[Interval]]:

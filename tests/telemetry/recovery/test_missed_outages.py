@@ -226,6 +226,22 @@ def test_the_gap_in_which_serve_stops_counts_as_far_as_it_was_seen(world, seen_s
     assert [title] == titles(world)
 
 
+def test_the_healthy_run_of_a_replacement_is_no_down_time_when_nomad_drops_its_start(world):
+    [job] = serving(world, "web", restarts=3, reschedule_seconds=5)
+    for _ in range(4):
+        crash(world, job, down=3, then_runs=2)
+    world.run(600)
+    before = titles(world)
+    start_serve = stop_serve(world)
+    for _ in range(4):
+        crash(world, job, down=3, then_runs=2)
+    world.run(90)
+    start_serve()
+    world.run(100)
+
+    assert [] == [title for title in titles(world)[len(before) :] if title.startswith(LATE)]
+
+
 def test_a_start_that_its_client_reports_late_shortens_the_saved_gap(world):
     [job] = serving(world, "web", restarts=100)
     allocation = job.live()[0]
