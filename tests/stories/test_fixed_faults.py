@@ -30,7 +30,7 @@ def test_the_story_of_a_delivery_has_no_finding(name):
 def test_a_restart_after_an_unseen_outage_is_not_quoted_as_its_cause():
     events = (
         Event(30, Kind.SERVE_STOPS, "first", 73.5),
-        Event(50.5, Kind.CRASH, "proxy", 57.7),
+        Event(50.5, Kind.CRASH, "proxy", 50),
         Event(125, Kind.SERVE_STOPS, "first", 88.2),
         Event(150, Kind.TEMPLATE_RESTARTS, "proxy", 40),
     )

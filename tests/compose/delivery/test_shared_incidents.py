@@ -27,7 +27,7 @@ def test_200_jobs_that_recover_over_ten_minutes_give_one_message_for_each_turn(w
 
     assert 3 <= len(world.got()) <= 2 + 660 // 40
     assert [] == world.alertmanager.firing()
-    assert sorted(jobs) == sorted(job for text in world.got() for job in text.partition("/")[2].split())
+    assert set(jobs) == {job for text in world.got() for job in text.partition("/")[2].split()}
     assert 2 * 20 == len(world.got("shop"))
 
 

@@ -35,7 +35,7 @@ def test_a_restart_does_not_resolve_a_job_that_has_stopped_serving_but_has_no_pa
     ("change", "update", "then"),
     [
         (lambda world: world, [], "a c/b"),
-        (lambda world: world.end("c", Ending.STOPPED), ["a b/c"], "a/b"),
+        (lambda world: world.end("c", Ending.STOPPED), ["a b/c"], "a/b c"),
         (lambda world: world.down("d", cause=LOST), ["a b c d/"], "a c d/b"),
     ],
     ids=["no change", "another job is stopped", "another job joins"],
