@@ -15,6 +15,7 @@ from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.jobs.observations.delays import REGISTRATION_SECONDS
 from telemetry.jobs.visibility import STALE_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
 
@@ -198,6 +199,19 @@ JOBS_SKIPPED = decided(
     no_fault="Needs a job past a limit, or thousands of checks.",
 )
 
+CONSUL_UNWATCHED = decided(
+    alerts.CONSUL_UNWATCHED,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=REGISTRATION_SECONDS),
+    promise=Promise(105),
+    hold_why="Longer than a restart of Consul's agent, or an election.",
+    summary=f"{_SERVE} cannot read the health checks of some jobs in Consul.",
+    description=f"Set `consul_checks` in outrider.yaml. {CAUSE} A task that exits still pages.",
+    dashboard=TELEMETRY,
+    panels=("Reasons for blindness",),
+    no_fault="The drill's settings name their Consul.",
+)
+
 RENEWAL_LEFT = Number(
     name="left",
     default=WARNING_SECONDS,
@@ -307,6 +321,7 @@ ALERTS = (
     NAMESPACES_UNWATCHED,
     EXPORTER_DENIED,
     JOBS_SKIPPED,
+    CONSUL_UNWATCHED,
     CREDENTIAL_EXPIRING,
     DISCOVERY_STALE,
     HISTORY_FAILING,

@@ -128,7 +128,7 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
         notes.append(f"To read the history and the open alerts, {history.how_to_name(str(request.path))}.")
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
-    reader = Gatherer(nomad, history, SystemClock().wall, ConsulRead(consul_of(destination)).health)
+    reader = Gatherer(nomad, history, SystemClock().wall, ConsulRead(consul_of(destination), nomad.api).health)
     flags = _source_flags(file, options)
     try:
         if job is None:

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-3466cc30
+- name: outrider/demo/built-54c15f91
   time_intervals: []

@@ -26,7 +26,7 @@ from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.settings import ConsulSource
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,7 +79,7 @@ class ShortSettings:
 
     rules: RuleSettings
     serve: ServeSettings | None
-    consul: ConsulSettings | None
+    consul: ConsulSource
 
 
 PLACEHOLDERS: dict[str, object] = {

@@ -7,6 +7,7 @@ scrape: {scheme: https, ca_file: /etc/prometheus/ca.pem, server_name: "{role}.{r
 A section of a region or cluster replaces that of the whole file. Files are named as Prometheus sees them.
 """
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -19,7 +20,7 @@ from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import Size, sample_limits
 from telemetry.scrape.lookup import ConsulLookup, DnsLookup, HttpLookup, Lookup, NomadLookup, RecordType
 from telemetry.shared.address import is_host_port, remedy
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.settings import ConsulSearch, ConsulSettings, ConsulSource
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:4651/targets"
 """Where `outrider discovery serve` listens."""
@@ -50,13 +51,15 @@ class Lookups:
     """The target list URLs of `outrider serve`. `discovery: http` uses them unless it has a `url`."""
 
     @property
-    def consul(self) -> ConsulSettings | None:
-        """The Consul whose checks the exporter reads, from `consul_checks` or else from the discovery."""
-        if self.checks is None and isinstance(self.lookup, ConsulLookup):
+    def consul(self) -> ConsulSource:
+        """The Consul whose checks `serve` reads: that of `consul_checks`, that of the discovery, or one to be found."""
+        if self.checks is not None:
+            return self.checks or None
+        if isinstance(self.lookup, ConsulLookup):
             return ConsulSettings(
                 server=self.lookup.server, datacenter=self.lookup.datacenter, access=self.lookup.access
             )
-        return self.checks or None
+        return ConsulSearch.of(os.environ)
 
     @property
     def finds_servers(self) -> bool:

@@ -15,7 +15,7 @@ from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import remedy
 from telemetry.shared.saved_text import NoText, read_saved
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.settings import ConsulSettings, ConsulSource
 
 DEFAULT_REGION = "global"
 
@@ -32,10 +32,13 @@ def read_text(path: Path) -> str:
         raise SettingsError(f"{path}: the file {error}") from None
 
 
-def load_consuls(path: Path, text: str = "") -> dict[tuple[str, str], ConsulSettings | None]:
+def load_consuls(path: Path, text: str = "") -> dict[tuple[str, str], ConsulSource]:
     """Return the Consul of each cluster and region in outrider.yaml, which need not list servers. Raises SettingsError."""
     found = read_consuls(read_sections(text or read_text(path), str(path)))
-    return {key: consul and replace(consul, access=handed_over_access(consul.access)) for key, consul in found.items()}
+    for key, consul in found.items():
+        if isinstance(consul, ConsulSettings):
+            found[key] = replace(consul, access=handed_over_access(consul.access))
+    return found
 
 
 def credential_name(path: str) -> str:
@@ -55,7 +58,7 @@ def handed_over_access(access: Access) -> Access:
     return replace(access, **found)
 
 
-def read_consuls(top: Section) -> dict[tuple[str, str], ConsulSettings | None]:
+def read_consuls(top: Section) -> dict[tuple[str, str], ConsulSource]:
     """Return the Consul of each cluster and region, with its files as *top* names them. Raises SettingsError."""
     of_file = read_lookups(top, None)
     clusters = [(each.text("name"), each, read_lookups(each, of_file)) for each in top.sections("clusters")]

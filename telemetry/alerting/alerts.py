@@ -419,6 +419,10 @@ JOBS_SKIPPED = _own(
     ("namespace", "reason"),
     titles=Titles("Some jobs in {name} are not watched", "All jobs in {name} are watched again"),
 )
+CONSUL_UNWATCHED = _own(
+    "OutriderConsulUnwatched",
+    titles=Titles("Checks in Consul are not watched", "Checks in Consul are watched"),
+)
 PROMETHEUS_UNAVAILABLE = AlertDefinition(
     "OutriderPrometheusUnavailable",
     titles=Titles("Prometheus is down or stores nothing", "Prometheus works again"),

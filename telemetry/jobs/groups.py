@@ -256,10 +256,10 @@ class Group:
         """Record the results of checks by allocation, and return whether anything changed."""
         return record_checks(self.observed, provider, answers, now, self._serving_from())
 
-    def record_consul(self, listed: Mapping[str, Passes], clients: set[str], now: float) -> bool:
-        """Record a complete answer of Consul, and return whether anything changed."""
+    def record_consul(self, listed: Mapping[str, Passes], clients: set[str], now: float, *, may_hide: bool) -> bool:
+        """Record an answer of Consul, and return whether anything changed."""
         self.record_names("consul", (name for each in self.observed.allocations for name in listed.get(each, ())))
-        return record_consul(self.observed, listed, clients, now, self._serving_from())
+        return record_consul(self.observed, listed, clients, now, self._serving_from(), may_hide=may_hide)
 
     def record_names(self, provider: str, names: Iterable[str]) -> None:
         """Remember the names in a catalog. They are needed when the group is down, and the catalog has none."""

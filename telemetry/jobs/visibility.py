@@ -62,6 +62,8 @@ class Visibility:
     is_consul_lost: bool = False
     awaits_consul: bool = False
     """Whether a Consul is configured and has not been read yet."""
+    consul_problem: str = ""
+    """Why a Consul that no setting names is not read, although a job may need it."""
     is_catalog_read: bool = False
     """Whether the catalog has been asked about every job."""
     checks_round_seconds: float | None = None

@@ -33,12 +33,13 @@ from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
 from telemetry.jobs.alerts.warnings import evaluate_warnings, follow_crash_loops
+from telemetry.jobs.consul_coverage import CONSUL, ConsulCoverage, coverage_of, is_read
 from telemetry.jobs.deployments import Progress
 from telemetry.jobs.evaluated import EVERY_NAMESPACE, EvaluatedJobs, Recorder
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, JobState, text_of
-from telemetry.jobs.observations.checks import Passes
+from telemetry.jobs.observations.checks import PROVIDERS, Passes
 from telemetry.jobs.observations.delays import PAUSE_SECONDS
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.owner import Default
@@ -86,7 +87,7 @@ class Workload(JobTable):
         consul_clients: Iterable[str] = (),
     ) -> None:
         super().__init__(defaults, stored, vanished, runs)
-        self._consul_clients = set(consul_clients)
+        self._consul_clients.update(consul_clients)
         self._unreachable: Mapping[str, float] = {}
         self.alert_store = alert_store or AlertStore()
         self.alert_store.rules_of = self._rules_of
@@ -128,8 +129,10 @@ class Workload(JobTable):
             if key in self._checked and self._checked[key].record_checks("nomad", {allocation: passes}, now):
                 self._restless.add(key[:2])
 
-    def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
-        """Record the results of Consul's checks for all allocations."""
+    def checked_in_consul(
+        self, results: Mapping[str, Mapping[str, bool]], now: float, *, may_hide: bool = False
+    ) -> None:
+        """Record the results of Consul's checks for all allocations. If it *may_hide* services, their absence proves nothing."""
         with self._lock:
             before, self._in_consul = self._in_consul, results
             changed = (
@@ -140,19 +143,23 @@ class Workload(JobTable):
             jobs, self._touched = self._touched | self._restless, set()
             for key, group in self._checked.items():
                 is_same = key[:2] not in jobs and changed.isdisjoint(group.observed.allocations)
-                if not is_same and group.record_consul(results, self._consul_clients, now):
+                if is_same:
+                    continue
+                if not results.keys().isdisjoint(group.observed.allocations) and group.observed.checks.uses(CONSUL):
+                    group.observed.record_providers(PROVIDERS)
+                is_trusted = CONSUL in group.observed.checks.read_providers
+                if is_trusted and group.record_consul(results, self._consul_clients, now, may_hide=may_hide):
                     self._restless.add(key[:2])
 
     def consul_results(self) -> Mapping[str, Mapping[str, bool]] | None:
         """Return the last results of Consul's checks, or None if no Consul is read."""
-        return self._in_consul if "consul" in self._providers else None
+        return self._in_consul if self._has_consul or self._finds_consul else None
 
-    def lacks_consul(self) -> bool:
-        """Return whether a watched job has checks in Consul, and no Consul is read."""
+    def consul_coverage(self, now: float) -> ConsulCoverage:
+        """Return the watched jobs that have checks in Consul."""
         with self._lock:
-            groups = (group for key, group in self._checked.items() if self._jobs[key[:2]].owner.alerts)
-            providers = (service.provider for group in groups for service in group.observed.checks.services)
-            return "consul" not in self._providers and "consul" in providers
+            groups = ((key[:2], group) for key, group in self._checked.items())
+            return coverage_of(((job, group) for job, group in groups if self._jobs[job].owner.alerts), now)
 
     def consul_clients(self) -> list[str]:
         """Return the clients whose services Consul has listed."""
@@ -566,16 +573,16 @@ class Workload(JobTable):
         return [reason for reason, holds in reasons.items() if holds]
 
     def _unwatched(self, now: float, *, restless_only: bool = False) -> Iterator[tuple[str, ...]]:
-        """Yield each service without results. Those of calm jobs can only lack a configured Consul."""
-        has_consul = "consul" in self._providers
-        groups = self._restless_checked() if restless_only or has_consul else self._checked
+        """Yield each service without results. Those of calm jobs can only lack a Consul."""
+        groups = self._restless_checked() if restless_only or self._has_consul else self._checked
         for key, group in groups.items():
             job = key[:2]
             if not self._jobs[job].owner.alerts:
                 continue
             for service in group.observed.checks.services:
-                if service.provider == "consul" and not has_consul:
-                    yield *key, service.Name, NO_CONSUL
+                if service.provider == CONSUL and not self._has_consul:
+                    if not is_read(group, now):
+                        yield *key, service.Name, NO_CONSUL
                 elif job in self._restless and service.provider in unreadable_providers(group.timeline, now):
                     yield *key, service.Name, UNREADABLE
 

@@ -8,7 +8,7 @@ import math
 import threading
 from typing import Protocol
 
-from telemetry.alerting.alerts import PROMETHEUS_UNAVAILABLE
+from telemetry.alerting.alerts import CONSUL_UNWATCHED, PROMETHEUS_UNAVAILABLE
 from telemetry.alerting.records import Ending
 from telemetry.alerting.results import Clear
 from telemetry.nomad.source import LISTS, Source
@@ -22,6 +22,7 @@ from telemetry.watching.polling.conditions import ConditionsReader
 from telemetry.watching.polling.credentials import CredentialsReader
 from telemetry.watching.polling.disks import DisksReader
 from telemetry.watching.polling.evaluators import ClusterEvaluation, JobsEvaluation
+from telemetry.watching.polling.found_consul import FoundConsulReader
 from telemetry.watching.polling.instances import InstancesReader
 from telemetry.watching.polling.job_reader import JobsReader
 from telemetry.watching.polling.peers import PeerReader
@@ -43,7 +44,7 @@ from telemetry.watching.polling.variables import VariablesReader
 from telemetry.watching.polling.version_reader import VersionReader
 from telemetry.watching.region_state import RegionState
 from telemetry.watching.state.journal import Journal
-from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.settings import ConsulSearch, ConsulSettings, ExporterSettings
 
 log = logging.getLogger(__name__)
 
@@ -79,7 +80,7 @@ class Poller:
         self._stop = threading.Event()
         self._region_state.watch(settings, self._clock.monotonic())
         reading = Reading(self._region_state, self._journal, self._clock, self._stop)
-        self._region_state.visibility.is_consul_lost = self._region_state.visibility.awaits_consul = False
+        self._reset_consul(settings)
         if settings.synthetic_job is None:
             for topic in TOPICS:
                 self._region_state.show(topic, [])
@@ -93,6 +94,16 @@ class Poller:
         ]
         for thread in self._threads:
             thread.start()
+
+    def _reset_consul(self, settings: ExporterSettings) -> None:
+        region_state = self._region_state
+        region_state.visibility.is_consul_lost = region_state.visibility.awaits_consul = False
+        if not isinstance(settings.consul, ConsulSearch):
+            region_state.found_consul = None
+            region_state.visibility.consul_problem = ""
+            region_state.report(
+                CONSUL_UNWATCHED, [] if settings.consul else [Clear(ending=Ending.TURNED_OFF)], math.inf
+            )
 
     @staticmethod
     def readers(settings: ExporterSettings, reading: Reading) -> list[tuple[str, _Reader]]:
@@ -125,8 +136,10 @@ class Poller:
             ("judge of the jobs", JobsEvaluation(reading)),
             *(("peer", PeerReader(url, reading, settings.password_file)) for url in settings.peers),
         ]
-        if settings.consul is not None:
+        if isinstance(settings.consul, ConsulSettings):
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))
+        elif settings.consul:
+            named.append(("consul", FoundConsulReader(settings.consul, settings, reading)))
         if settings.state_file is not None:
             named.append((StateWriter.task, StateWriter(settings.state_file, reading)))
         if settings.synthetic_job is not None:

@@ -16,7 +16,7 @@ from telemetry.jobs.groups import Group
 from telemetry.jobs.policies.page import GroupState
 from telemetry.shared.clock import Clock
 from telemetry.watching.region_state import RegionState
-from telemetry.watching.state.peer_views import Abilities
+from telemetry.watching.state.peer_views import Abilities, Coverage
 
 CAUSE_OVER_SECONDS = 60.0
 """A job gets this long to follow the job that it needs. Nomad waits 15 to 30 s before it starts a task again."""
@@ -257,4 +257,15 @@ def abilities_of(region_state: RegionState, clock: Clock, *, can_send: bool) -> 
         sees_jobs=sees_jobs(region_state, clock.wall()),
         knows_leader=is_evaluating and region_state.knows_leader(),
         reaches_servers=is_evaluating and bool(region_state.candidates()),
+    )
+
+
+def coverage_of(region_state: RegionState) -> Coverage:
+    """Return which jobs this process watches."""
+    visibility = region_state.visibility
+    reads_all = not (visibility.is_partial or visibility.denied)
+    return Coverage(
+        reads_all_namespaces=reads_all,
+        namespaces=0 if reads_all else len(visibility.watched),
+        reads_consul=not (visibility.is_consul_lost or visibility.consul_problem),
     )

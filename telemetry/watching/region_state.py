@@ -44,7 +44,7 @@ from telemetry.watching.state.series import (
     cluster_series,
     server_series,
 )
-from telemetry.watching.state.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.watching.state.settings import CLIENTS_ASKED, ConsulSettings, ExporterSettings
 from telemetry.watching.state.status import RegionStatus, unhealthy_clients
 from telemetry.watching.state.verdict_series import VerdictSeries
 
@@ -97,6 +97,8 @@ class RegionState:
         self.workload: Workload | None = None
         """The jobs, once they have been read. They are kept across reloads and while Nomad cannot be read."""
         self.visibility = Visibility()
+        self.found_consul: ConsulSettings | None = None
+        """The Consul that has listed allocations of this region, if no setting names one."""
         self._shortage = ""
         self._shortage_until = -math.inf
         self._differences = 0

@@ -6,7 +6,7 @@ from compose.settings.file import parse_settings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.access import Access
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.settings import ConsulSearch, ConsulSettings
 
 LISTED = 'cluster: lab\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'
 FOUND = 'discovery: consul\nconsul: {server: "c:8501", scheme: https, datacenter: eu, token_file: /t}\n'
@@ -32,7 +32,7 @@ def consuls(tmp_path, text):
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("", None),
+        ("", ConsulSearch()),
         ("consul_checks: {}", ConsulSettings(server="127.0.0.1:8500")),
         (FOUND, ConsulSettings(server="c:8501", datacenter="eu", access=Access(is_https=True, token_file="/t"))),
         (FOUND + 'consul_checks: {server: "own:8500"}', ConsulSettings(server="own:8500")),

@@ -97,7 +97,7 @@ _BLIND_REMEDIES = {
 _BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
 _UNWATCHED = {
     "no consul": (
-        "Consul is not configured in outrider.yaml",
+        "no Consul that lists them is configured or found",
         "add `consul_checks` to outrider.yaml, then send `serve` SIGHUP",
     ),
     "unreadable": ("it cannot read the check results", f"{_LOG}; for services in Consul, {_CONSUL}"),

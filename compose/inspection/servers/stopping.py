@@ -21,7 +21,7 @@ from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.settings import ConsulSource
 
 THREADS = 16
 SETTLE_SECONDS = 0.2
@@ -44,7 +44,7 @@ class Question:
     """Whether only the agents stop, and their tasks keep running."""
     accepted: Sequence[str] = ()
     """The jobs that may go down."""
-    consul: ConsulSettings | None = None
+    consul: ConsulSource = None
     ignores_consul: bool = False
 
 
@@ -137,7 +137,7 @@ def of_clients(
 ) -> Verdict:
     """Return whether the jobs allow stopping the *clients*. Raises ApiFailure and Unseen."""
     stop = stop_of(clients, nodes, keeps_tasks=question.is_restart)
-    consul = None if question.ignores_consul else ConsulRead(question.consul)
+    consul = None if question.ignores_consul else ConsulRead(question.consul, leader.api)
     with ThreadPoolExecutor(THREADS, thread_name_prefix="jobs") as threads:
         outcomes = Workloads(leader, consul, stop, nodes, now, fragile=fragile).outcomes(threads)
         verdict = of_jobs(outcomes, question.accepted, keeps_tasks=question.is_restart)

@@ -13,6 +13,7 @@ from compose.settings.serve import ServeSettings, is_loopback
 from compose.settings.topology import credential_name, read_consuls
 from compose.settings.yaml_reader import read_sections
 from telemetry.nomad.source import Source
+from telemetry.watching.state.settings import ConsulSettings
 
 POLICY_NAME = "outrider"
 POLICY_FILE = "policy.hcl"
@@ -141,7 +142,8 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     """Return the units by name. Secrets use systemd credentials, because the service user cannot read private files."""
     given, options = _nomad_credentials(settings)
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
-    given |= {credential_name(path): path for each in consuls if each for path in each.access.files.values()}
+    named = (consul for consul in consuls if isinstance(consul, ConsulSettings))
+    given |= {credential_name(path): path for consul in named for path in consul.access.files.values()}
     given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.password_file) if path}
     logins = (settings.alertmanager_login, settings.login)
     given |= {credential_name(path): path for login in logins for path in login.files.values()}

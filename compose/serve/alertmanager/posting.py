@@ -23,7 +23,7 @@ from compose.serve.incidents.incident import Incident, Post
 from compose.serve.incidents.news import News, members_of
 from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.alerting.records import Ending
-from telemetry.watching.present import Present, abilities_of
+from telemetry.watching.present import Present, abilities_of, coverage_of
 
 log = logging.getLogger("outrider.serve")
 
@@ -63,6 +63,7 @@ class Posting:
         """When the timeline of each incident got its last update."""
         self._index()
         self._peers.own_abilities = lambda: abilities_of(feed.region_state, feed.clock, can_send=reaches_alertmanager())
+        self._peers.own_coverage = lambda: coverage_of(feed.region_state)
         self._peers.own_incidents = self._offer
         self._peers.copy = self._copy
 

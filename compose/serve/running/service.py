@@ -40,7 +40,6 @@ from telemetry.watching.exporter import RegionExporter
 
 log = logging.getLogger("outrider.serve")
 
-_CONSUL_IS_NOT_READ = "a failing check in Consul notifies nobody; set `consul_checks` in a file, and give it with -f"
 _NOBODY_IS_NOTIFIED = "nobody is notified; start `outrider serve` with --notify URL"
 _SERVERS_ARE_UNKNOWN = "the servers are unknown, so the loss of one notifies nobody; the log has the reason"
 
@@ -275,13 +274,7 @@ class WatchedRegions:
 
     def notification_gaps(self) -> list[str]:
         """Say what a standalone `serve` is not set up to report. The full installation has `outrider check` for that."""
-        if self.plan.standalone is None:
-            return []
-        gaps = [] if self.plan.standalone.services else [_NOBODY_IS_NOTIFIED]
-        workloads = (watched.exporter.region_state.workload for watched in self.regions.values())
-        if any(workload and workload.lacks_consul() for workload in workloads):
-            gaps.append(_CONSUL_IS_NOT_READ)
-        return gaps
+        return [_NOBODY_IS_NOTIFIED] if self.plan.standalone and not self.plan.standalone.services else []
 
     @property
     def has_open_outage(self) -> bool:

@@ -40,9 +40,15 @@ def record_checks(
 
 
 def record_consul(
-    observed: Observations, listed: Mapping[str, Passes], clients: set[str], now: float, serving_from: float
+    observed: Observations,
+    listed: Mapping[str, Passes],
+    clients: set[str],
+    now: float,
+    serving_from: float,
+    *,
+    may_hide: bool,
 ) -> bool:
-    """Record a complete answer of Consul, in which an absent service fails.
+    """Record an answer of Consul. An absent service fails, or is unknown if this Consul *may_hide* services.
 
     *clients* collects the clients whose services this Consul has listed. Others may belong to another datacenter.
     """
@@ -54,7 +60,7 @@ def record_consul(
         if passes:
             clients.add(allocation.node)
         if allocation.serves and allocation.node in clients:
-            answers[name] = _with_absent_services(observed, allocation, passes, now)
+            answers[name] = _with_absent_services(observed, allocation, passes, now, may_hide=may_hide)
         else:
             answers[name] = passes
     return record_checks(observed, "consul", answers, now, serving_from)
@@ -142,7 +148,7 @@ def _must_pass(observed: Observations, allocation: ObservedAllocation, service: 
 
 
 def _with_absent_services(
-    observed: Observations, allocation: ObservedAllocation, passes: Passes, now: float
+    observed: Observations, allocation: ObservedAllocation, passes: Passes, now: float, *, may_hide: bool
 ) -> Passes | None:
     """Return *passes* with a failure for each absent service.
 
@@ -154,6 +160,8 @@ def _with_absent_services(
     if not absent:
         results.absent_since = OPEN
         return passes
+    if may_hide:
+        return None
     if not allocation.started_at <= results.absent_since <= now:
         results.absent_since = now
     if now - results.absent_since < READ_SECONDS:

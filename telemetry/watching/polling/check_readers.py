@@ -14,7 +14,9 @@ from functools import partial
 from itertools import islice
 from urllib.parse import quote
 
+from telemetry.alerting.alerts import CONSUL_UNWATCHED
 from telemetry.alerting.causes import JobKey
+from telemetry.alerting.results import Clear
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.jobs.groups import GroupKey
 from telemetry.jobs.observations.checks import Passes
@@ -242,7 +244,7 @@ class CatalogReader:
 
 
 class ConsulChecksReader:
-    """Reads all of Consul's checks every few seconds."""
+    """Reads all checks of the Consul that the settings name, every few seconds."""
 
     task = "consul"
 
@@ -274,4 +276,5 @@ class ConsulChecksReader:
         if not self._reading.is_over and region_state.visibility.is_confirmed(clock.wall()):
             region_state.workload.checked_in_consul(results, clock.wall())
             region_state.visibility.awaits_consul = False
+            region_state.report(CONSUL_UNWATCHED, [Clear()], math.inf)
         return CONSUL_SECONDS

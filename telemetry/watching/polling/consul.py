@@ -27,7 +27,8 @@ _PROXY = "-sidecar-proxy"
 """Consul appends this to both ID and name of a service for its Connect proxy."""
 _MAINTENANCE = ("_node_maintenance", "_service_maintenance:")
 _HEADER = "X-Consul-Token"
-_RIGHTS = 'give the token in token_file the policy "read" for node_prefix "" and service_prefix ""'
+_RIGHTS = 'give its token the policy "read" for node_prefix "" and service_prefix ""'
+_NO_ACLS = "ACL support disabled"
 
 
 class ConsulCheck(msgspec.Struct, frozen=True, gc=False):
@@ -108,8 +109,9 @@ class ConsulChecks:
     """Reads the checks of one Consul datacenter. Not shared between threads."""
 
     def __init__(self, settings: ConsulSettings) -> None:
-        self._settings = settings
+        self.settings = settings
         self._api: NomadApi | None = None
+        self._has_acls: bool | None = None
         self._last: tuple[int, Results, frozenset[ConsulCheck]] | None = None
         """Consul's index at the last complete read, its results and its checks."""
 
@@ -131,6 +133,7 @@ class ConsulChecks:
             self._last = last
             return last[1]
         answer = self._get(api, "/v1/health/state/any", _CHECKS)
+        self._has_acls = None
         checks = frozenset(answer.value or ())
         # Before 1.11, or without a token, Consul filters results without setting the header. An unfiltered response
         # always has a check for each Consul node, and the service "consul".
@@ -141,6 +144,16 @@ class ConsulChecks:
         results = results_of(checks) if last is None else _updated(last[1], last[2], checks)
         self._last = (_index(answer), results, checks)
         return results
+
+    def has_acls(self) -> bool:
+        """Return whether ACLs may have hidden checks from the last read. Raises ApiFailure."""
+        if self._has_acls is None:
+            try:
+                self._connected().get("/v1/acl/token/self", decode=bytes)
+                self._has_acls = True
+            except ApiError as error:
+                self._has_acls = _NO_ACLS not in error.body
+        return self._has_acls
 
     def services(self) -> list[str]:
         """Return the names of all services. Raises ApiFailure."""
@@ -165,7 +178,7 @@ class ConsulChecks:
         return {found[1] for check in affected if (found := _SERVICE_ID.match(check.ServiceID))}
 
     def _get(self, api: NomadApi, path: str, decoder: msgspec.json.Decoder[Any]) -> ApiAnswer:
-        params = {"dc": self._settings.datacenter} if self._settings.datacenter else {}
+        params = {"dc": self.settings.datacenter} if self.settings.datacenter else {}
         answer = api.get(path, params, decode=decoder.decode)
         if answer.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true":
             raise ApiError(403, f"Consul's ACLs hide some checks; {_RIGHTS}")
@@ -173,27 +186,26 @@ class ConsulChecks:
 
     def _connected(self) -> NomadApi:
         """Return a session with the token that its file holds now."""
-        access, token = self._settings.access, _token(self._settings.access.token_file)
+        access = self.settings.access
+        token = _token(access.token_file) if access.token_file else self.settings.token
         if self._api is None or self._api.settings.token != token:
             self.close()
             self._api = NomadApi(
                 ApiSettings(
-                    address=f"{access.scheme}://{self._settings.server}",
+                    address=self.settings.url,
                     token=token,
                     token_header=_HEADER,
                     ca_cert=access.ca_file,
                     client_cert=access.cert_file,
                     client_key=access.key_file,
                     tls_server_name=access.server_name,
-                    timeout_seconds=self._settings.timeout_seconds,
+                    timeout_seconds=self.settings.timeout_seconds,
                 )
             )
         return self._api
 
 
 def _token(file: str) -> str:
-    if not file:
-        return ""
     remedy = "name a file with the token in consul_checks.token_file"
     try:
         return read_token(Path(file), CONSUL_NAMES)

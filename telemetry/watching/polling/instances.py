@@ -18,7 +18,7 @@ from telemetry.jobs.workload import Workload
 from telemetry.nomad.reader import read
 from telemetry.watching.polling.consul import ConsulChecks
 from telemetry.watching.polling.readers import Reading, Sessions
-from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.settings import ConsulSettings, ExporterSettings
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,8 @@ class InstancesReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._reading = reading
         self._apis = Sessions(settings, _WAIT_SECONDS, reading.clock)
-        self._consul = ConsulChecks(settings.consul) if settings.consul else None
+        self._source = settings.consul
+        self._consul: ConsulChecks | None = None
         self._stale = StaleInstances(reading.region_state.alert_store)
         self._failing: set[str] = set()
 
@@ -115,15 +116,25 @@ class InstancesReader:
         self._read_services(NOMAD, partial(_nomad_instances, api))
 
     def _read_consul(self, workload: Workload, residents: Residents) -> None:
-        consul = self._consul
-        if consul is None:
+        if self._source is None:
             self._stale.listed(CONSUL, ())
             return
+        settings = self._source if isinstance(self._source, ConsulSettings) else self._reading.region_state.found_consul
+        if settings is None:
+            return
+        consul = self._connected(settings)
         self._stale.listed(CONSUL, (Offer(CONSUL, "", name) for name in consul.services()))
         for allocation, passes in (workload.consul_results() or {}).items():
             if allocation not in residents.live:
                 self._stale.hint(Offer(CONSUL, "", name) for name in passes if passes[name])
         self._read_services(CONSUL, lambda offer: consul.instances(offer.name))
+
+    def _connected(self, settings: ConsulSettings) -> ConsulChecks:
+        if self._consul is None or self._consul.settings != settings:
+            if self._consul:
+                self._consul.close()
+            self._consul = ConsulChecks(settings)
+        return self._consul
 
     def _read_services(self, provider: str, instances_of: Callable[[Offer], list[CatalogEntry]]) -> None:
         for offer in self._stale.due(provider, SERVICE_READS[provider]):

@@ -23,7 +23,13 @@ from telemetry.watching.polling.fresh_reads import FreshReads
 from telemetry.watching.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader
 from telemetry.watching.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.watching.state.journal import DENIED, Trouble
-from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.watching.state.settings import (
+    LEADERLESS_POLL_SECONDS,
+    LIST_TIMEOUT_SECONDS,
+    ConsulSearch,
+    ConsulSettings,
+    ExporterSettings,
+)
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader"]
 
@@ -83,7 +89,8 @@ class JobsReader:
         self._workload.configure(
             settings.job_defaults,
             settings.elastic_pools,
-            has_consul=settings.consul is not None,
+            has_consul=isinstance(settings.consul, ConsulSettings),
+            finds_consul=isinstance(settings.consul, ConsulSearch),
             thresholds=settings.thresholds,
         )
         self._connection: _Connection | None = None

@@ -29,6 +29,16 @@ class Abilities(NamedTuple):
     reaches_servers: bool = False
 
 
+class Coverage(NamedTuple):
+    """Which jobs a process watches. Only the one that decides pages, so it must be the one with the fewest gaps."""
+
+    reads_all_namespaces: bool = True
+    namespaces: int = 0
+    """How many it reads, unless it reads all."""
+    reads_consul: bool = True
+    """Also true if no job needs Consul."""
+
+
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """What a process tells its peers about its part in the delivery."""
 
@@ -36,6 +46,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     hands_over: bool = False
     """Whether it has stopped deciding, and waits for another process to begin."""
     abilities: Abilities = Abilities()
+    coverage: Coverage = Coverage()
     incidents: msgspec.Raw = msgspec.Raw(b"null")
     """The incidents of a process that decides, or has just stopped or started. `compose/serve/incidents/` reads them."""
 
@@ -52,6 +63,11 @@ class PeerView(NamedTuple):
         """Whether it decides."""
         return self.standing.decides
 
+    @property
+    def rank(self) -> tuple[Abilities, Coverage]:
+        """Of two processes, the one with the higher rank should decide."""
+        return self.standing.abilities, self.standing.coverage
+
 
 class PeerViews:
     """Each peer's reader writes its own view, and any thread may read."""
@@ -61,6 +77,7 @@ class PeerViews:
         """The listed address at which this process has reached itself."""
         self.decides = not has_peers
         self.own_abilities: Callable[[], Abilities] = Abilities
+        self.own_coverage: Callable[[], Coverage] = Coverage
         self.own_incidents: Callable[[], bytes] = lambda: b"null"
         self.copy: Callable[[bytes, bool], None] = lambda *_: None
         """Takes the incidents of a peer, and whether that has decided them. After a start, none may have."""
@@ -77,6 +94,7 @@ class PeerViews:
             decides=self.decides,
             hands_over=self._hands_over,
             abilities=self.own_abilities(),
+            coverage=self.own_coverage(),
             incidents=msgspec.Raw(self.own_incidents()),
         )
 
@@ -112,9 +130,10 @@ class PeerViews:
         return [view for view in list(self._views.values()) if abs(now - view.at) <= KEPT_SECONDS]
 
     def _must_stop(self, other: PeerView, now: float) -> bool:
+        own = self.own_abilities(), self.own_coverage()
         if other.decides:
-            return self._rank() < _rank(other)
-        is_outseen = any(_rank(view)[0] > self.own_abilities() for view in (other, *self.answering(now)))
+            return (own, -self._started_at) < (other.rank, -other.started_at)
+        is_outseen = any(view.rank > own for view in (other, *self.answering(now)))
         self._outseen_at = min(self._outseen_at, now) if is_outseen else math.inf
         return now - self._outseen_at >= OUTSEEN_SECONDS
 
@@ -131,10 +150,3 @@ class PeerViews:
         self.decides = all(own < (view.standing.hands_over, view.started_at) for view in others)
         self._hands_over &= not self.decides
         self._outseen_at = math.inf
-
-    def _rank(self) -> tuple[Abilities, float]:
-        return self.own_abilities(), -self._started_at
-
-
-def _rank(view: PeerView) -> tuple[Abilities, float]:
-    return view.standing.abilities, -view.started_at

@@ -1,6 +1,6 @@
 """The exporter's settings: servers, intervals and credentials."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
@@ -45,6 +45,29 @@ class ConsulSettings:
     datacenter: str = ""
     access: Access = field(default_factory=Access)
     timeout_seconds: float = LIST_TIMEOUT_SECONDS
+    token: str = field(default="", repr=False)
+    """Used unless *access* has a token file."""
+
+    @property
+    def url(self) -> str:
+        """The address of its HTTP API."""
+        return f"{self.access.scheme}://{self.server}"
+
+
+@dataclass(frozen=True, slots=True)
+class ConsulSearch:
+    """No setting names a Consul, so it is looked for. *environment* has the variables of Consul's CLI."""
+
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+
+    @classmethod
+    def of(cls, environment: Mapping[str, str]) -> ConsulSearch:
+        """Return the search of a process with this *environment*."""
+        return cls({name: text for name, text in environment.items() if name.startswith("CONSUL_")})
+
+
+ConsulSource = ConsulSettings | ConsulSearch | None
+"""Where Consul's checks come from. None means that they are turned off."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,8 +120,7 @@ class ExporterSettings:
     job_defaults: tuple[Default, ...] = ()
     """Default alert settings for jobs that do not set them in `meta`."""
     checks_per_second: float = CHECKS_PER_SECOND
-    consul: ConsulSettings | None = None
-    """If None, Consul service checks are not watched."""
+    consul: ConsulSource = None
     state_file: Path | None = None
     saved_state: SavedState | None = None
     """What *state_file* held at the start."""

@@ -50,7 +50,7 @@ GAPS = {
     "partial": ([SEEN, series(workload.PARTIAL)], Weight.WARNING, "some namespaces: shop", 'namespace "*"', "limited"),
     "services": (
         [SEEN, series(workload.SERVICES_UNWATCHED, 3, reason="no consul"), series(workload.SERVICE_UNWATCHED, **UNWATCHED)],
-        Weight.WARNING, "Consul is not configured in outrider.yaml. Affected services: api (job pay, group g, namespace shop) and 2 more", "consul_checks", "limited",
+        Weight.WARNING, "no Consul that lists them is configured or found. Affected services: api (job pay, group g, namespace shop) and 2 more", "consul_checks", "limited",
     ),
     "slow": ([SEEN, series(workload.CHECKS_ROUND_SECONDS, 10.5)], Weight.WARNING, "10.5 s", "-checks-per-second", "limited"),
 }  # fmt: skip

@@ -1,7 +1,7 @@
 """A case of an alert that `serve` decides, and the list of all cases. `cases.py` describes their form."""
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 
 from telemetry.alerting.records import Ending
 from tests.telemetry.recovery.jobs import Job
@@ -23,6 +23,8 @@ class Case:
     loses_data: bool = False
     is_inhibited: bool = False
     """Whether the person gets another alert about the same fault instead."""
+    settings: Mapping = field(default_factory=dict, hash=False)
+    """Fields of `ExporterSettings` that differ from those of the world."""
 
     @property
     def name(self):

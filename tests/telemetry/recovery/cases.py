@@ -7,6 +7,7 @@ repairs it. Everything that it creates carries *name*, so that one region can li
 import math
 
 from telemetry.alerting.records import Ending
+from telemetry.watching.state.settings import ConsulSearch
 from tests.telemetry.recovery import cluster_cases  # noqa: F401, adds its cases
 from tests.telemetry.recovery.case import CASES, case
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -392,6 +393,12 @@ def job_has_a_long_name(region, network, name):
     job.submit()
     yield
     job.purge()
+
+
+@case("OutriderConsulUnwatched", opens=105, ends=30, source="token", settings={"consul": ConsulSearch()})
+def found_consul_denies(region, network, name):
+    Job(region, name, provider="consul").submit()
+    yield from _denial(network, "consul")
 
 
 @case("OutriderPrometheusUnavailable", opens=145, ends=20, source="network")

@@ -30,7 +30,7 @@ def why(job, consul=CONSUL_SETTINGS, serve=None):
     if serve is not None:
         answer = replace(noted(), groups=serve.region_state.workload.stored_of(job.key))
         history = SimpleNamespace(is_named=True, how_to_name=str, url="", read=lambda *_: answer)
-    reader = Gatherer(Reader(_api(job.region)), history, job.region.wall, ConsulRead(consul).health)
+    reader = Gatherer(Reader(_api(job.region)), history, job.region.wall, ConsulRead(consul, _api(job.region)).health)
     return explain(reader.evidence(*job.key), PLACE)
 
 

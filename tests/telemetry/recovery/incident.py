@@ -25,6 +25,8 @@ class Incident:
         self.world, self.case = world, case
         world.note(f"set up {case.name} as {name}")
         self._began_at = world.region.now
+        for process in (world.first, world.second) if case.settings else ():
+            process.restart_with(**case.settings)
         self._script = case.script(world.region, world.network, name)
         self.subject = next(self._script)
         self.labels = case.labels(self.subject)

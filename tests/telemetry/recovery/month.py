@@ -30,7 +30,11 @@ FILLING_DAYS = 3
 GROWTH_MAX = {"state_bytes": 4_000, "memory_bytes": 20_000}
 """The faults of each day differ, and so do the sizes. A leak of one entry for each job or run exceeds this in a month."""
 MEDIAN_DAYS_MIN = 4
-_FAULTS = [each for each in CASES if each.alert in WITH_PROMETHEUS and not each.loses_data and not each.is_inhibited]
+_FAULTS = [
+    each
+    for each in CASES
+    if each.alert in WITH_PROMETHEUS and not (each.loses_data or each.is_inhibited or each.settings)
+]
 """The simulation can restore a snapshot only while no other job changes. An inhibited alert reaches nobody."""
 _NOT_RETAINED = (type, ModuleType, FunctionType, BuiltinFunctionType, Enum, logging.Logger, Region, Network)
 

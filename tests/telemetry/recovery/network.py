@@ -57,8 +57,15 @@ class Network:
         self.hides_indexes = False
         self.prometheus_stores = True
         self.more_consul_checks = []
+        self.reported_consul = CONSUL
+        """The address in the servers' `consul` block."""
+        self.hidden_services = None
+        """If it is a set, Consul has ACLs, and leaves out these services without saying so."""
+        self.consul_tokens = {}
+        """The last token that each address of Consul has got."""
         self._connected = WeakSet()
         """The API clients that have an open connection."""
+        self._denied_to = {}
         self._lists = {}
         self._consul = 1, []
 
@@ -66,6 +73,14 @@ class Network:
         self.denied.add(source)
         if source in {"stream", "namespace", "token", "network"}:
             self.region.end_streams()
+
+    def deny_to(self, address, source):
+        """Deny *source* only to the process at *address*."""
+        self._denied_to[address] = source
+        self.region.end_streams()
+
+    def _lacks(self, source):
+        return source in self.denied or self._denied_to.get(self.caller) == source
 
     def allow(self, source):
         self.denied.discard(source)
@@ -98,13 +113,15 @@ class Network:
         return "network" in self.denied or self.caller in self.cut_off
 
     def may_read(self, namespace):
-        return namespace in {"default", "*"} or "namespace" not in self.denied
+        return namespace in {"default", "*"} or not self._lacks("namespace")
 
     def _request(self, api, path, query):
         address = api.settings.address
         server = self.server_at(address)
         if server and server.is_up and not server.accepts_connections and api not in self._connected:
             raise ApiUnreachable(f'Get "{address}{path}": context deadline exceeded') from TimeoutError()
+        if address.endswith(":8500"):
+            self.consul_tokens[address.removeprefix("http://")] = api.settings.token
         self._connected.discard(api)  # A request that gets no answer closes its connection.
         response = self._send(address, path, query)
         self._connected.add(api)
@@ -117,6 +134,8 @@ class Network:
             raise ApiUnreachable(f'Get "{address}{path}": context deadline exceeded')
         if path == "/state":
             status, body = 200, (self.peers.get(place) or _refused(address))(query)
+        elif place == CONSUL and path == "/v1/acl/token/self":
+            status, body = (401, b"ACL support disabled") if self.hidden_services is None else (403, b"ACL not found")
         elif place == CONSUL:
             status, body = 200, self._of_consul(path, headers)
         elif server := self._servers.get(place):
@@ -138,7 +157,7 @@ class Network:
 
     def _of_server(self, server, path, query, headers):
         region = self.region
-        if self.denied and self._is_denied(path, query):
+        if (self.denied or self._denied_to) and self._is_denied(path, query):
             return _DENIED
         if path == "/v1/agent/self":
             return 200, self._own_view(server)
@@ -267,6 +286,7 @@ class Network:
         raft |= {"last_contact": "0" if leads else "20ms", "latest_configuration": f"[{voters}]"}
         tags = {"role": "nomad", "region": "global", "dc": server.zone, "expect": "3", "build": "1.11.3"}
         return {
+            "config": {"Consuls": [{"Addr": self.reported_consul, "EnableSSL": None}]},
             "member": {"Name": f"{server.name}.global", "Tags": tags},
             "stats": {
                 "nomad": {"server": "true", "leader": str(leads).lower(), "leader_addr": self._leader()},
@@ -288,12 +308,13 @@ class Network:
 
     def _of_consul(self, path, headers):
         checks = [{"Node": "consul-1", "CheckID": "serfHealth", "Status": "passing"}]
-        if "consul" in self.denied:
+        if self._lacks("consul"):
             headers["X-Consul-Results-Filtered-By-ACLs"] = "true"
         else:
             running = (each for each in self.region.allocations.values() if each.job.provider == "consul" and each.runs)
             checks += [_consul_check(each) for each in running if each.job.is_registered and each.has_check]
             checks += self.more_consul_checks
+            checks = [each for each in checks if each.get("ServiceName") not in (self.hidden_services or ())]
         if checks != self._consul[1]:
             self._consul = self._consul[0] + 1, checks
         headers["X-Consul-Index"] = str(self._consul[0])

@@ -55,6 +55,7 @@ SHOWN = {
     "OutriderNamespacesUnwatched": ("WARNING: Some namespaces are not watched", "token can read: default"),
     "OutriderExporterDenied": ("WARNING: Outrider's token lacks permissions", "cannot read these sources: plugins"),
     "OutriderJobsSkipped": ("WARNING: Some jobs in shop are not watched", "is skipped"),
+    "OutriderConsulUnwatched": ("WARNING: Checks in Consul are not watched", "A failing check of shop/web"),
     "OutriderPrometheusUnavailable": ("WARNING: Prometheus is down or stores nothing", "has stopped storing"),
 }
 

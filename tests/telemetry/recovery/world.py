@@ -97,6 +97,13 @@ class Process:
             is_standalone=is_standalone,
         )
 
+    def restart_with(self, **settings):
+        """Use these fields of `ExporterSettings` from now on. A stopped process stays stopped."""
+        self._settings = replace(self._settings, **settings)
+        if self.region_state:
+            self.stop()
+            self.start()
+
     def start(self, state=None):
         """Start as `RegionExporter` does. The first steps come in any order, as those of threads do.
 
