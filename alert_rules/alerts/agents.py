@@ -311,7 +311,14 @@ VERSION_SKEW = AlertSpec(
     promise=Promise(3_615),
     hold_seconds=3_600.0,
     hold_why="Longer than a rolling upgrade of all servers.",
-    special=Special(hold_is_stated=True),
+    special=Special(
+        hold_is_stated=True,
+        standalone=Wording(
+            title="The servers run different versions",
+            summary="Servers of Nomad cluster $cluster run different versions in region $region.",
+            description=f"Upgrade all servers to the same version. {CAUSE} Older servers may not understand what newer servers write.",
+        ),
+    ),
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.",
     description="""

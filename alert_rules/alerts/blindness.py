@@ -6,7 +6,7 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.fallback import Fallback
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
-from alert_rules.model.spec import AlertSpec, Number, Special, decided
+from alert_rules.model.spec import AlertSpec, Number, Special, Wording, decided
 from alert_rules.recording.phrases import SERVERS_GONE
 from alert_rules.texts.causes import CAUSE, cause_or
 from alert_rules.texts.views import TELEMETRY
@@ -212,6 +212,51 @@ CONSUL_UNWATCHED = decided(
     no_fault="The drill's settings name their Consul.",
 )
 
+REGION_UNWATCHED = decided(
+    alerts.REGION_UNWATCHED,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=30.0),
+    promise=Promise(105),
+    hold_why="The servers of a new region need time to elect a leader.",
+    summary=f"{_SERVE} cannot read a federated region.",
+    description=f"""
+    Open the HTTP port of that region's servers to Outrider, and give it a global token. To watch only this region, set
+    `region` in the settings. {CAUSE} An outage there notifies nobody.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Servers reached by serve",),
+    no_fault="Fires only with `--notify`, if the settings list no region.",
+)
+
+STATE_UNSAVED = decided(
+    alerts.STATE_UNSAVED,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=35.0),
+    promise=Promise(110),
+    hold_why="Longer than a disk is full during the rotation of a log.",
+    summary=f"{_SERVE} cannot save its state.",
+    description=f"""
+    Free up space on that disk, or make the folder writable. {CAUSE} Alerts still work, but a restart now can repeat a
+    page or lose its end.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT,),
+    no_fault="The test of a full disk covers it.",
+)
+
+SETTINGS_REFUSED = decided(
+    alerts.SETTINGS_REFUSED,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=15.0),
+    promise=Promise(90),
+    hold_why="Somebody may be correcting the mistake.",
+    summary=f"{_SERVE} has refused its new settings, and keeps the earlier ones.",
+    description=f"Correct the settings before the next restart. {CAUSE} Until then, Outrider cannot start again.",
+    dashboard=TELEMETRY,
+    panels=("Configuration reloads",),
+    no_fault="Needs no cluster, so a test of the process covers it.",
+)
+
 RENEWAL_LEFT = Number(
     name="left",
     default=WARNING_SECONDS,
@@ -256,6 +301,13 @@ CREDENTIAL_EXPIRING = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
+    special=Special(
+        standalone=Wording(
+            title="A credential of Outrider expires soon",
+            summary="A credential with which Outrider reads Nomad cluster $cluster expires soon.",
+            description=f"Renew it. {CAUSE} After that, you are not paged when a job goes down.",
+        )
+    ),
     no_fault=_NEEDS_ACLS,
 )
 
@@ -322,6 +374,9 @@ ALERTS = (
     EXPORTER_DENIED,
     JOBS_SKIPPED,
     CONSUL_UNWATCHED,
+    REGION_UNWATCHED,
+    STATE_UNSAVED,
+    SETTINGS_REFUSED,
     CREDENTIAL_EXPIRING,
     DISCOVERY_STALE,
     HISTORY_FAILING,

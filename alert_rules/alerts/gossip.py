@@ -6,8 +6,9 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording
 from alert_rules.recording.phrases import ALIVE, counted
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import RAFT
 from telemetry.catalogue.metric import Unit
 
@@ -186,7 +187,14 @@ DISAGREE = AlertSpec(
     promise=Promise(795),
     hold_seconds=600.0,
     hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",
-    special=Special(hold_is_stated=True),
+    special=Special(
+        hold_is_stated=True,
+        standalone=Wording(
+            title="The servers disagree about gossip",
+            summary="Nomad servers disagree about which gossip members are alive (cluster $cluster, region $region).",
+            description=f"Check port 4648 between the servers, for both TCP and UDP. {CAUSE} Autopilot removes a server that gossip has marked as failed.",
+        ),
+    ),
     numbers=(lists_number(),),
     hidden_by=worse.SERVER_DOWN,
     severity=Severity.WARNING,

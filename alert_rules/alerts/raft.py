@@ -6,9 +6,10 @@ from alert_rules.model.budget import Onset
 from alert_rules.model.groups import Group
 from alert_rules.model.promise import Promise
 from alert_rules.model.rule_types import Part
-from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special
+from alert_rules.model.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, Special, Wording
 from alert_rules.recording.phrases import mean, own
 from alert_rules.recording.servers import RAFT_BUSY
+from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLUSTER, RAFT, REVIEW, Also
 from telemetry.catalogue.metric import Unit
 
@@ -63,6 +64,13 @@ FLAPPING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadLeaseLost"),
     fault="leader-flapping",
+    special=Special(
+        standalone=Wording(
+            title="The leader keeps changing",
+            summary="Nomad cluster $cluster keeps changing its leader in region $region.",
+            description=f"Check the servers for slow disks, high load and packet loss. {CAUSE} Each election stops writes and scheduling for a few seconds.",
+        )
+    ),
 )
 
 LEASE_LOST = AlertSpec(
@@ -215,7 +223,14 @@ LOG_GROWING = AlertSpec(
     ),
     onset=budget.SCRAPE,
     promise=Promise(75),
-    special=Special(waits_for_other_groups=False),
+    special=Special(
+        waits_for_other_groups=False,
+        standalone=Wording(
+            title="Server $instance takes no snapshots",
+            summary="Nomad server $instance of cluster $cluster is not taking snapshots of its Raft log.",
+            description=f"Check the server's log for snapshot errors, and its free disk space. {CAUSE} If this continues, the Raft log will fill the disk.",
+        ),
+    ),
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",
     unit=Unit.INDEX,
@@ -290,6 +305,13 @@ LAGGING = AlertSpec(
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown"),
     no_fault="In the drill, a follower is either down or less than one scrape behind.",
+    special=Special(
+        standalone=Wording(
+            title="Server $instance lags behind the leader",
+            summary="Nomad server $instance of cluster $cluster lags behind its leader.",
+            description=f"Check this server's disk and its network connection to the leader. {CAUSE} Its schedulers are using outdated data.",
+        )
+    ),
 )
 
 SATURATED = AlertSpec(

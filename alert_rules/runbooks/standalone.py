@@ -67,6 +67,11 @@ REWORDED: Mapping[str, str] = {
     " full.": "is at least $full full.",
     "On Nomad versions before 1.11.3, this alert works only if you run `serve`. On those versions, the alert covers"
     " only servers.": "This alert covers only servers.",
+    "- If Prometheus has the same certificate, it cannot scrape Nomad either.": "",
+    "the files in `scrape.cert_file` and `scrape.key_file`.": "the files in `NOMAD_CLIENT_CERT` and `NOMAD_CLIENT_KEY`.",
+    "in `serve.token_file`. 3. If the monitoring runs as a Nomad job, then run `outrider deploy`.": (
+        "of `--token-file`. Or set `NOMAD_TOKEN`, and restart `serve`."
+    ),
     "read the label `cause`.": "read the cause.",
 }
 """Phrases of the runbooks, and their replacements, in the order in which they apply. A space also matches a line break."""

@@ -2,7 +2,7 @@
 
 import logging
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
@@ -84,7 +84,7 @@ log = logging.getLogger("outrider.serve")
 def serve_command(file: Path, listen: str | None, state_dir: Path | None, **options: Any) -> None:
     """Detect the faults of jobs, servers and clients, and serve the web pages about them.
 
-    Without a settings file, the command watches the cluster at NOMAD_ADDR, and notifies the services in --notify.
+    Without a settings file, the command watches the cluster at NOMAD_ADDR with all its regions, and notifies the services in --notify.
     With outrider.yaml, it watches all regions in the file, and Alertmanager notifies.
 
     Serves the incidents, /jobs, /metrics, /targets, /history, /report and /runbooks on one port. The command only reads
@@ -193,7 +193,7 @@ def _serve_standalone(given: _Given) -> None:
         plans.remember()
         plans.has_open_outage = lambda: server.service.has_open_outage
         _log_services(plan)
-        _run(ServiceProcess(reload, is_due), server, plan, folder, [lock.renew, plans.restore_file])
+        _run(ServiceProcess(reload, is_due), server, plan, folder, [lock.renew, plans.restore_file], plans.unwatched)
 
 
 def _log_services(plan: ServePlan) -> None:
@@ -209,9 +209,14 @@ def _follow(service: WatchedRegions, plan: ServePlan) -> str:
 
 
 def _run(
-    process: ServiceProcess, server: ServePort, plan: ServePlan, folder: Path, chores: Sequence[Callable[[], None]]
+    process: ServiceProcess,
+    server: ServePort,
+    plan: ServePlan,
+    folder: Path,
+    chores: Sequence[Callable[[], None]],
+    unwatched: Callable[[], Mapping[str, str] | None] = dict,
 ) -> None:
-    """Serve until a signal stops the process. The *chores* run every few seconds."""
+    """Serve until a signal stops the process. The *chores* run every few seconds. *unwatched* returns the missing regions."""
     host, port = server.server_address[:2]
     reserve = DescriptorReserve()
     reserve.check()
@@ -224,6 +229,7 @@ def _run(
         for chore in chores:
             chore()
         server.service.tend()
+        server.service.note_troubles(process.refusal, unwatched())
 
     try:
         process.serve(server, tend, TOKEN_SECONDS)

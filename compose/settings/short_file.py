@@ -14,8 +14,12 @@ OF_THE_FULL_INSTALLATION = ("receivers", "alertmanager", "prometheus", "mute_tim
 
 
 def read_mapping(file: Path | None) -> yaml.MappingNode:
-    """Return the content of *file*, which may be empty. Raises SettingsError."""
-    return parse_mapping(read_text(file) if file else "", str(file))
+    """Return the content of *file*, or no settings without one. Raises SettingsError."""
+    text = read_text(file) if file else ""
+    if file and not text.strip():
+        # An editor on a full disk leaves such a file, and every setting would return to its default.
+        raise SettingsError(f"{file}: the file is empty; restore it, or write `{{}}` to use the defaults")
+    return parse_mapping(text, str(file))
 
 
 def parse_mapping(text: str, file: str) -> yaml.MappingNode:
@@ -43,6 +47,11 @@ def completed(node: yaml.MappingNode, added: dict[str, object], file: str) -> tu
     pairs += _mapping(missing).value
     whole = yaml.MappingNode(node.tag, pairs, node.start_mark)
     return Section(file, "", whole), yaml.serialize(whole)
+
+
+def without(node: yaml.MappingNode, name: str) -> yaml.MappingNode:
+    """Return *node* without the setting *name*."""
+    return yaml.MappingNode(node.tag, [(key, value) for key, value in node.value if key.value != name], node.start_mark)
 
 
 def _mapping(values: dict[str, object]) -> yaml.MappingNode:

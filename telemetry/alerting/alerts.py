@@ -423,6 +423,18 @@ CONSUL_UNWATCHED = _own(
     "OutriderConsulUnwatched",
     titles=Titles("Checks in Consul are not watched", "Checks in Consul are watched"),
 )
+REGION_UNWATCHED = _own(
+    "OutriderRegionUnwatched",
+    titles=Titles("A federated region is not watched", "All regions are watched"),
+)
+STATE_UNSAVED = _own(
+    "OutriderStateUnsaved",
+    titles=Titles("Outrider cannot save its state", "Outrider saves its state again"),
+)
+SETTINGS_REFUSED = _own(
+    "OutriderSettingsRefused",
+    titles=Titles("Outrider refused its new settings", "Outrider accepted its settings"),
+)
 PROMETHEUS_UNAVAILABLE = AlertDefinition(
     "OutriderPrometheusUnavailable",
     titles=Titles("Prometheus is down or stores nothing", "Prometheus works again"),
@@ -467,6 +479,51 @@ CERTIFICATE_ALMOST_EXPIRED = AlertDefinition(
     numbers={"left": 86_400.0, "share": WARNING_SHARE / 2},
     role="server",
     is_critical=True,
+    is_standalone=True,
+)
+CREDENTIAL_EXPIRING = _own(
+    "OutriderCredentialExpiring",
+    titles=Titles("A credential of Outrider expires soon", "Outrider's credential is renewed"),
+    for_seconds=90.0,
+    numbers={"left": WARNING_SECONDS, "share": WARNING_SHARE},
+    is_standalone=True,
+)
+LEADER_FLAPPING = AlertDefinition(
+    "NomadLeaderFlapping",
+    titles=Titles("The leader keeps changing", "The leader is stable again"),
+    for_seconds=90.0,
+    numbers={"elections": 4.0},
+    is_standalone=True,
+)
+FOLLOWER_LAGGING = AlertDefinition(
+    "NomadFollowerLagging",
+    ("agent",),
+    titles=Titles("Server {name} lags behind", "Server {name} has caught up"),
+    for_seconds=150.0,
+    numbers={"entries": 1_000.0},
+    role="server",
+    is_standalone=True,
+)
+LOG_GROWING = AlertDefinition(
+    "NomadRaftLogGrowing",
+    ("agent",),
+    titles=Titles("Server {name} takes no snapshots", "Server {name} has taken a snapshot"),
+    for_seconds=60.0,
+    numbers={"entries": 40_000.0},
+    role="server",
+    is_standalone=True,
+)
+VERSION_SKEW = AlertDefinition(
+    "NomadVersionSkew",
+    titles=Titles("The servers run different versions", "The servers run one version"),
+    for_seconds=3_600.0,
+    is_standalone=True,
+    advice=(CAUSE, Command("nomad server members", "{} shows each version.")),
+)
+MEMBERS_DISAGREE = AlertDefinition(
+    "NomadMembersDisagree",
+    titles=Titles("The servers disagree about gossip", "The servers agree about gossip"),
+    for_seconds=600.0,
     is_standalone=True,
 )
 

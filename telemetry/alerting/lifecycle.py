@@ -165,6 +165,8 @@ class AlertSituation(NamedTuple):
     steady_seconds: float = 0.0
     read_times: ReadTimes | None = None
     """Set if the alert is about jobs, and a reader confirms them."""
+    is_starting: bool = False
+    """Whether the evaluator may still lack its first answers."""
 
 
 def advance(state: SubjectState, event: SubjectEvent, situation: AlertSituation) -> SubjectState:
@@ -192,6 +194,8 @@ def _while_closed(state: SubjectState, event: SubjectEvent, situation: AlertSitu
         case PeerOpened(record) if not _has_ended_here(record, situation):
             return Firing(replace(record, unknown_since=record.unknown_since or situation.now), is_adopted=True)
         case PeerOpened() | PeerEnded() | TimePassed():
+            return state
+        case Unmentioned() if isinstance(state, Restored) and situation.is_starting:
             return state
     return INACTIVE
 

@@ -175,7 +175,7 @@ class AlertStore:
         return [_as_unknown(each, started_at) if each.alert in unevaluated else each for each in self.records()]
 
     def stored_pending(self) -> list[StoredPending]:
-        """Return the pending warnings about jobs. Without them, each restart would begin their `for` again."""
+        """Return the pending warnings. Without them, each restart would begin their `for` again."""
         with self._lock:
             return [stored for table in self._tables.values() for stored in table.stored_pending()]
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from telemetry.alerting import lifecycle
-from telemetry.alerting.alerts import JOB, JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.alerts import JOB, RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.lifecycle import (
     GAP_SECONDS,
@@ -41,7 +41,7 @@ ENDED_MAX = 10_000
 
 
 class StoredPending(NamedTuple):
-    """A pending warning about a job, as it is stored. Its finding lasted from *since* until at least *seen_at*."""
+    """A pending warning, as it is stored. Its finding lasted from *since* until at least *seen_at*."""
 
     alert: str
     subject: Subject
@@ -61,6 +61,7 @@ class AlertTable:
         self.ended: dict[Subject, AlertRecord] = {}
         """The last ended record of each subject, the oldest first."""
         self.evaluated_at = -math.inf
+        self._first_evaluated_at = math.inf
         self.is_complete = False
         """Whether the last evaluation has seen every subject. Only then may it overrule the fall-back."""
         self.read_times: ReadTimes | None = None
@@ -73,7 +74,7 @@ class AlertTable:
             self._set(record.subject, Firing(record))
 
     def restore_pending(self, stored: StoredPending) -> None:
-        """Take a pending warning of the process before. The first evaluation continues its `for`, or drops it."""
+        """Take a pending warning of the process before. The first finding continues its `for`."""
         self.states.setdefault(stored.subject, Restored(stored.since, stored.seen_at))
 
     def evaluate(
@@ -84,6 +85,9 @@ class AlertTable:
         rules_of: Callable[[Subject], JobRules] = lambda _: (),
     ) -> list[Due]:
         """Advance every subject by the *results* of one evaluation. Return those whose record must open now."""
+        self._first_evaluated_at = min(self._first_evaluated_at, now)
+        # A job is evaluated only once it has been read.
+        is_starting = not self.alert.is_of_job and now - self._first_evaluated_at < GAP_SECONDS
         situations: dict[JobRules, AlertSituation] = {}
         events: dict[Subject, SubjectEvent] = dict.fromkeys((*self.open, *self.states), Unmentioned())
         events |= _by_subject(results, now)
@@ -94,6 +98,7 @@ class AlertTable:
                 situations[rules] = self._situation(now)._replace(
                     for_seconds=own.for_seconds(self.alert),
                     steady_seconds=own.steady(self.alert),
+                    is_starting=is_starting,
                 )
             situation = situations[rules]
             if isinstance(event, Finding) and event.replaces_record:
@@ -162,8 +167,8 @@ class AlertTable:
                 yield subject, state.asked_at
 
     def stored_pending(self) -> Iterator[StoredPending]:
-        """Yield what is pending, for the next process. Pages take their age from the job's timeline instead."""
-        if not self.alert.is_of_job or self.alert is JOB_DOWN:
+        """Yield what is pending, for the next process. A page waits only briefly, or takes its age from the job's timeline."""
+        if self.alert.is_critical:
             return
         for subject, state in self.states.items():
             if isinstance(state, Restored):

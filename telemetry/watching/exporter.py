@@ -77,6 +77,11 @@ class RegionExporter:
         """Count a state file that could not be written; `outrider check` reads the count."""
         self.region_state.task_failed(StateWriter.task)
 
+    @property
+    def failed_saves(self) -> int:
+        """How often a state file could not be written."""
+        return self.region_state.failures_of(StateWriter.task)
+
     def metrics(self, more: bytes = b"", *, can_deliver: bool = True) -> bytes:
         """Return the series in Prometheus's text format. *more* is appended.
 

@@ -25,6 +25,7 @@ from telemetry.watching.polling.evaluators import ClusterEvaluation, JobsEvaluat
 from telemetry.watching.polling.found_consul import FoundConsulReader
 from telemetry.watching.polling.instances import InstancesReader
 from telemetry.watching.polling.job_reader import JobsReader
+from telemetry.watching.polling.kept_sessions import KeptSessions
 from telemetry.watching.polling.peers import PeerReader
 from telemetry.watching.polling.probes import (
     ClientsProbe,
@@ -71,15 +72,17 @@ class Poller:
         self._region_state = region_state
         self._clock = clock
         self._journal = Journal()
+        self._kept_sessions = KeptSessions(clock)
         self._stop = threading.Event()
         self._threads: list[threading.Thread] = []
 
     def watch(self, settings: ExporterSettings) -> None:
         """Read the servers of *settings* from now on, and no others."""
-        self.stop()
+        self._stop_readers()
+        self._kept_sessions.keep_only(settings)
         self._stop = threading.Event()
         self._region_state.watch(settings, self._clock.monotonic())
-        reading = Reading(self._region_state, self._journal, self._clock, self._stop)
+        reading = Reading(self._region_state, self._journal, self._clock, self._stop, self._kept_sessions)
         self._reset_consul(settings)
         if settings.synthetic_job is None:
             for topic in TOPICS:
@@ -153,6 +156,11 @@ class Poller:
         return named
 
     def stop(self) -> None:
+        """Stop reading, and close the connections."""
+        self._stop_readers()
+        self._kept_sessions.close()
+
+    def _stop_readers(self) -> None:
         """Stop every reader after its current read. Wait only for the state file, because a server may hang."""
         self._stop.set()
         for thread in self._threads:

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
+from telemetry.alerting import alerts
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.records import Subject
 from telemetry.alerting.results import Result, Results
@@ -17,7 +18,7 @@ from telemetry.alerting.store import AlertStore
 from telemetry.apis.certificate import Validity
 from telemetry.catalogue import conditions as condition_series
 from telemetry.catalogue import exporter, outrider
-from telemetry.cluster import conditions, standalone
+from telemetry.cluster import conditions, raft, standalone
 from telemetry.cluster.clients import ClientEvaluator
 from telemetry.cluster.connections import NewConnections
 from telemetry.cluster.figures import FIGURES
@@ -32,6 +33,7 @@ from telemetry.nomad.bodies import Autopilot, Client, ListedClient, NodeCounts, 
 from telemetry.nomad.probe_failures import ProbeFailure
 from telemetry.nomad.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.shared.commands import Place
+from telemetry.watching.state import own_troubles
 from telemetry.watching.state.drivers import Had, with_lost_drivers
 from telemetry.watching.state.peer_views import PeerViews
 from telemetry.watching.state.reads import ClusterReading, PolledServer, Reads
@@ -99,6 +101,8 @@ class RegionState:
         self.visibility = Visibility()
         self.found_consul: ConsulSettings | None = None
         """The Consul that has listed allocations of this region, if no setting names one."""
+        self.troubles = own_troubles.OwnTroubles()
+        self._elections = raft.Elections()
         self._shortage = ""
         self._shortage_until = -math.inf
         self._differences = 0
@@ -306,6 +310,11 @@ class RegionState:
         with self._lock:
             self._failures[task] += 1
 
+    def failures_of(self, task: str) -> int:
+        """Return how often *task* has failed."""
+        with self._lock:
+            return self._failures[task]
+
     def differed(self, count: int) -> None:
         """Count changes that the event stream missed."""
         with self._lock:
@@ -354,12 +363,25 @@ class RegionState:
             )
             alert_store.evaluate(conditions.of_clients(nodes, self.left_on_drains, alert_store), wall)
             alert_store.evaluate(conditions.of_storage(plugins, volumes, alert_store), wall)
+            alert_store.evaluate(own_troubles.of_process(self.troubles, alert_store), wall)
             if settings.is_standalone:
-                alert_store.evaluate(self._of_certificates(nodes, now), wall)
+                credentials = self.troubles.credentials.copy() if settings.warns_of_credentials else {}
+                expiring = {alerts.CREDENTIAL_EXPIRING: own_troubles.of_credentials(credentials, alert_store)}
+                alert_store.evaluate({**self._of_certificates(nodes, now), **self._of_raft(now), **expiring}, wall)
             elif left_over := standalone.left_to_prometheus(alert_store):
                 alert_store.evaluate(left_over, wall)
             self._verdicts.update(nodes, wall, settings.linger_seconds)
             self.cluster_evaluated_at = now
+
+    def _of_raft(self, now: float) -> Results:
+        settings = self._settings
+        if not settings.knows_servers:
+            return {}
+        views = {name: view.own for name, view in self._views(now).items() if view.own}
+        # A rolling restart can cause one election for each server.
+        limit = max(self.alert_store.thresholds.number(alerts.LEADER_FLAPPING, "elections"), settings.expected_servers)
+        flapping = self._elections.evaluate(views, now, limit=limit, window_seconds=settings.events_seconds)
+        return {alerts.LEADER_FLAPPING: flapping, **raft.of_servers(views, self._servers, self.alert_store)}
 
     def _of_certificates(self, nodes: NodeCounts | None, now: float) -> Results:
         if not self._settings.knows_servers:

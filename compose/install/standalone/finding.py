@@ -3,9 +3,10 @@
 They get the token. So only members of Raft count, which store every token anyway, and not whoever has joined gossip.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace as with_fields
@@ -13,12 +14,13 @@ from msgspec.structs import replace as with_fields
 from compose.install.configure.ask_nomad import asked_agent
 from compose.install.configure.found import ConfigureError
 from compose.install.configure.members import servers_among
-from compose.install.standalone.roster import FoundServer, Roster
+from compose.install.standalone.roster import FoundServer, Roster, merged
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.nomad.answers import ask_for_leader
 from telemetry.nomad.bodies import BodyError, Gossip, ListedMember, votes
 from telemetry.nomad.guessing import http_addresses
 from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import explained
 from telemetry.shared.address import join_host_port
 
 PROBE_SECONDS = 1.5
@@ -30,11 +32,49 @@ def host_port(url: str) -> str:
     return join_host_port(parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80))
 
 
+class Followed(NamedTuple):
+    """The servers to watch, and the *agent* that has listed them."""
+
+    roster: Roster
+    agent: ApiSettings
+
+
+def next_roster(api: ApiSettings, before: Roster, now: float, expected_servers: int | None) -> Followed:
+    """Ask *api*, or else the first known server that answers. Raises ConfigureError with the first problem."""
+    problems = []
+    for agent in _agents(api, before):
+        try:
+            found = find_servers(agent, before)
+        except (ApiFailure, ConfigureError) as error:
+            problems.append(reason_of(agent, error))
+            continue
+        if agent.address != before.nomad_addr and set(found.server_ids).isdisjoint(before.server_ids):
+            problems.append(f"{agent.address} belongs to another cluster")
+        else:
+            return Followed(
+                merged(before, with_fields(found, nomad_addr=before.nomad_addr), now, expected_servers), agent
+            )
+    raise ConfigureError(problems[0])
+
+
+def reason_of(api: ApiSettings, error: ApiFailure | ConfigureError) -> str:
+    """Return *error* with its remedy."""
+    needed = "the read-only token of docs/start/standalone.md"
+    return explained(api.address, error, api, needed) if isinstance(error, ApiFailure) else str(error)
+
+
+def _agents(api: ApiSettings, roster: Roster) -> Iterator[ApiSettings]:
+    yield api
+    scheme = urlsplit(api.address).scheme
+    for server in roster.servers:
+        yield replace(api, address=f"{scheme}://{server.address}", tls_server_name=roster.tls_server_name)
+
+
 def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
     """Return the servers that the agent at *api* knows. Raises ApiFailure and ConfigureError."""
     reader, agent = asked_agent(api)
     everyone = servers_among(reader.get("/v1/agent/members", Gossip).Members or [], agent.region)
-    members = _in_raft(reader, everyone)
+    members = in_raft(reader, everyone)
     entry = host_port(api.address)
     indirect = Roster(
         nomad_addr=api.address,
@@ -61,7 +101,7 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
         candidates.append(addresses)
     names = (f"server.{agent.region}.nomad", reader.api.tls_server_name) if api.address.startswith("https:") else ("",)
     for name in dict.fromkeys(names):
-        answering = _answering(replace(api, token="", tls_server_name=name, timeout_seconds=PROBE_SECONDS), candidates)
+        answering = answering_addresses(replace(api, tls_server_name=name), candidates)
         others = [address for member, address in zip(members, answering, strict=True) if member.agent != agent.name]
         # If every agent serves HTTP only on its loopback, the asked one alone answers.
         has_live_others = any(member.Status == "alive" and member.agent != agent.name for member in members)
@@ -73,7 +113,8 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
     return indirect
 
 
-def _in_raft(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
+def in_raft(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
+    """Return the *members* that are in the Raft of the reader's region. Raises ApiFailure and ConfigureError."""
     peers = reader.get("/v1/status/peers", list[str])
     hosts = {peer.rpartition(":")[0].strip("[]") for peer in peers}
     found = [member for member in members if member.Addr in hosts or member.tag("rpc_addr") in hosts]
@@ -82,8 +123,9 @@ def _in_raft(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
     raise ConfigureError(f"the servers of {reader.api.address} have not formed a cluster yet; try again when they have")
 
 
-def _answering(api: ApiSettings, candidates: list[list[str]]) -> list[str]:
-    """Return for each server the first of its addresses at which an agent answers, or ""."""
+def answering_addresses(api: ApiSettings, candidates: list[list[str]]) -> list[str]:
+    """Return for each server the first of its addresses at which an agent answers, or "". No token is sent."""
+    api = replace(api, token="", timeout_seconds=PROBE_SECONDS)
     scheme = urlsplit(api.address).scheme
 
     def first(addresses: Iterable[str]) -> str:

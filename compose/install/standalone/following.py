@@ -2,7 +2,7 @@
 
 import logging
 import threading
-from collections.abc import Iterator
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -10,12 +10,12 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace as with_fields
 
 from compose.install.configure.found import ConfigureError
-from compose.install.standalone.finding import find_servers, host_port
+from compose.install.standalone.federation import followed
+from compose.install.standalone.finding import find_servers, host_port, next_roster, reason_of
 from compose.install.standalone.guessing import guessed_roster, is_first_start
 from compose.install.standalone.roster import Roster, merged, read_roster
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
-from telemetry.nomad.refusals import explained
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger("outrider.serve")
@@ -33,6 +33,9 @@ class ServerFinder:
         self.api = api
         self.expected_servers: int | None = None
         """The setting of that name."""
+        self.follows_federation = True
+        self.unwatched: Mapping[str, str] | None = None
+        """Why each federated region is not watched. None before the first round."""
         self._clock = clock
         self._problem = ""
         remembered = read_roster(folder)
@@ -49,34 +52,42 @@ class ServerFinder:
 
     def round(self) -> None:
         """Ask the first agent that answers. If none does, the list stays as it is."""
-        before = self.roster
-        problems = []
-        for api in self._agents():
-            try:
-                found = find_servers(api, before)
-            except (ApiFailure, ConfigureError) as error:
-                problems.append(_reason(api, error))
-                continue
-            if api.address != before.nomad_addr and set(found.server_ids).isdisjoint(before.server_ids):
-                problems.append(f"{api.address} belongs to another cluster")
-                continue
-            found = with_fields(found, nomad_addr=before.nomad_addr)
-            self.roster = merged(before, found, self._clock.wall(), self.expected_servers)
+        before, api = self.roster, replace(self.api, timeout_seconds=ANSWER_SECONDS)
+        try:
+            self.roster, api = next_roster(api, before, self._clock.wall(), self.expected_servers)
+        except ConfigureError as error:
+            self._note_problem(str(error))
+        else:
             self._problem = ""
             if before.is_guess:
                 _report(self.roster)
-            return
-        if before.is_guess and problems[0] != self._problem:
-            log.warning("cannot find the servers, watching only NOMAD_ADDR error=%r", problems[0])
+        self._follow_federation(api)
+
+    def _note_problem(self, problem: str) -> None:
+        if self.roster.is_guess and problem != self._problem:
+            log.warning("cannot find the servers, watching only NOMAD_ADDR error=%r", problem)
         elif not self._problem:
-            log.warning("cannot list the servers, using the remembered ones error=%r", problems[0])
-        self._problem = problems[0]
+            log.warning("cannot list the servers, using the remembered ones error=%r", problem)
+        self._problem = problem
+
+    def _follow_federation(self, api: ApiSettings) -> None:
+        if not self.follows_federation:
+            self.roster = with_fields(self.roster, federated=())
+            self.unwatched = {}
+            return
+        federated, unwatched = followed(api, self.roster, self._clock.wall())
+        for roster in federated:
+            if all(roster.region != known.region for known in self.roster.federated):
+                _report(roster)
+        self.roster = with_fields(self.roster, federated=federated)
+        if not self._problem:  # Otherwise this region is to blame, and has its own alerts.
+            self.unwatched = unwatched
 
     def _first(self, remembered: Roster | None, folder: Path) -> Roster:
         try:
             found = find_servers(replace(self.api, timeout_seconds=ANSWER_SECONDS), None)
         except (ApiFailure, ConfigureError) as error:
-            return self._without_answer(remembered, folder, _reason(self.api, error))
+            return self._without_answer(remembered, folder, reason_of(self.api, error))
         if remembered is None:
             return found
         if set(found.server_ids).isdisjoint(remembered.server_ids):
@@ -102,13 +113,6 @@ class ServerFinder:
             f"{problem}\nTo watch the remembered servers, set NOMAD_ADDR={remembered.nomad_addr}"
         ) from None
 
-    def _agents(self) -> Iterator[ApiSettings]:
-        api = replace(self.api, timeout_seconds=ANSWER_SECONDS)
-        yield api
-        scheme = urlsplit(api.address).scheme
-        for server in self.roster.servers:
-            yield replace(api, address=f"{scheme}://{server.address}", tls_server_name=self.roster.tls_server_name)
-
     def _run(self) -> None:
         while True:
             try:
@@ -118,14 +122,8 @@ class ServerFinder:
             threading.Event().wait(GUESSING_SECONDS if self.roster.is_guess else ROUND_SECONDS)
 
 
-def _reason(api: ApiSettings, error: ApiFailure | ConfigureError) -> str:
-    needed = "the read-only token of docs/start/standalone.md"
-    return explained(api.address, error, api, needed) if isinstance(error, ApiFailure) else str(error)
-
-
 def _report(roster: Roster) -> None:
-    log.info("servers: %s", ", ".join(f"{server.name} at {server.address}" for server in roster.servers))
+    servers = ", ".join(f"{server.name} at {server.address}" for server in roster.servers)
+    log.info("servers: %s region=%s", servers, roster.region)
     if roster.is_indirect:
         log.warning("the servers do not answer at their own addresses, so everything is read through NOMAD_ADDR")
-    if roster.other_regions:
-        log.warning("these regions are not watched; run a `serve` for each: %s", ", ".join(roster.other_regions))

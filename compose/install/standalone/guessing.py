@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from pathlib import Path
-from tempfile import TemporaryFile
 
 from msgspec.structs import replace
 
@@ -12,6 +11,7 @@ from compose.install.standalone.roster import FoundServer, Roster, is_usable
 from compose.serve.running import renames
 from compose.serve.running.plan import Key
 from compose.serve.storage.state import key_in_name
+from compose.serve.storage.writable import write_error
 from telemetry.apis.nomad_api import ApiSettings
 
 _DEFAULT_REGION = "global"
@@ -24,9 +24,9 @@ def is_first_start(folder: Path) -> bool:
     try:
         folder.mkdir(parents=True, exist_ok=True)
         names = [path.name for path in folder.iterdir()]
-        with TemporaryFile(dir=folder, buffering=0) as file:
-            file.write(b"x")
     except OSError:
+        return False
+    if write_error(folder):
         return False
     return not any(key_in_name(name) or name.startswith((roster.FILE, renames.FILE)) for name in names)
 

@@ -2,7 +2,7 @@
 
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -18,12 +18,15 @@ from compose.serve.running.plan import Options, ServePlan, plan_of, token_from
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import settings_of
 from compose.settings.serve import DEFAULT_ADDRESS, read_serve
-from compose.settings.short_file import OF_THE_FULL_INSTALLATION, TOPOLOGY, completed, read_mapping
+from compose.settings.short_file import OF_THE_FULL_INSTALLATION, TOPOLOGY, completed, read_mapping, without
 from compose.settings.topology import handed_over
 from compose.settings.yaml_reader import Section, SettingsError
 from telemetry.apis import nomad_api
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock
+
+_OF_ONE_REGION = ("region", "clients")
+"""A file with one of these settings is about the region of NOMAD_ADDR alone."""
 
 
 def listen_address(file: Path | None) -> str:
@@ -44,6 +47,7 @@ class StandalonePlans:
         self._roster: Roster | None = None
         """The servers of the last plan."""
         self._cluster = ""
+        self._finds_servers = False
         self._saved: KeptFile | None = None
         self.has_open_outage: Callable[[], bool] = bool
         """Whether a page about the whole region has yet to end."""
@@ -64,11 +68,19 @@ class StandalonePlans:
             options = replace(options, api=_at_nomad_addr(options.api))
             roster = self._find(options, top)
             options = replace(options, api=replace(options.api, tls_server_name=roster.tls_server_name))
+            if roster.federated:
+                node = without(node, "expected_servers")  # The roster has it.
             added |= as_settings(roster)
-            standalone = replace(standalone, knows_servers=not roster.is_guess)
+            names = {other.region: other.tls_server_name for other in roster.federated}
+            standalone = replace(standalone, knows_servers=not roster.is_guess, tls_server_names=names)
+        self._finds_servers = not has_listed_servers
         settings = settings_of(*completed(node, added, str(self._file or "the settings found through NOMAD_ADDR")))
         self._cluster = settings.cluster
         return plan_of(settings, options, replace(standalone, has_listed_servers=has_listed_servers))
+
+    def unwatched(self) -> Mapping[str, str] | None:
+        """Return why each federated region is not watched, or None if that is not known yet."""
+        return self._finder.unwatched if self._finder and self._finds_servers else {}
 
     def remember(self) -> None:
         """Save the servers of the last plan."""
@@ -85,20 +97,23 @@ class StandalonePlans:
         watched, found = self._roster, finder.roster
         if watched is not None and watched.is_guess and watched.region != found.region and self.has_open_outage():
             return watched
-        return found
+        return found if finder.follows_federation else with_fields(found, federated=())
 
     def _find(self, options: Options, top: Section) -> Roster:
         api = options.api
         serve = read_serve(top)
         if not api.token and serve and serve.token_file:
             api = replace(api, token=token_from(Path(handed_over(serve.token_file))))
+        expected_servers = top.integer("expected_servers", 0) or None
+        finder = self._finder or ServerFinder(api, self._folder, self._clock)
+        finder.api = api
+        finder.expected_servers = expected_servers
+        finder.follows_federation = not any(map(top.has, _OF_ONE_REGION))
         if self._finder is None:
-            self._finder = ServerFinder(api, self._folder, self._clock)
-            self._finder.start()
-        self._finder.api = api
-        self._finder.expected_servers = top.integer("expected_servers", 0) or None
-        self._roster = self._next_roster(self._finder)
-        return self._roster
+            self._finder = finder
+            finder.start()
+        self._roster = self._next_roster(finder)
+        return with_fields(self._roster, expected=expected_servers or self._roster.expected)
 
     def follow_token(self, plan: ServePlan) -> None:
         """Ask for the servers with the token of *plan*, whose file may have changed."""

@@ -42,6 +42,8 @@ class Roster(msgspec.Struct, frozen=True, kw_only=True, tag_field="version", tag
     """Whether no server answers at its own address, so that *servers* has only NOMAD_ADDR."""
     tls_server_name: str = ""
     other_regions: tuple[str, ...] = ()
+    federated: tuple[Roster, ...] = ()
+    """Those of *other_regions* whose servers have been found."""
     grown_at: float | None = None
     cluster: str = ""
     """The name under which the state is stored."""
@@ -82,19 +84,23 @@ def merged(before: Roster, found: Roster, now: float, configured: int | None) ->
         servers=tuple(servers),
         expected=expected,
         grown_at=grown_at,
+        other_regions=tuple(sorted({*found.other_regions, *(other.region for other in before.federated)})),
+        federated=before.federated,
         cluster=before.cluster,
     )
 
 
 def as_settings(roster: Roster) -> dict[str, object]:
     """Return the settings that watch *roster*."""
-    return {
-        "cluster": roster.cluster or DEFAULT_CLUSTER,
-        "region": roster.region,
-        "expected_servers": roster.expected,
-        "servers": [{"name": server.name, "address": server.address} for server in roster.servers],
-        "scrape": {"scheme": urlsplit(roster.nomad_addr).scheme},
-    }
+    shared = {"cluster": roster.cluster or DEFAULT_CLUSTER, "scrape": {"scheme": urlsplit(roster.nomad_addr).scheme}}
+    if not roster.federated:
+        return {**shared, "region": roster.region, **_topology(roster)}
+    return {**shared, "regions": [{"name": each.region, **_topology(each)} for each in (roster, *roster.federated)]}
+
+
+def _topology(roster: Roster) -> dict[str, object]:
+    servers = [{"name": server.name, "address": server.address} for server in roster.servers]
+    return {"expected_servers": roster.expected, "servers": servers}
 
 
 def is_usable(roster: Roster) -> bool:

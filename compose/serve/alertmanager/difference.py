@@ -192,13 +192,14 @@ class _Difference:
         return self._present.is_being_replaced(member.record)
 
     def _corrected(self, post: Post, sent: Sent) -> Outgoing | None:
-        """If the fault returns while its end waits for the group's turn, the text says so until it is good again."""
+        """Repeat an end that waits for its group's turn, because a reload can drop it. If the fault returns, the text says so."""
         intervals = (group.interval_seconds for group in self._holdings.groups_of(post))
         if self._url in post.end_notified_by or any(self._now - sent.at >= seconds for seconds in intervals):
             return None  # After a group's turn, it would be one more update.
         end = self._outgoings.end(post, is_listed=True)
         is_known = bool(end.change) or isinstance(self._health(post), Good)
-        return end if is_known and end.content != sent.content else None
+        is_stale = self._now - max(sent.at, sent.repeated_at) >= RESEND_SECONDS
+        return end if is_known and (is_stale or end.content != sent.content) else None
 
     def _has_successor(self, post: Post) -> bool:
         """Return whether an alert of a later incident has paged for the subject of *post*."""

@@ -28,6 +28,7 @@ class Sent:
     is_firing: bool
     content: tuple[object, ...]
     is_swallowed: bool = False
+    repeated_at: float = 0.0
 
 
 class Holdings:
@@ -148,7 +149,7 @@ class Holdings:
                 self._listed.discard(fingerprint)
                 post.end_sent_at[self.url] = now
             else:
-                earlier.content = each.content
+                earlier.content, earlier.repeated_at = each.content, now
 
     def _posts(self) -> Iterable[Post]:
         return (post for _, post in self._posting.posts.values())

@@ -2,7 +2,7 @@
 
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -41,6 +41,8 @@ class Standalone:
     """False if `serve` has found the servers through NOMAD_ADDR."""
     knows_servers: bool = True
     """False while it watches only NOMAD_ADDR, because it could not find them."""
+    tls_server_names: Mapping[str, str] = field(default_factory=dict)
+    """The name in the servers' certificates, for each federated region that `serve` has found."""
 
 
 class RegionNotifications:

@@ -129,12 +129,13 @@ def plan_of(settings: Settings, options: Options, standalone: Standalone | None 
         raise SettingsError(f"{options.file}: {error}") from None
     regions = {}
     for cluster, login in logins.items():
-        for plan in _plans_of(cluster, login, settings, options, password_file):
-            regions[cluster, plan.region.name] = _without_prometheus(plan, settings, standalone) if standalone else plan
+        for place, plan in enumerate(_plans_of(cluster, login, settings, options, password_file)):
+            key = cluster, plan.region.name
+            regions[key] = _without_prometheus(plan, settings, standalone, is_first=not place) if standalone else plan
     return ServePlan(settings, regions, password_file, standalone)
 
 
-def _without_prometheus(plan: RegionPlan, settings: Settings, standalone: Standalone) -> RegionPlan:
+def _without_prometheus(plan: RegionPlan, settings: Settings, standalone: Standalone, *, is_first: bool) -> RegionPlan:
     chosen = thresholds_of(settings.rules, is_standalone=True).chosen
     thresholds = replace(plan.exporter.thresholds, chosen=chosen, has_second_opinion=False)
     exporter = replace(
@@ -143,7 +144,12 @@ def _without_prometheus(plan: RegionPlan, settings: Settings, standalone: Standa
         thresholds=thresholds,
         is_standalone=True,
         knows_servers=standalone.knows_servers,
+        warns_of_credentials=is_first,
+        events_seconds=settings.rules.windows.events_seconds,
     )
+    if name := standalone.tls_server_names.get(plan.region.name):
+        api = replace(exporter.api, tls_server_name=name)
+        exporter = replace(exporter, api=api, client_tls_name=client_name(api))
     return replace(plan, exporter=exporter)
 
 

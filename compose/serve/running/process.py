@@ -98,6 +98,8 @@ class ServiceProcess:
     """
 
     def __init__(self, reload: Callable[[], str] | None = None, is_due: Callable[[], bool] = bool) -> None:
+        self.refusal = ""
+        """Why the last reload was refused, or ""."""
         self._is_due = is_due
         self._reload = reload
         # A handler only queues its signal, because the interrupted thread may hold a lock.
@@ -115,11 +117,13 @@ class ServiceProcess:
                 if self._signals.get(timeout=seconds) != signal.SIGHUP or self._reload is None:
                     return
                 log.info("reloaded %s", self._reload())
+                self.refusal = ""
             except queue.Empty:
                 if self._is_due():
                     self._signals.put(signal.SIGHUP)
             except (click.ClickException, SettingsError) as error:
                 log.warning("not reloaded, nothing changed error=%r", str(error))
+                self.refusal = str(error)
 
     def serve(self, server: HttpServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0) -> None:
         """Answer requests, and `repeat` the *work*."""

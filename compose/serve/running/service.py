@@ -2,7 +2,7 @@
 
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,6 +23,7 @@ from compose.serve.notify.region import RegionNotifications
 from compose.serve.running.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
 from compose.serve.running.renames import KnownRegions
 from compose.serve.storage.state import RegionFiles
+from compose.serve.storage.writable import StateDisk
 from compose.settings.file import Settings
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
@@ -251,6 +252,7 @@ class WatchedRegions:
         self._token_errors: dict[Path, str] = {}
         self._logged_gaps: set[str] = set()
         self.certificate = ServerCertificate()
+        self._disk = StateDisk(folder)
         self.local_key = LocalKey(folder) if plan.standalone else None
         self.alertmanagers = AlertmanagerDiscovery(folder, plan.settings)
         self.follow(plan)
@@ -355,6 +357,16 @@ class WatchedRegions:
                 watched.last_verified.renew(answering.reader(), self._clock.monotonic())
             if self.plan.history.enabled:
                 watched.month.renew()
+
+    def note_troubles(self, refusal: str, unwatched: Mapping[str, str] | None) -> None:
+        """Let the first region warn of refused settings, of the *unwatched* regions and of the state disk."""
+        failures = sum(watched.exporter.failed_saves for watched in self.regions.values())
+        write_error = self._disk.error(failures, self._clock.monotonic())
+        for watched in self.regions.values():
+            troubles = watched.exporter.region_state.troubles
+            troubles.regions = {region for _, region in self.regions}
+            troubles.refusal, troubles.write_error, troubles.unwatched = refusal, write_error, unwatched
+            refusal, write_error, unwatched = "", "", {}
 
     def note_shortage(self, shortage: str) -> None:
         """Let every region warn that this process cannot open sockets."""

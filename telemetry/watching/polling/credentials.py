@@ -64,6 +64,7 @@ class CredentialsReader:
     def _show(self, name: str, validity: Validity | None) -> None:
         metrics = (exporter.CREDENTIAL_EXPIRATION_SECONDS, exporter.CREDENTIAL_LIFETIME_SECONDS)
         if not self._reading.is_over:
+            self._reading.region_state.troubles.credentials[name] = validity
             self._reading.region_state.show(
                 name, [Sampled(*each, (name,)) for each in zip(metrics, validity or (), strict=False)]
             )

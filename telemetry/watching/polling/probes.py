@@ -65,12 +65,11 @@ class ServerProbe:
     def __init__(self, target: Target, settings: ExporterSettings, reading: Reading) -> None:
         self._name = target.name
         self._reading = reading
-        self._api = NomadApi(settings.api_of(target, settings.timeout_seconds), clock=reading.clock)
+        self._api = reading.kept_sessions.of(target, settings)
         self._tls_failure: ProbeFailure | None = None
 
     def close(self) -> None:
-        """Close the connection."""
-        self._api.close()
+        """Do nothing: the probe after a reload continues with the connection."""
 
     def step(self) -> float:
         """Probe the server once."""

@@ -18,6 +18,7 @@ from telemetry.nomad.source import LISTS, Source, index_only
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import Clock
 from telemetry.watching.polling.forwarding import Forwarding
+from telemetry.watching.polling.kept_sessions import KeptSessions
 from telemetry.watching.region_state import RegionState
 from telemetry.watching.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.watching.state.region_clock import RegionClock
@@ -54,8 +55,14 @@ class Reading:
     """
 
     def __init__(
-        self, region_state: RegionState, journal: Journal, clock: Clock, stop: threading.Event | None = None
+        self,
+        region_state: RegionState,
+        journal: Journal,
+        clock: Clock,
+        stop: threading.Event | None = None,
+        kept_sessions: KeptSessions | None = None,
     ) -> None:
+        self.kept_sessions = kept_sessions or KeptSessions(clock)
         self.region_state = region_state
         self.journal = journal
         self.clock = clock

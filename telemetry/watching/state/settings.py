@@ -144,7 +144,11 @@ class ExporterSettings:
     """If None, the exporter writes nothing to Nomad."""
     prometheus: PrometheusWatch | None = None
     is_standalone: bool = False
-    """Whether it also decides the alerts about disks and certificates, because no Prometheus does."""
+    """Whether it also decides the alerts about disks, certificates and Raft, because no Prometheus does."""
+    warns_of_credentials: bool = True
+    """False if another region has the same token and certificate, and warns of them."""
+    events_seconds: float = 600.0
+    """The window in which elections are counted."""
     knows_servers: bool = True
     """False if *servers* has only the address of some agent. A server that it lacks has then not been removed."""
 

@@ -7,6 +7,7 @@ repairs it. Everything that it creates carries *name*, so that one region can li
 import math
 
 from telemetry.alerting.records import Ending
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.watching.state.settings import ConsulSearch
 from tests.telemetry.recovery import cluster_cases  # noqa: F401, adds its cases
 from tests.telemetry.recovery.case import CASES, case
@@ -399,6 +400,37 @@ def job_has_a_long_name(region, network, name):
 def found_consul_denies(region, network, name):
     Job(region, name, provider="consul").submit()
     yield from _denial(network, "consul")
+
+
+def _trouble(network, name, value):
+    before = network.troubles[name]
+    yield {"instance": "first"}
+    network.troubles[name] = value
+    yield
+    network.troubles[name] = before
+
+
+@case("OutriderSettingsRefused", opens=85, ends=15)
+def settings_have_a_typo(region, network, name):
+    return _trouble(network, "refusal", "outrider.yaml:3: `rule` is unknown; write `rules`")
+
+
+@case("OutriderStateUnsaved", opens=85, ends=15)
+def state_disk_fills(region, network, name):
+    return _trouble(network, "write_error", "Folder /var/lib/outrider: No space left on device")
+
+
+@case("OutriderRegionUnwatched", opens=85, ends=15)
+def region_is_behind_a_firewall(region, network, name):
+    return _trouble(network, "unwatched", {"eu": "none of its servers answers"})
+
+
+@case("OutriderCredentialExpiring", opens=165, ends=75, source="token", settings={"api": ApiSettings(token="t")})
+def token_nears_its_end(region, network, name):
+    yield {}
+    network.token_ends_at = region.now + 10 * DAY
+    yield
+    network.token_ends_at = region.now + 365 * DAY
 
 
 @case("OutriderPrometheusUnavailable", opens=145, ends=20, source="network")

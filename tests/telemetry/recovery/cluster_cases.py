@@ -72,6 +72,50 @@ def follower_lags(region, network, name):
     server.lags = False
 
 
+@case("NomadLeaderFlapping", opens=200, ends=660, source="agent")
+def leaders_stall(region, network, name):
+    is_stalling = True
+
+    def elect():
+        if is_stalling:
+            region.term += 1
+            region.after(20.0, elect)
+
+    yield {}
+    elect()
+    yield
+    is_stalling = False
+
+
+def _server_has(region, name, value, *, is_subject):
+    server = region.follower()
+    before = getattr(server, name)
+    yield {"agent": server.name} if is_subject else {}
+    setattr(server, name, value)
+    yield
+    setattr(server, name, before)
+
+
+@case("NomadFollowerLagging", opens=85, ends=15, source="agent")
+def follower_misses_entries(region, network, name):
+    return _server_has(region, "missing_entries", 5_000, is_subject=True)
+
+
+@case("NomadRaftLogGrowing", opens=85, ends=15, source="agent")
+def snapshots_fail(region, network, name):
+    return _server_has(region, "unsnapshotted_entries", 50_000, is_subject=True)
+
+
+@case("NomadVersionSkew", opens=85, ends=15, source="agent")
+def upgrade_stops_halfway(region, network, name):
+    return _server_has(region, "version", "2.0.5", is_subject=False)
+
+
+@case("NomadMembersDisagree", opens=85, ends=15, source="agent")
+def gossip_is_split(region, network, name):
+    return _server_has(region, "unseen_members", 1, is_subject=False)
+
+
 @case("NomadConnectionsBlocked", opens=50, ends=40, source="network")
 def servers_run_out_of_descriptors(region, network, name):
     yield {}

@@ -35,6 +35,7 @@ SOURCES = (*PATHS, "catalog", "stream", "consul", "namespace", "token", "network
 _OPEN = ("/v1/status/leader", "/.well-known/jwks.json")
 _DENIED = 403, b"Permission denied"
 _NO_PATH = 500, b"rpc error: No path to node"
+_LOG_ENTRIES = 100_000
 _EVENTS_ONLY = ("DeploymentID", "PreviousAllocation")
 _date = lru_cache(1)(partial(formatdate, usegmt=True))
 
@@ -57,6 +58,9 @@ class Network:
         self.hides_indexes = False
         self.prometheus_stores = True
         self.more_consul_checks = []
+        self.troubles = {"refusal": "", "write_error": "", "unwatched": {}, "regions": ("global", "eu")}
+        """What the process around the first region notes in `OwnTroubles`."""
+        self.token_ends_at = None
         self.reported_consul = CONSUL
         """The address in the servers' `consul` block."""
         self.hidden_services = None
@@ -186,6 +190,9 @@ class Network:
                 return 200, [_plugin(*each) for each in region.plugins.items()]
             case ["volumes"]:
                 return 200, [_volume(*each) for each in region.plugins.items() if self.may_read("shop")]
+            case ["acl", "token", "self"] if self.token_ends_at:
+                times = {"CreateTime": self.token_ends_at - 365 * 86_400, "ExpirationTime": self.token_ends_at}
+                return 200, {name: datetime.fromtimestamp(at, UTC) for name, at in times.items()}
             case ["acl", "token", "self"] if region.policy:
                 return 200, {"Type": "client", "Policies": ["outrider"]}
             case ["acl", "policy", _]:
@@ -278,20 +285,26 @@ class Network:
         return 200, _node(client) | {"HTTPAddr": _address(client), "Events": events}
 
     def _own_view(self, server):
-        region, index = self.region, str(self.region.index)
+        region, index = self.region, str(self.region.index + _LOG_ENTRIES)
         leads, failed = server is region.leader or server.claims_lead, sum(not each.is_up for each in region.servers)
         voters = " ".join(f"{{Suffrage:Voter Address:{each.host}:4647}}" for each in region.servers if each.is_voter)
-        raft = dict.fromkeys(("last_log_index", "commit_index", "applied_index"), index)
-        raft |= {"term": str(region.term - server.claims_lead), "last_snapshot_index": "0"}
+        raft = dict.fromkeys(("commit_index", "applied_index"), index)
+        raft |= {"term": str(region.term - server.claims_lead)}
+        raft["last_log_index"] = str(region.index + _LOG_ENTRIES - server.missing_entries)
+        raft["last_snapshot_index"] = str(int(raft["last_log_index"]) - server.unsnapshotted_entries)
         raft |= {"last_contact": "0" if leads else "20ms", "latest_configuration": f"[{voters}]"}
-        tags = {"role": "nomad", "region": "global", "dc": server.zone, "expect": "3", "build": "1.11.3"}
+        tags = {"role": "nomad", "region": "global", "dc": server.zone, "expect": "3", "build": server.version}
         return {
             "config": {"Consuls": [{"Addr": self.reported_consul, "EnableSSL": None}]},
             "member": {"Name": f"{server.name}.global", "Tags": tags},
             "stats": {
                 "nomad": {"server": "true", "leader": str(leads).lower(), "leader_addr": self._leader()},
                 "raft": raft,
-                "serf": {"members": str(len(region.servers)), "failed": str(failed), "left": "0"},
+                "serf": {
+                    "members": str(len(region.servers)),
+                    "failed": str(failed + server.unseen_members),
+                    "left": "0",
+                },
             },
         }
 

@@ -31,6 +31,10 @@ class Server:
     is_up: bool = True
     is_voter: bool = True
     lags: bool = False
+    missing_entries: int = 0
+    unsnapshotted_entries: int = 0
+    version: str = "1.11.3"
+    unseen_members: int = 0
     claims_lead: bool = False
     has_keys: bool = True
     accepts_connections: bool = True

@@ -56,6 +56,15 @@ SHOWN = {
     "OutriderExporterDenied": ("WARNING: Outrider's token lacks permissions", "cannot read these sources: plugins"),
     "OutriderJobsSkipped": ("WARNING: Some jobs in shop are not watched", "is skipped"),
     "OutriderConsulUnwatched": ("WARNING: Checks in Consul are not watched", "A failing check of shop/web"),
+    "OutriderRegionUnwatched": ("WARNING: Region eu is not watched", "none of its servers answers"),
+    "OutriderStateUnsaved": ("WARNING: Outrider cannot save its state", "No space left on device"),
+    "OutriderSettingsRefused": ("WARNING: Outrider refused its new settings", "outrider.yaml:3"),
+    "OutriderCredentialExpiring": ("WARNING: Outrider's token will expire", "expires in 10 days"),
+    "NomadLeaderFlapping": ("WARNING: The leader keeps changing", "leader elections within 10m"),
+    "NomadFollowerLagging": ("WARNING: Server server-3 lags behind", "5,000 Raft entries behind"),
+    "NomadRaftLogGrowing": ("WARNING: Server server-3 takes no snapshots", "50,000 Raft entries"),
+    "NomadVersionSkew": ("WARNING: The servers run different versions", "2.0.5 on server-3"),
+    "NomadMembersDisagree": ("WARNING: The servers disagree about gossip", "2 for server-3"),
     "OutriderPrometheusUnavailable": ("WARNING: Prometheus is down or stores nothing", "has stopped storing"),
 }
 

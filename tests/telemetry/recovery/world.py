@@ -158,6 +158,8 @@ class Process:
     def step(self):
         if self.region_state:
             self.shake_hands()
+            for name, trouble in self._network.troubles.items():
+                setattr(self.region_state.troubles, name, trouble)
         for reader in self.readers:
             self.step_reader(reader)
         if self.delivery:
