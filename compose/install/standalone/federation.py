@@ -59,9 +59,11 @@ def _entries(api: ApiSettings, region: str) -> Iterator[ApiSettings]:
         raise ConfigureError("NOMAD_ADDR is a proxy, which leads to only one region")
     reader, agent = asked_agent(api)
     everyone = servers_among(reader.get("/v1/agent/members", Gossip).Members or [], region)
-    members = in_raft(Reader(replace(reader.api, region=region, token="")), everyone) if everyone else []
+    members = in_raft(Reader(replace(reader.api, region=region, token="")), everyone)
+    if not members:
+        raise ConfigureError("its servers have not formed a cluster yet")
     scheme = urlsplit(api.address).scheme
     there = named(reader.api, f"server.{region}.nomad") if scheme == "https" else reader.api
     guesses = [list(http_addresses(member, agent.config, "")) for member in members]
-    for address in filter(None, answering_addresses(there, guesses) if guesses else ()):
+    for address in filter(None, answering_addresses(there, guesses)):
         yield replace(there, address=f"{scheme}://{address}")

@@ -74,7 +74,7 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
     """Return the servers that the agent at *api* knows. Raises ApiFailure and ConfigureError."""
     reader, agent = asked_agent(api)
     everyone = servers_among(reader.get("/v1/agent/members", Gossip).Members or [], agent.region)
-    members = in_raft(reader, everyone)
+    members = _own_servers(reader, everyone)
     entry = host_port(api.address)
     indirect = Roster(
         nomad_addr=api.address,
@@ -114,10 +114,14 @@ def find_servers(api: ApiSettings, before: Roster | None) -> Roster:
 
 
 def in_raft(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
-    """Return the *members* that are in the Raft of the reader's region. Raises ApiFailure and ConfigureError."""
+    """Return the *members* that are in the Raft of the reader's region. Raises ApiFailure."""
     peers = reader.get("/v1/status/peers", list[str])
     hosts = {peer.rpartition(":")[0].strip("[]") for peer in peers}
-    found = [member for member in members if member.Addr in hosts or member.tag("rpc_addr") in hosts]
+    return [member for member in members if member.Addr in hosts or member.tag("rpc_addr") in hosts]
+
+
+def _own_servers(reader: Reader, members: list[ListedMember]) -> list[ListedMember]:
+    found = in_raft(reader, members)
     if found or len(members) == 1:
         return found or members
     raise ConfigureError(f"the servers of {reader.api.address} have not formed a cluster yet; try again when they have")

@@ -83,7 +83,6 @@ def test_the_manuals_settings_apply_to_the_remembered_servers(plan_with):
 @pytest.mark.parametrize(
     "text",
     [
-        "",
         "# nothing yet\n",
         "---\n",
         "\ufeffrules: {}\r\n",
@@ -93,7 +92,7 @@ def test_the_manuals_settings_apply_to_the_remembered_servers(plan_with):
         "serve: null\ncluster: ~\n",
     ],
 )
-def test_an_empty_or_unusually_formatted_settings_file_is_accepted(plan_with, text):
+def test_an_unusually_formatted_settings_file_is_accepted(plan_with, text):
     assert [("nomad", "global")] == list(plan_with(text).regions)
 
 

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from compose.commands import serve
-from compose.install.standalone import following
+from compose.install.standalone import finding, following
 from compose.install.standalone.following import ServerFinder
 from compose.install.standalone.planning import StandalonePlans
 from compose.install.standalone.roster import FoundServer, read_roster, save_roster
@@ -41,6 +41,7 @@ def finders(monkeypatch):
     started = []
     monkeypatch.setenv("NOMAD_ADDR", "http://a.invalid:4646")
     monkeypatch.setattr(following, "find_servers", find_none)
+    monkeypatch.setattr(finding, "find_servers", find_none)
     monkeypatch.setattr(ServerFinder, "start", lambda finder: started.append(finder))  # noqa: PLW0108
     monkeypatch.setattr(state_folder, "WAIT_SECONDS", 0.0)
     return started
@@ -95,7 +96,7 @@ def test_a_wrongly_guessed_region_stays_until_its_page_has_ended(tmp_path, finde
     (tmp_path / "servers.json").touch()
     plans = plans_in(tmp_path)
     watched(plans)
-    monkeypatch.setattr(following, "find_servers", lambda *_: replace(roster("a"), region="eu"))
+    monkeypatch.setattr(finding, "find_servers", lambda *_: replace(roster("a"), region="eu"))
     finders[0].round()
 
     plans.has_open_outage = lambda: True

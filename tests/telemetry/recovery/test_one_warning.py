@@ -64,3 +64,22 @@ def test_restarts_of_serve_do_not_hide_a_warning(seed):
         world.run(20)
 
         assert ["NomadSystemJobMissing"] == [each.alert for each in world.records({})]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_restarts_of_serve_do_not_hide_a_warning_about_a_server(seed):
+    world = World(seed)
+    with world.network.installed():
+        world.first.start()
+        world.run(30)
+        world.region.is_broker_paused = True
+        world.region.follower().lags = True
+
+        for _ in range(2):
+            world.run(30)
+            world.first.stop()
+            world.run(10)
+            world.first.start()
+        world.run(20)
+
+        assert {"NomadEvalBrokerPaused", "NomadServerUnhealthy"} <= {each.alert for each in world.records({})}
