@@ -426,14 +426,17 @@ CONSUL_UNWATCHED = _own(
 REGION_UNWATCHED = _own(
     "OutriderRegionUnwatched",
     titles=Titles("A federated region is not watched", "All regions are watched"),
+    is_of_every_region=True,
 )
 STATE_UNSAVED = _own(
     "OutriderStateUnsaved",
     titles=Titles("Outrider cannot save its state", "Outrider saves its state again"),
+    is_of_every_region=True,
 )
 SETTINGS_REFUSED = _own(
     "OutriderSettingsRefused",
     titles=Titles("Outrider refused its new settings", "Outrider accepted its settings"),
+    is_of_every_region=True,
 )
 PROMETHEUS_UNAVAILABLE = AlertDefinition(
     "OutriderPrometheusUnavailable",

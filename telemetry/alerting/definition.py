@@ -64,6 +64,8 @@ class AlertDefinition:
     """Whether Alertmanager sends the alert without `group_wait`."""
     is_own: bool = False
     """Whether it is about one `serve` process. Its records are not shared with other processes."""
+    is_of_every_region: bool = False
+    """Whether it concerns all regions alike, although one of them has its record. Its title then names no region."""
     names_any_job: bool = False
     """Whether its cause can name a job or volume of any namespace. The web pages show that only to management tokens."""
     is_standalone: bool = False

@@ -11,7 +11,7 @@ from telemetry.jobs.observations.delays import REGISTRATION_SECONDS
 from telemetry.jobs.policies.shortfall import unreadable_providers
 
 CONSUL = "consul"
-_STEP = "Set `consul_checks` in the settings, or CONSUL_HTTP_ADDR. If Consul has ACLs, add a token that reads all nodes and services."
+_STEP = "Set consul_checks in the settings, or CONSUL_HTTP_ADDR. If Consul has ACLs, add a token that reads all nodes and services."
 
 
 @dataclass(slots=True)

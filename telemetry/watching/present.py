@@ -112,6 +112,10 @@ class Present:
         """Return whether the view of *job* is current."""
         return self._sees_jobs and job[0] not in self._visibility.denied
 
+    def is_unseen(self, record: AlertRecord) -> bool:
+        """Return whether the health of *record* is unknown because its job cannot be seen."""
+        return bool(record.job) and not self.is_seen(record.job) and self.health(record) is UNKNOWN
+
     def failing(self, alert: str, job: Subject) -> list[Subject]:
         """Return the subjects of *job* that are bad, and have no record of *alert* yet."""
         if alert != JOB_DOWN.name:

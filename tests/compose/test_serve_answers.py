@@ -29,16 +29,18 @@ FORM = {"action": "silence-job", "cluster": "c", "region": "global", "namespace"
 
 
 class Serve:
-    def __init__(self, stack, folder, *, has_password=False, is_standalone=True):
+    def __init__(self, stack, folder, *, has_password=False, is_standalone=True, other_region=""):
         nomad = FakeNomad("s1", leads=True)
         nomad.answer = lambda *_: (400, {}, b"ACL support disabled")
         stack.callback(nomad.close)
         (folder / "password").write_text(LOGIN[1])
         serve = {"password_file": str(folder / "password")} if has_password else {}
         servers = [{"name": "s1", "address": nomad.target.address}]
-        settings = parse_settings(
-            json.dumps({"cluster": "c", "servers": servers, "serve": serve, "delivery": "direct"})
-        )
+        topology = {"servers": servers}
+        if other_region:
+            other = {"name": other_region, "servers": [{"name": "s2", "address": "127.0.0.2:1"}]}
+            topology = {"regions": [{"name": "global", **topology}, other]}
+        settings = parse_settings(json.dumps({"cluster": "c", **topology, "serve": serve, "delivery": "direct"}))
         plan = plan_of(
             settings, Options(file=folder / "o.yaml", api=ApiSettings()), Standalone() if is_standalone else None
         )
@@ -63,6 +65,16 @@ def start(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with ExitStack() as stack:
         yield lambda **how: Serve(stack, tmp_path, **how)
+
+
+def test_a_silence_without_a_region_is_for_that_of_nomad_addr(start):
+    serve = start(other_region="asia")
+
+    result = serve.run("--job", "db", "--for", "1h")
+
+    assert (0, [("default", "db")]) == (result.exit_code, serve.silenced())
+    assert [] == serve.service.regions["c", "asia"].answers.silences()
+    assert "add --region" in result.output
 
 
 def test_the_user_of_serve_silences_and_is_warned_of_an_unknown_job(start):

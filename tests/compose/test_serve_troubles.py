@@ -2,9 +2,10 @@
 
 import signal
 from dataclasses import replace
+from types import SimpleNamespace
 
 from compose.serve.running.process import ServiceProcess
-from compose.serve.storage.writable import PROBE_SECONDS, StateDisk
+from compose.serve.storage.writable import PROBE_SECONDS, RESERVE_FILE, StateDisk
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.description import Target
@@ -40,7 +41,22 @@ def test_the_disk_is_bad_while_a_probe_or_any_writer_fails(tmp_path):
     folder.mkdir()
     assert "cannot be replaced" in disk.error(3, PROBE_SECONDS)
     assert "" == disk.error(3, 2 * PROBE_SECONDS)
-    assert [] == list(folder.iterdir())
+    assert [folder / RESERVE_FILE] == list(folder.iterdir())
+
+
+def test_a_failed_write_frees_the_reserve_until_the_disk_has_room_again(tmp_path, monkeypatch):
+    (tmp_path / "state.json").write_bytes(bytes(1_000_000))
+    disk, reserve = StateDisk(tmp_path), tmp_path / RESERVE_FILE
+    assert ("", 2_000_000) == (disk.error(0, 0.0), reserve.stat().st_size)
+
+    with monkeypatch.context() as full:
+        full.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=2_000_000))
+        disk.error(1, 5.0)
+        assert not reserve.exists()
+        assert disk.error(1, PROBE_SECONDS)
+        assert disk.error(1, 2 * PROBE_SECONDS).endswith("the disk is nearly full")
+
+    assert ("", True) == (disk.error(1, 3 * PROBE_SECONDS), reserve.exists())
 
 
 def test_a_probe_keeps_its_session_unless_the_address_changes():

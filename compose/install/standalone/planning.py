@@ -80,7 +80,10 @@ class StandalonePlans:
 
     def unwatched(self) -> Mapping[str, str] | None:
         """Return why each federated region is not watched, or None if that is not known yet."""
-        return self._finder.unwatched if self._finder and self._finds_servers else {}
+        if self._finder is None or not self._finds_servers:
+            return {}
+        unwatched = self._finder.unwatched
+        return None if self.is_outdated else unwatched  # A region that has been found is watched after the reload.
 
     def remember(self) -> None:
         """Save the servers of the last plan."""

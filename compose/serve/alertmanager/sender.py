@@ -4,6 +4,7 @@ import logging
 import math
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import NamedTuple
 
 from compose.alertmanager_api.api import AlertmanagerError, AlertmanagerRefused, Alertmanagers, ListedAlert
@@ -193,12 +194,9 @@ class AlertmanagerSender:
 
     def _post_batches(self, posts: list[Outgoing], writer: AlertWriter) -> list[RefusedAlert]:
         """Return the refused *posts*. They do not hold back the others."""
-        refused = []
-        for first in range(0, len(posts), BATCH):
-            refused += self._post_batch(posts[first : first + BATCH], writer)
-        return refused
+        return [refused for batch in batched(posts, BATCH, strict=False) for refused in self._post_batch(batch, writer)]
 
-    def _post_batch(self, batch: list[Outgoing], writer: AlertWriter) -> list[RefusedAlert]:
+    def _post_batch(self, batch: Sequence[Outgoing], writer: AlertWriter) -> list[RefusedAlert]:
         """Halve a refused *batch* until the refused alerts are alone."""
         try:
             self.api.post_alerts([writer.alert(each) for each in batch])
@@ -259,14 +257,12 @@ class AlertmanagerSender:
             self._status()  # If this answers, only the list of alerts is too slow.
             refusal = error
         with feed.lock:
-            self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
-            self._holdings.note_mutes(self._posting.mutes, feed.clock.wall())
+            self._note_mutes()
             self._posting.decide(self._posting.follow())
         refusal = self._check_receipts() or refusal
         if self.silencer.keep(self.api, is_hung=self._is_hung):
             with feed.lock:
-                self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
-                self._holdings.note_mutes(self._posting.mutes, feed.clock.wall())
+                self._note_mutes()
         self.post()
         with feed.lock:
             self._posting.links.note_ends(self._posting.describer())
@@ -276,6 +272,10 @@ class AlertmanagerSender:
             log.info("sending alerts again alertmanager=%s", self._holdings.url)
         self.problem = ""
         self._worked_at = self._compared_at = feed.clock.monotonic()
+
+    def _note_mutes(self) -> None:
+        self._posting.mutes = self.silencer.mutes(self._grouping, self._listed)
+        self._holdings.note_mutes(self._posting.mutes, self._feed.clock.wall())
 
     def _compare(self, *, has_news: bool) -> None:
         feed = self._feed

@@ -17,7 +17,6 @@ from compose.serve.incidents.incident import Incident, Member, MemberId, Post, m
 from compose.serve.incidents.table import Membership, awaits_company
 from compose.serve.messages.writer import Messages, cause_label
 from telemetry.alerting.alerts import AT_RISK
-from telemetry.alerting.health import UNKNOWN
 from telemetry.alerting.records import AlertRecord
 from telemetry.watching.present import Present
 
@@ -130,20 +129,15 @@ class Wanted:
 
     def _is_held_back(self, incident: Incident, member: Member, post: Post) -> bool:
         """Nothing holds back a page about a lost quorum or leader. The end of a mute must not page for a job that works."""
-        if (member.is_muted or post.is_unheard) and self.present.seems_to_work(member.record):
+        record, present = member.record, self.present
+        if (member.is_muted or post.is_unheard) and present.seems_to_work(record):
             return True
-        if member.is_muted and self._may_work_unseen(member.record):
+        if member.is_muted and (present.is_unseen(record) or present.may_have_recovered_unseen(record)):
             return True
-        if incident.shared and member.record.job and self.mutes.silence(post.labels, self.present.now):
-            return (
-                True  # It would open a group that sends nothing, and the first page would wait for that group's turn.
-            )
-        return member.record.alert not in OUTAGE and self.mutes.hold_back(post.labels, self.present.now)
-
-    def _may_work_unseen(self, record: AlertRecord) -> bool:
-        present = self.present
-        is_unseen = bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
-        return is_unseen or present.may_have_recovered_unseen(record)
+        # It would open a group that sends nothing, and the first page would wait for that group's turn.
+        if incident.shared and record.job and self.mutes.silence(post.labels, present.now):
+            return True
+        return record.alert not in OUTAGE and self.mutes.hold_back(post.labels, present.now)
 
     def _follows_late_page(self, post: Post) -> bool:
         """Alertmanager would take *post* for the alert whose message has just said that the outage is over."""

@@ -169,7 +169,7 @@ class ServePort(HttpServer):
             return Response(HTTPStatus.FORBIDDEN, _NEEDS_PASSWORD)
         regions, path = self.service.regions, request.path
         found = [regions[key] for key in chosen_by(request.query, regions)]
-        if len(found) != 1:
+        if not found or (len(found) > 1 and not self.service.plan.has_default_region):
             paths = "".join(f"  {path}?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
             status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND
             return Response(status, f"choose a region by requesting one of these paths:\n{paths}".encode())

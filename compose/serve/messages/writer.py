@@ -65,7 +65,7 @@ class Messages:
             evidence = f"{brief.cause} {brief.evidence}".strip()
         return Message(
             effect=effect_of(record),
-            place=self._shown_place,
+            place="" if record.definition.is_of_every_region else self._shown_place,
             cause=_without_commands(first_line),
             step=_without_commands(step) if brief.step else step,
             command=advice.command or why,

@@ -80,7 +80,7 @@ class Deciding:
         earlier = told.unconfirmed
         if earlier is None or earlier.is_loud or abs(self.present.now - told.sent_at) >= reminders.PAGE_GAPS[0]:
             return False
-        return any(pacing.is_unseen(member, self.present) for member in news.members_of(incident, earlier.over))
+        return any(self.present.is_unseen(member.record) for member in news.members_of(incident, earlier.over))
 
     def _with_unconfirmed(self, incident: Incident, found: News, told: Told) -> News:
         """Add what the messages had that may not have arrived, as far as it is still true."""

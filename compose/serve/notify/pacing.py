@@ -151,7 +151,9 @@ def _list_of_told(
     if told.is_late:
         may_end = audience.may_end(incident, member, good_seconds_of(member, present))
         # Its end can say that it has failed again, but only if that is known.
-        is_known = not is_unseen(member, present) if member.record.job else present.health(member.record) is not UNKNOWN
+        is_known = (
+            not present.is_unseen(member.record) if member.record.job else present.health(member.record) is not UNKNOWN
+        )
         return standings.over if may_end and is_known else standings.unknown
     if audience.has_later_page(incident, member):
         return standings.moved
@@ -213,16 +215,10 @@ def _wakes(incident: Incident, member: Member) -> bool:
 
 def _waits_to_see(told: Told, standings: Standings, present: Present) -> bool:
     """While the jobs cannot be seen, an update might call one down that works. Only a sure new failure is worth that."""
-    has_sure_failure = not all(is_unseen(member, present) for member in standings.new)
+    has_sure_failure = not all(present.is_unseen(member.record) for member in standings.new)
     if has_sure_failure or (has_page((*standings.new, *standings.still)) and not told.is_page):
         return False
-    return any(is_unseen(member, present) for member in (*standings.new, *standings.still, *standings.unknown))
-
-
-def is_unseen(member: Member, present: Present) -> bool:
-    """Return whether the health of *member* is unknown because its job cannot be seen."""
-    record = member.record
-    return bool(record.job) and not present.is_seen(record.job) and present.health(record) is UNKNOWN
+    return any(present.is_unseen(member.record) for member in (*standings.new, *standings.still, *standings.unknown))
 
 
 def _wait_seconds(

@@ -69,6 +69,11 @@ class ServePlan:
         """The settings of the history for `outrider why`."""
         return self.settings.serve.history if self.settings.serve else HistorySettings()
 
+    @property
+    def has_default_region(self) -> bool:
+        """Whether a request that names no region means the first one. That is the region of NOMAD_ADDR."""
+        return self.standalone is not None and not self.standalone.has_listed_servers
+
     def with_token(self, file: Path, token: str) -> ServePlan:
         """Return the same plan with a new token in the regions that take theirs from *file*."""
         regions = dict(self.regions)

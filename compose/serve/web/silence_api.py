@@ -84,15 +84,17 @@ def _done(service: WatchedRegions, asked: SilenceRequest, regions: list[Silencin
         return SilenceAnswer(silences=listed, notes=notes)
     if asked.action is SilenceAction.END:
         return _end(asked.id, regions)
-    if len(regions) != 1:
+    region, *others = regions
+    if others and not service.plan.has_default_region:
         raise unclear_region(service)
-    [region] = regions
     if asked.job:
         silence, notes = region.silence_job(asked.job, asked.seconds, is_pattern=asked.is_pattern)
     elif asked.name:
         silence, notes = region.silence_agent(asked.name, asked.seconds, with_risk=asked.with_risk)
     else:
         silence, notes = region.silence_region(asked.seconds)
+    if others:
+        notes = [*notes, "This covers only the region of NOMAD_ADDR of `serve`. For another one, add --region."]
     return SilenceAnswer(silences=[region.listed(region.add(silence, asked.comment, asked.created_by))], notes=notes)
 
 

@@ -7,9 +7,10 @@ it has listed, and a missing service counts as failing only if it has no ACLs.
 import logging
 from collections.abc import Collection
 from dataclasses import replace
+from http import HTTPStatus
 
 from telemetry.alerting.alerts import CONSUL_UNWATCHED
-from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.jobs.consul_coverage import evaluate_consul
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.bodies import BodyError
@@ -120,4 +121,6 @@ def _why_not(consul: ConsulSettings, allocations: Collection[str]) -> str:
 
 
 def _problem_of(consul: ConsulSettings, error: ApiFailure | BodyError) -> str:
+    if isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN:
+        return f"The ACLs of Consul at {consul.server} hide these checks"
     return f"Consul at {consul.server} cannot be read: {error!s:.200}"

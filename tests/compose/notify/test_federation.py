@@ -104,6 +104,17 @@ def test_a_region_that_cannot_be_read_is_named(federation, tmp_path, trouble, re
     assert reason in plans.unwatched()["us"]
 
 
+def test_the_warning_ends_only_when_the_region_is_watched(federation, tmp_path):
+    federation.unreachable.add("us")
+    plans, _ = started(tmp_path)
+
+    federation.unreachable.clear()
+    plans._finder.round()
+
+    assert plans.is_outdated
+    assert plans.unwatched() is None
+
+
 def test_a_gossip_member_outside_raft_gets_no_token(federation, tmp_path):
     federation.outside_raft.add("us")
 

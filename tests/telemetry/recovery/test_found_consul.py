@@ -86,7 +86,7 @@ def test_a_consul_that_hides_a_service_warns_once_and_never_pages(hides_from_the
         assert [(UNWATCHED, True)] == received(world)
         [record] = world.records({"alert": UNWATCHED})
         assert "A failing check of shop/web notifies nobody." == record.brief.cause
-        assert "`consul_checks`" in record.brief.step
+        assert "consul_checks" in record.brief.step
 
 
 def test_a_consul_without_acls_that_loses_a_service_pages():
