@@ -1,7 +1,7 @@
 """The alerts that share a route in Alertmanager. Any other alert gets its own route.
 
 A route's matchers are part of the key by which Alertmanager and a pager know an open page. One more name in a matcher
-would repeat the open pages of the other alerts, and lose their ends. So never add a name to these sets.
+would repeat the open pages of the other alerts, and lose their ends. So never add a name to a set that was released.
 """
 
 from collections.abc import Iterator, Sequence
@@ -36,6 +36,9 @@ _SHARED_ROUTES = (
     },
     {
         "NomadConnectionsBlocked", "NomadServerBlocked",
+    },
+    {
+        "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
     },
 )  # fmt: skip
 

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-14b58a4f
+- name: outrider/demo/built-65006375
   time_intervals: []

@@ -11,6 +11,7 @@ from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs import skipped
+from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.events import stop_of, subjects_of
 from telemetry.jobs.failed_tasks import FailedTask, failed_tasks
@@ -19,7 +20,6 @@ from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import SERVICE_TYPES, JobKey, JobState
 from telemetry.jobs.losses import HasTrace, Losses, losses_of, seen_jobs
-from telemetry.jobs.observations.checks import PROVIDERS
 from telemetry.jobs.offers import JobStop
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
@@ -63,8 +63,7 @@ class JobTable:
         self._streamed: set[str | JobKey] | None = None
         """The keys of the items that events updated while the lists were being read."""
         self._elastic_pools: Collection[str] = ()
-        self._has_consul = self._finds_consul = False
-        self._consul_clients: set[str] = set()
+        self._consul = ConsulResults()
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, JobState] = {}
         self._members = FamilyMembers(self._jobs, FamilySettings(defaults))
@@ -91,7 +90,7 @@ class JobTable:
         """Apply the settings, at startup and after a reload."""
         with self._lock:
             self._defaults = defaults
-            self._has_consul, self._finds_consul = has_consul, finds_consul
+            self._consul.is_named, self._consul.is_searched = has_consul, finds_consul
             self._elastic_pools = elastic_pools
             self._unrecorded.update(self._jobs)
             self._ends |= dict.fromkeys(self._vanished.turn_off(defaults), Ending.TURNED_OFF)
@@ -105,7 +104,7 @@ class JobTable:
                 if known.kind == "system":
                     self._touch(key)
             for group in self._checked.values():
-                group.observed.record_providers(self._providers_of(group))
+                group.observed.record_providers(self._consul.providers_of(group))
             for name in self._checked:
                 self._touch(name[:2])
 
@@ -499,15 +498,8 @@ class JobTable:
     def _watch_checks(self, key: JobKey) -> None:
         for name, group in self._jobs[key].groups.items():
             if group.observed.checks.services:
-                group.observed.record_providers(self._providers_of(group))
+                group.observed.record_providers(self._consul.providers_of(group))
                 self._checked[*key, name] = group
-
-    def _providers_of(self, group: Group) -> Collection[str]:
-        """A Consul that was found counts for a group once it has listed that group, also before a restart."""
-        checks = group.observed.checks
-        was_listed = bool(checks.passed) or any(source.provider == "consul" for source in checks.results)
-        is_trusted = self._finds_consul and was_listed and bool(self._consul_clients)
-        return PROVIDERS if self._has_consul or is_trusted else ("nomad",)
 
     def _skip(self, key: JobKey, skip: Skip) -> None:
         """Stop watching a job. Its statuses and open alerts stay as they are."""

@@ -34,12 +34,13 @@ from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
 from telemetry.jobs.alerts.warnings import evaluate_warnings, follow_crash_loops
 from telemetry.jobs.consul_coverage import CONSUL, ConsulCoverage, coverage_of, is_read
+from telemetry.jobs.consul_results import ByAllocation
 from telemetry.jobs.deployments import Progress
 from telemetry.jobs.evaluated import EVERY_NAMESPACE, EvaluatedJobs, Recorder
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.job_table import JobTable
 from telemetry.jobs.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, JobState, text_of
-from telemetry.jobs.observations.checks import PROVIDERS, Passes
+from telemetry.jobs.observations.checks import Passes
 from telemetry.jobs.observations.delays import PAUSE_SECONDS
 from telemetry.jobs.offers import Offer
 from telemetry.jobs.owner import Default
@@ -87,7 +88,7 @@ class Workload(JobTable):
         consul_clients: Iterable[str] = (),
     ) -> None:
         super().__init__(defaults, stored, vanished, runs)
-        self._consul_clients.update(consul_clients)
+        self._consul.clients.update(consul_clients)
         self._unreachable: Mapping[str, float] = {}
         self.alert_store = alert_store or AlertStore()
         self.alert_store.rules_of = self._rules_of
@@ -99,7 +100,6 @@ class Workload(JobTable):
         self._pages: list[Sampled] = []
         """The series of the last evaluation."""
         self._last: Moment | None = None
-        self._in_consul: Mapping[str, Mapping[str, bool]] = {}
         self._stray_services: set[Offer] = set()
 
     # Check results.
@@ -129,31 +129,15 @@ class Workload(JobTable):
             if key in self._checked and self._checked[key].record_checks("nomad", {allocation: passes}, now):
                 self._restless.add(key[:2])
 
-    def checked_in_consul(
-        self, results: Mapping[str, Mapping[str, bool]], now: float, *, may_hide: bool = False
-    ) -> None:
+    def checked_in_consul(self, results: ByAllocation, now: float, *, may_hide: bool = False) -> None:
         """Record the results of Consul's checks for all allocations. If it *may_hide* services, their absence proves nothing."""
         with self._lock:
-            before, self._in_consul = self._in_consul, results
-            changed = (
-                set()
-                if results is before
-                else {name for name in {*before, *results} if before.get(name) != results.get(name)}
-            )
-            jobs, self._touched = self._touched | self._restless, set()
-            for key, group in self._checked.items():
-                is_same = key[:2] not in jobs and changed.isdisjoint(group.observed.allocations)
-                if is_same:
-                    continue
-                if not results.keys().isdisjoint(group.observed.allocations) and group.observed.checks.uses(CONSUL):
-                    group.observed.record_providers(PROVIDERS)
-                is_trusted = CONSUL in group.observed.checks.read_providers
-                if is_trusted and group.record_consul(results, self._consul_clients, now, may_hide=may_hide):
-                    self._restless.add(key[:2])
+            touched, self._touched = self._touched | self._restless, set()
+            self._restless.update(self._consul.record(results, self._checked, touched, now, may_hide=may_hide))
 
-    def consul_results(self) -> Mapping[str, Mapping[str, bool]] | None:
+    def consul_results(self) -> ByAllocation | None:
         """Return the last results of Consul's checks, or None if no Consul is read."""
-        return self._in_consul if self._has_consul or self._finds_consul else None
+        return self._consul.last if self._consul.is_named or self._consul.is_searched else None
 
     def consul_coverage(self, now: float) -> ConsulCoverage:
         """Return the watched jobs that have checks in Consul."""
@@ -164,7 +148,7 @@ class Workload(JobTable):
     def consul_clients(self) -> list[str]:
         """Return the clients whose services Consul has listed."""
         with self._lock:
-            return sorted(self._consul_clients)
+            return sorted(self._consul.clients)
 
     def registering(self) -> tuple[list[JobKey], set[JobKey]]:
         """Return the jobs with services in Nomad's catalog, and those of them that are missing an entry."""
@@ -469,8 +453,8 @@ class Workload(JobTable):
                 if any(allocation.node in new for allocation in _allocations_of(known)):
                     self._touch(key)
         self._unreachable = evidence.unreachable
-        if len(self._consul_clients) > len(evidence.names) > 0:
-            self._consul_clients.intersection_update(evidence.names)
+        if len(self._consul.clients) > len(evidence.names) > 0:
+            self._consul.clients.intersection_update(evidence.names)
 
     def _evaluate(self, key: JobKey, known: JobState, moment: Moment) -> None:
         try:
@@ -574,13 +558,13 @@ class Workload(JobTable):
 
     def _unwatched(self, now: float, *, restless_only: bool = False) -> Iterator[tuple[str, ...]]:
         """Yield each service without results. Those of calm jobs can only lack a Consul."""
-        groups = self._restless_checked() if restless_only or self._has_consul else self._checked
+        groups = self._restless_checked() if restless_only or self._consul.is_named else self._checked
         for key, group in groups.items():
             job = key[:2]
             if not self._jobs[job].owner.alerts:
                 continue
             for service in group.observed.checks.services:
-                if service.provider == CONSUL and not self._has_consul:
+                if service.provider == CONSUL and not self._consul.is_named:
                     if not is_read(group, now):
                         yield *key, service.Name, NO_CONSUL
                 elif job in self._restless and service.provider in unreadable_providers(group.timeline, now):

@@ -87,7 +87,7 @@ def amtool(request):
     return request.param
 
 
-OUR_ROUTES = 8
+OUR_ROUTES = 9
 """A new alert adds one."""
 
 

@@ -183,5 +183,6 @@ def test_no_optional_field_of_a_stored_file_is_lost(name, written_again):
 
 def test_the_stored_servers_open_whole():
     folder = Path(__file__).with_name("d8d04147")
+    stored = json.loads((folder / "servers.json").read_bytes())
 
-    assert json.loads((folder / "servers.json").read_bytes()) == json.loads(msgspec.json.encode(read_roster(folder)))
+    assert stored | {"federated": []} == json.loads(msgspec.json.encode(read_roster(folder)))

@@ -7,6 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
+
 RESERVE_FILE = "reserve"
 RESERVE_BYTES_MIN = 256 * 1024
 PROBE_SECONDS = 30.0
@@ -54,8 +56,8 @@ class StateDisk:
             return "a file cannot be replaced, and the log has the reason"
         try:
             return "" if self._keep_reserve() else "the disk is nearly full"
-        except OSError as error:
-            return error.strerror or str(error)
+        except (OSError, NotWritten) as error:
+            return str(error)
 
     def _keep_reserve(self) -> bool:
         """Return whether there is a reserve. It has room for a new copy of every file, and leaves as much free."""
@@ -65,7 +67,8 @@ class StateDisk:
             return True
         if shutil.disk_usage(self._folder).free < 2 * size:
             return False
-        self._reserve.write_bytes(os.urandom(size))  # A file system that compresses would reserve nothing for zeros.
+        # A file system that compresses would reserve nothing for zeros.
+        write_files([File(self._reserve, os.urandom(size), Way.REPLACE, mode=0o600)])
         return True
 
     def _release(self) -> None:

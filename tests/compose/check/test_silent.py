@@ -24,6 +24,10 @@ OF_THE_EXPORTER = {
     "OutriderTestJobDenied",
     "OutriderExporterDenied",
     "OutriderNamespacesUnwatched",
+    "OutriderConsulUnwatched",
+    "OutriderRegionUnwatched",
+    "OutriderSettingsRefused",
+    "OutriderStateUnsaved",
 }
 
 

@@ -19,6 +19,8 @@ from telemetry.nomad.bodies import Autopilot
 from telemetry.nomad.probe_failures import ProbeFailure, failure_of
 from telemetry.shared.clock import ManualClock
 from telemetry.watching.polling.probes import ServerProbe, probe_client
+from telemetry.watching.polling.readers import Reading
+from telemetry.watching.state.journal import Journal
 from telemetry.watching.state.settings import ExporterSettings
 from tests.certificates import Authority, plain_context
 from tests.telemetry.cluster.region import Region
@@ -66,11 +68,12 @@ def test_a_new_certificate_is_noticed_although_the_old_connection_still_works(tm
     context.verify_mode = ssl.CERT_NONE
     results = []
     region_state = SimpleNamespace(probed=lambda _name, answer, _now, failure: results.append((answer, failure)))
-    reading = SimpleNamespace(clock=ManualClock(), is_over=False, region_state=region_state)
+    reading = Reading(region_state, Journal(), ManualClock())
     api = ApiSettings(ca_cert=str(ours.file), tls_server_name="server.global.nomad")
     with closing(FakeNomad("s1", leader="", context=context)) as agent:
         settings = ExporterSettings(servers=(agent.target,), scheme="https", api=api)
-        with closing(ServerProbe(agent.target, settings, reading)) as probe:
+        with closing(reading.kept_sessions):
+            probe = ServerProbe(agent.target, settings, reading)
             probe.step()
             untrusted = other.certificate("server")
             context.load_cert_chain(untrusted.certificate, untrusted.key)
