@@ -32,7 +32,7 @@ Unless noted, the times apply to a region of three servers with the default inte
 - *promise* is the longest time from the fault to the notification. It includes *for*. If the alert has a threshold that is
   a duration, such as `patience`, add it. `outrider alert list` prints the promises for your settings.
   If an alert cannot keep its promise, the command prints the longer time. A warning about a task group comes
-  [later](#limits) if the fault also interrupts the whole group.
+  [later](../jobs/judging.md) if the fault also interrupts the whole group.
 - *opens* is the dashboard that the notification links to.
 - *inhibited by* lists the alerts that suppress this alert's notifications while they fire in the same region.
 

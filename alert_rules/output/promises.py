@@ -55,41 +55,35 @@ every 45 s through Alertmanager, and can take five minutes with `--notify`.
    Pages about jobs also need `serve`, its token and a leader, and resume 15 s after all are back.
    An outage that is over by then does not page. If Nomad's task events show it, you get [one warning](../on-call/incidents.md#outages-that-outrider-could-not-see)
    within 100 s. Failing checks and a lack of room leave no events.
-   A restart of `serve` begins the wait of a warning about a server or client again.
-   Alertmanager drops an alert that ends while its own receiver is failing, and sends the other messages late.
-   After a restart, a reload or a silence, an update can call the same job over again.
+   Alertmanager does not say which alerts it has delivered. It drops one that ends while its receiver is failing, and
+   OutriderNotificationsFailing warns. After a restart, a reload or a silence, an update can call the same job over again.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
    the minute after a restart of Alertmanager. An end during a silence is lost. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
-   behind a firewall. Allocations on a disconnected client neither open nor end a page.
+   behind a firewall. While a disconnected client answers `serve`, its allocations neither open nor end a page.
    A follower that accepts connections but cannot open any counts as healthy.
 4. **Checks and catalogs have no history.** A change counts from the next read, which for Nomad's catalog can be 40 s later. OutriderJobsSkipped
    warns if checks are read too late, or if a job is past a [limit](../operate/size.md#limits).
-5. **An automatic revert counts as deliberate** if it removes the group, scales it to zero or turns its alerts off.
-6. **A scale-out can hide a loss.** Each client that joins a node pool replaces one older, lost client, which then raises
-   no alert. That includes clients that joined up to 5 minutes before the loss, whatever their size.
-7. **Of two `serve` processes, [one decides](../operate/delivery.md#two-processes).** A handover may delay a page by 10 s. While they cannot reach
-   each other, one outage can page twice, or be resolved early. The clocks of Nomad's agents must agree within a few seconds.
-8. **A `serve` that loses its state forgets what it has sent.** If it restarts while its state disk is full, it forgets what it could not store.
-   It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
-   Without state, it only warns of clients that are already down, and of jobs without
-   [proof that they have worked](serve.md#a-start-without-state). It does not notice a job that Nomad has lost too.
-   A second `serve` preserves the open pages. So does Alertmanager, unless it has restarted and `serve` has not seen the jobs again.
-9. **Without `serve`,** jobs, the keyring and new connections are not watched, and a failed scrape counts as a dead agent.
+5. **Without `serve`,** jobs, the keyring and new connections are not watched, and a failed scrape counts as a dead agent.
    So a client that is replaced without a drain counts as lost, and so does one that Prometheus cannot scrape.
    If Prometheus cannot scrape any server, NomadQuorumLost fires even if the region is healthy.
    Clients that Nomad has lost while their scrapes work do not page: NomadHeartbeatsMissed warns.
    If service discovery drops dead clients, their page resolves. A restart of Prometheus begins each wait again.
    On other stacks, a quorum loss of less than a minute can go unreported.
    All this also applies while `serve` runs but reaches no Alertmanager.
-10. **An outage delays the warnings about its group,** even if it is too short to page. Their times count from when the group
-    has served again for 30 s. So if a group's only task runs out of memory and restarts after 15 s, NomadJobOutOfMemory
-    takes about a minute. If the group stays down, NomadJobDown pages instead.
-11. **NomadConnectionsBlocked and NomadServerBlocked need a connection from before the fault.** A `serve` that starts or reloads
-    during the fault sees only timeouts, as it does when it is cut off behind a proxy or a tunnel. It keeps these alerts open, but
-    cannot open them. If clients report a leader, OutriderJobsUnwatched warns, and the page comes after 15 minutes.
-    If no client answers, `serve --notify` pages with NomadQuorumLost within about two minutes, even if the first page is open.
+6. **NomadConnectionsBlocked and NomadServerBlocked need a connection from before the fault.** A `serve` that starts
+   during the fault sees only timeouts, as it does when it is cut off behind a proxy or a tunnel. It keeps these alerts open, but
+   cannot open them. If clients report a leader, OutriderJobsUnwatched warns, and the page comes after 15 minutes.
+   If no client answers, `serve --notify` pages with NomadQuorumLost within about two minutes, even if the first page is open.
+7. **Of two `serve` processes, [one decides](../operate/delivery.md#two-processes).** A handover may delay a page by 10 s. While they cannot reach
+   each other, one outage can page twice, or be resolved early. The clocks of Nomad's agents must agree within a few seconds.
+8. **A `serve` that loses its state forgets what it has sent.** So does one that restarts on a read-only disk, or after another program has used up its
+   [reserve](serve.md#storage). OutriderStateUnsaved warns of both.
+   It can then repeat a page, and leave out an end, an update or an outage that is over. With `--notify`, it also forgets silences and acknowledgements.
+   Without state, it only warns of clients that are already down, and of jobs without
+   [proof that they have worked](serve.md#a-start-without-state). It does not notice a job that Nomad has lost too.
+   A second `serve` preserves the open pages. So does Alertmanager, unless it has restarted and `serve` has not seen the jobs again.
 """
 
 

@@ -172,7 +172,7 @@ WATCHING_FAULTS = (
         arrives=on(SIZES, MISSING),
         # A real Nomad's clients do not export whether they reach a server. So without `serve`, this looks like kill-all.
         limit=Limit(
-            number=9,
+            number=5,
             what="without `serve`, servers that Prometheus cannot scrape look dead",
             arrives=(LOST,),
             only_on_nomad=True,

@@ -41,7 +41,7 @@ _FAILURES_COUNTED = 300.0
 
 
 def cut_off(record: Record, sight: Sight) -> Spans:
-    """Return when NomadQuorumLost may page although writes succeed: no agent answers, or limit 9 applies."""
+    """Return when NomadQuorumLost may page although writes succeed: no agent answers, or limit 5 applies."""
     spans = during(record, Kind.MONITORING_CUT)
     if Limit.HIDDEN_SERVERS in sight.limits:
         spans |= during(record, Kind.SERVERS_HIDDEN, Kind.ANSWERS_DROPPED) & sight.no_serve.moved(0, RECOVERY)

@@ -26,7 +26,7 @@ class Limit(Enum):
     DEAD_CLIENT = "Nomad still reported the tasks of a lost client as running (limit 3)"
     """It covers neither the end of a page, nor a client that died together with the leader."""
     UNREAD_CHECK = "a failing check looked like a slow start (limit 4)"
-    HIDDEN_SERVERS = "without `serve`, servers that Prometheus could not scrape looked dead (limit 9)"
+    HIDDEN_SERVERS = "without `serve`, servers that Prometheus could not scrape looked dead (limit 5)"
 
 
 LIMITS = frozenset(Limit)

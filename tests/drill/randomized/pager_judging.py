@@ -125,7 +125,7 @@ class PagerJudging:
         return subject if notice.alert in MUST_END and subject in self._measured else None
 
     def _mishaps(self) -> list[Mishap]:
-        """Limit 9: a `serve` that is dead or cut off stops inhibiting, so a fall-back may page for the same outage."""
+        """Limit 5: a `serve` that is dead or cut off stops inhibiting, so a fall-back may page for the same outage."""
         away = self._sight.no_serve | during(self._record, Kind.DELIVERY_CUT)
         fall_backs = [alert.opened for alert in self._alerts if alert.first.is_fall_back]
         uninhibited = away.moved(_INHIBITS_AT_LEAST, 0).moved(0, GROUP_INTERVAL)

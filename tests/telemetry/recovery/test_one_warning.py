@@ -30,7 +30,7 @@ def test_collecting_the_allocation_of_a_failed_deployment_opens_no_second_warnin
 
 
 def test_an_oom_kill_of_the_only_task_warns_once_the_group_has_served_again_for_30_s():
-    """Limit 10 of the promises. Until then, the outage could still become a page."""
+    """Until then, the outage could still become a page."""
     world = World(1)
     with world.network.installed():
         world.first.start()
