@@ -10,7 +10,10 @@ UNLESS_DRAINED = "unless on (cluster, region, instance) last_over_time(outrider:
 
 _STOPPED = 'resets(up{role="client"}[$range]) > 0'
 _INELIGIBLE = 'nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}'
-_JUST_REPLACED = "outrider_verdict_client_replaced unless outrider_verdict_client_replaced offset $range"
+_JUST_REPLACED = (
+    "group by (cluster, region, agent) "
+    "(outrider_verdict_client_replaced unless outrider_verdict_client_replaced offset $range)"
+)
 _TIMERS = f"max by (cluster, region) (nomad_nomad_heartbeat_active {OF_THE_LEADER})"
 
 RULES = [

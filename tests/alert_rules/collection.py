@@ -5,14 +5,14 @@ in a row and in a column with each other, so that a rule which forgets the clust
 """
 
 import re
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib import import_module
 from itertools import count, cycle, islice, product
 
 from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.series import KNOWN
-from tests.alert_rules.asking import ask, rules_in
+from tests.alert_rules.asking import Sample, ask, rules_in
 from tests.alert_rules.case import Case, Place
 from tests.alert_rules.mutation_graph import name_of
 from tests.alert_rules.trial import CASES, ROWS_MAX, CaseTrial, Part, case_settings, files_of, rule_graph
@@ -49,11 +49,15 @@ def case_trials() -> tuple[CaseTrial, ...]:
 
 def case_problems(promtool: Program, trial: CaseTrial) -> list[str]:
     """Return where the shipped rule files contradict the cases of *trial*."""
+    return [problem for _, problem in trial.problems(answers_of(promtool, trial, trial.series))]
+
+
+def answers_of(promtool: Program, trial: CaseTrial, series: Mapping[str, str]) -> list[list[Sample]]:
+    """Return what the shipped rule files answer to the questions of *trial*, given these *series*."""
     # To evaluate all rules takes seconds, and a trial is about a few.
     needed = rule_graph(case_settings(), trial.given).ancestors(trial.subjects) - trial.given
     files = [_only(needed, content) for content in files_of(trial.settings).values()]
-    answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
-    return [problem for _, problem in trial.problems(answers)]
+    return ask(promtool, files, series, trial.step, trial.questions({}))
 
 
 def _only(needed, content):
