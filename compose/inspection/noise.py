@@ -204,7 +204,7 @@ def _come_and_go(members: Sequence[JobAvailability]) -> bool:
 
 def _by_source(evidence: NoiseEvidence, jobs: _Jobs) -> dict[_Source, list[PastAlert]]:
     notifying = [each for each in evidence.past_alerts if each.record.owner[1] != INFO]
-    left_pools = {each.pool for each in notifying if each.pool and each.record.ending in _LEFT}
+    left_pools = {each.pool for each in notifying if each.pool and _has_left(each.record)}
     found = defaultdict[_Source, list[PastAlert]](list)
     for past in notifying:
         if past.record.job:
@@ -287,10 +287,15 @@ def _words(*names: str) -> set[str]:
     return {word for name in names for word in re.findall("[a-z]+", name.lower())}
 
 
+def _has_left(record: AlertRecord) -> bool:
+    """The warning about a client that a new one has followed stays open until Nomad drops the client, after a day."""
+    return record.ending in _LEFT or (record.has_newcomer and record.ending is not Ending.RECOVERED)
+
+
 def _of_pool(pool: str, records: Sequence[AlertRecord], evidence: NoiseEvidence) -> Verdict:
     if pool in evidence.elastic_pools:
         return _ALREADY_SET
-    left = [record for record in records if record.ending in _LEFT]
+    left = [record for record in records if _has_left(record)]
     ended = [record for record in records if record.ended_at]
     least = 2 if _words(pool) & _ELASTIC_WORDS else OCCASIONS_MIN
     if not evidence.is_recurring(_occasions(left), least) or len(left) < _MOST * len(ended):

@@ -81,6 +81,11 @@ class CauseKind(Enum):
         same_as=_LOST_CLIENTS,  # Only a probe of the clients tells the two apart.
         step="Check the network and the certificates between clients and servers.",
     )
+    NEW_ID = CauseDefinition(
+        "Client {} is back under a new ID",
+        is_outside_the_job=True,
+        step="Its old tasks may still run, unknown to Nomad. Look for them on {}, and stop them.",
+    )
     DISK = CauseDefinition(
         "The disk of client {} is full",
         is_outside_the_job=True,

@@ -122,6 +122,8 @@ class ClusterEvidence:
     """The clients that Nomad lists as ready but that nobody reaches after an election, each with the time of its loss."""
     gone: Mapping[str, float] = field(default_factory=dict)
     """The clients that are down, disconnected or unreachable now, each with the time when that was noticed, or 0."""
+    with_new_id: Collection[str] = ()
+    """The old IDs of the clients that are back under a new one."""
     silent: Collection[str] = ()
     """The clients of recovering groups that did not answer the last probe."""
     probed: Collection[str] | None = None

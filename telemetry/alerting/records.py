@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting.advice import Advice, advice_of, description_of, fields_of
-from telemetry.alerting.alerts import BY_NAME, RUN_MISSED
+from telemetry.alerting.alerts import BY_NAME, CLIENT_DOWN, RUN_MISSED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.definition import AlertDefinition, Titles
 from telemetry.catalogue.verdicts import SUBJECTS
@@ -287,6 +287,11 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether it is about a batch job that Nomad collects by itself, or about a family of them."""
         is_periodic = self.definition is RUN_MISSED  # A restore can make such a job vanish too.
         return self.definition.is_of_runs and self.evidence.may_vanish and not is_periodic
+
+    @property
+    def has_newcomer(self) -> bool:
+        """Whether it is about a lost client whose node pool has a new one."""
+        return self.alert == CLIENT_DOWN.name and bool(self.evidence.names)
 
     @property
     def is_of_unreachable_region(self) -> bool:

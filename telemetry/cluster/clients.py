@@ -4,12 +4,9 @@ The exception is an election, after which Nomad lists dead clients as ready for 
 unconfirmed (`doubted`) until it responds to a server or to this process.
 """
 
-import logging
-from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting import alerts
@@ -21,11 +18,11 @@ from telemetry.alerting.results import Clear, Finding, Gone, Result
 from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster import client_texts
+from telemetry.cluster.known_clients import OUTAGE_SECONDS, KnownClient
 from telemetry.cluster.quorum import RUNNING
+from telemetry.cluster.replacements import with_new_id, with_replacements
 from telemetry.cluster.servers import ServerEvaluator
 from telemetry.nomad.bodies import GONE, ListedClient, NodeCounts
-
-log = logging.getLogger(__name__)
 
 HEARTBEAT_SECONDS = 20.0
 """The least time from a client's last heartbeat until Nomad marks it down."""
@@ -34,12 +31,6 @@ TOGETHER_SECONDS = 15.0
 
 Nomad marks clients that died together as down up to 20 s apart.
 """
-OUTAGE_SECONDS = 600.0
-"""Losses that are at most this far apart are one outage. After an election, Nomad needs five minutes to notice a loss."""
-AHEAD_SECONDS = 300.0
-"""How long before a loss an autoscaler may start the replacement."""
-YOUNGER_SECONDS = 10.0
-"""A replacement must have joined this much later than the lost client. Clients that start together do not qualify."""
 FIRST_AGE_SECONDS = 8.0
 """The assumed age of the clients in the first list. They are usually old, but a new cluster may still be starting."""
 RECONNECT_SECONDS = 90.0
@@ -55,21 +46,6 @@ VISIT_SECONDS = 3.0
 """How long NomadManyClientsDown waits to learn the clients' jobs and whether their agents still run."""
 CLIENTS_MAX = 1_000
 """Maximum clients that get an individual warning. This bounds the number of series."""
-
-
-class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A client's saved state. Nomad's node list has no timestamps."""
-
-    joined_at: float
-    lost_at: float | None = None
-    """0 for a client that was down when it was first seen."""
-    replaced_by: str = ""
-    is_unreachable: bool = False
-    """Whether it counts as lost although Nomad lists it as ready."""
-    is_cordoned: bool = False
-    """Whether it was lost while it was ineligible, but still ran allocations."""
-    doubted_at: float | None = None
-    """The election after which it has not answered yet. Set only in stored data."""
 
 
 class _NamedClients(NamedTuple):
@@ -113,8 +89,9 @@ class ClientEvaluator:
         self._ready: dict[str, list[str]] = {}
         self._just_lost: dict[str, list[str]] = {}
         self.missing: list[ListedClient] = []
+        """The lost clients that are not `replaced`, the latest loss first."""
         self.replaced: set[Subject] = set()
-        """The target names of the lost clients that have a replacement."""
+        """The target names of the lost clients that have a replacement, and need no warning."""
 
     def stored(self) -> dict[str, KnownClient]:
         """Return the state to keep. A restart after an election must not end the search for the clients that died."""
@@ -221,10 +198,23 @@ class ClientEvaluator:
         """Divide the lost clients into those that are missing and those that have been replaced."""
         lost = [client for client in nodes.clients if self._counts_as_lost(client, nodes)]
         lost.sort(key=self._lost_at, reverse=True)
-        self._find_replacements(lost, nodes.clients)
-        self.missing = [each for each in lost if not self.known[each.node_id].replaced_by]
-        self.replaced = {self._subject(each) for each in lost[:CLIENTS_MAX] if self.known[each.node_id].replaced_by}
+        self.known = with_replacements(self.known, lost, nodes.clients, self._paged(lost))
+        self.missing = [each for each in lost if not self._is_replaced(each)]
+        self.replaced = {self._subject(each) for each in lost[:CLIENTS_MAX] if self._is_replaced(each)}
         self.replaced -= {self._subject(each) for each in self.missing}  # A replacement of the same name has died too.
+
+    def _paged(self, lost: list[ListedClient]) -> set[str]:
+        """Return the IDs of the *lost* clients that an open page reports."""
+        zones = self._alert_store.notified(alerts.ZONE_DOWN)
+        paged = {client.node_id for client in lost if (client.zone,) in zones}
+        if self._alert_store.thresholds.is_enabled(alerts.MANY_CLIENTS_DOWN):
+            for record in self._alert_store.open(alerts.MANY_CLIENTS_DOWN).values():
+                paged.update(record.evidence.names)
+        return paged
+
+    def _is_replaced(self, client: ListedClient) -> bool:
+        known = self.known[client.node_id]
+        return bool(known.replaced_by) and (not known.needs_warning or client.pool in self.elastic_pools)
 
     def _counts_as_lost(self, client: ListedClient, nodes: NodeCounts) -> bool:
         """An ineligible client was taken out on purpose, unless it still ran allocations."""
@@ -257,6 +247,7 @@ class ClientEvaluator:
         evidence.expected = {*evidence.missing, *(node for zone in self._ready.values() for node in zone)}
         evidence.unreachable = self._unreachable_since()
         evidence.gone = {node: known.lost_at for node, known in self.known.items() if known.lost_at is not None}
+        evidence.with_new_id = set(with_new_id(self.known, nodes.clients))
         evidence.names = {client.node_id: client.name for client in nodes.clients}
         evidence.drivers = {(node, driver) for _, node, driver, _ in nodes.unhealthy_drivers}
 
@@ -297,29 +288,6 @@ class ClientEvaluator:
         return [
             visits[each] for each in nodes if each in visits and each in lost and visits[each].of == lost[each].since
         ]
-
-    def _find_replacements(self, lost: list[ListedClient], clients: Collection[ListedClient]) -> None:
-        """A new client replaces one lost client of its name or its node pool. *lost* has the latest loss first."""
-        if not lost:
-            return
-        pools: dict[str, list[tuple[float, str]]] = {}
-        names: dict[str, list[tuple[float, str]]] = {}
-        for each in sorted(clients, key=lambda each: self.known[each.node_id].joined_at):
-            if self.known[each.node_id].lost_at is None:
-                names.setdefault(each.name, []).append((self.known[each.node_id].joined_at, each.node_id))
-            if each.takes_work and each.node_id not in self._unreachable:
-                pools.setdefault(each.pool, []).append((self.known[each.node_id].joined_at, each.node_id))
-        used_at = {self.known[each.node_id].replaced_by: self._lost_at(each) for each in reversed(lost)}
-        for client in lost:
-            known, lost_at = self.known[client.node_id], self._lost_at(client)
-            earliest = max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""
-            kin = names.get(client.name, []), pools.get(client.pool, [])
-            younger = (new for each in kin for _, new in each[bisect_left(each, earliest) :])
-            # A new client can count as a replacement again if the last client that it replaced was lost much earlier.
-            free = (new for new in younger if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
-            if not known.replaced_by and (found := next(free, "")):
-                self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
-                log.info("a lost client counts as replaced, and raises no alert client=%r by=%s", client.name, found)
 
     def _zones(self, now: float) -> list[Finding]:
         found, dark = [], self._servers.dark_zones()
@@ -370,6 +338,8 @@ class ClientEvaluator:
         start, lost = min((each.opened_at for each in earlier), default=now), []
         counted_before = set(record.evidence.names if record else ())
         for client in self.missing if record else alone:
+            if self.known[client.node_id].replaced_by:
+                continue
             if self._lost_at(client) and self._lost_at(client) >= start - OUTAGE_SECONDS:
                 start = min(start, self._lost_at(client))
                 lost.append(client)
@@ -437,8 +407,10 @@ class ClientEvaluator:
                 continue
             elif record.argument in self.known:
                 yield Clear(subject, self._ending(record.argument) or Ending.REMOVED)
+            elif client is not None or record.has_newcomer:
+                yield Clear(subject, Ending.REPLACED)
             else:
-                yield Gone(subject) if client is None else Clear(subject, Ending.REPLACED)
+                yield Gone(subject)
 
     def _ending(self, node: str) -> Ending | None:
         """Return why a listed client is not missing, or None if it is missing."""
@@ -454,6 +426,9 @@ class ClientEvaluator:
             if client.status == "ready"
             else f"Nomad lists the client as {client.status}."
         )
+        newcomer = self.known[client.node_id].replaced_by
+        if newcomer in self.evidence.names:
+            state += f" Client {self.evidence.names[newcomer]} is new in its node pool, but may not be a replacement."
         visit = next(iter(self._visits([client.node_id])), None)
         brief = client_texts.brief_of_one(subject[0], visit, state)
         return Finding(
@@ -464,6 +439,7 @@ class ClientEvaluator:
             age_seconds=self._age(client, now),
             extra_for_seconds=TOGETHER_SECONDS,
             zone=client.zone,
+            evidence=AlertEvidence(names=(newcomer,) if newcomer else ()),
             brief=brief,
         )
 

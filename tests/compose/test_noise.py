@@ -2,6 +2,7 @@
 
 import pytest
 from markdown_it import MarkdownIt
+from msgspec import structs
 
 from compose.inspection.noise import NoiseEvidence, PastAlert, noise_of
 from compose.inspection.report import Report, Reports
@@ -11,7 +12,7 @@ from compose.settings.file import load_any_settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.thresholds import thresholds_of
 from telemetry.alerting.alerts import BY_NAME
-from telemetry.alerting.records import AlertRecord, Brief, Ending
+from telemetry.alerting.records import AlertEvidence, AlertRecord, Brief, Ending
 from telemetry.history.availability import AvailabilityState, JobAvailability
 from telemetry.jobs.owner import owner_of
 from tests.compose.delivery import world as alertmanager
@@ -104,6 +105,14 @@ def test_each_kind_of_normal_work_gets_its_mildest_setting_and_the_outages_get_n
         'elastic_node_pools: ["old", "spot"]',
     ] == lines(**busy(), elastic_pools=("old",))
     assert all(source.hides.startswith("Hides") for source in noise(**busy()).sources)
+
+
+@pytest.mark.parametrize(("newcomers", "expected"), [(("new",), ["serve:", 'elastic_node_pools: ["spot"]']), ((), [])])
+def test_open_warnings_suggest_an_elastic_pool_if_new_clients_have_followed(newcomers, expected):
+    still_open = {"ended_at": 0.0, "ending": None, "evidence": AlertEvidence(names=newcomers)}
+    past_alerts = [past._replace(record=structs.replace(past.record, **still_open)) for past in lost("spot")]
+
+    assert expected == lines(past_alerts=past_alerts)
 
 
 @pytest.mark.parametrize("before", ["", FULL])

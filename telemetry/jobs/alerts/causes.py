@@ -114,13 +114,16 @@ def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -
     lost = next((allocation for allocation in broken.allocations if allocation.is_lost), None)
     if lost is None:
         return None
+    lost_at = max(lost.changed_at, broken.at)
+    if lost.node in evidence.with_new_id:
+        return Cause(CauseKind.NEW_ID, named_clients([lost.client]), lost_at)
     if lost.node in evidence.lost:
         return evidence.lost[lost.node]
     is_back = lost.node in evidence.names and lost.node not in evidence.gone
     replacements = (each for each in timeline.allocations if each.created_at > broken.at)
     if is_back and any(each.faults.failures for each in replacements):
         return None
-    return Cause(CauseKind.CLIENTS, named_clients([lost.client]), max(lost.changed_at, broken.at))
+    return Cause(CauseKind.CLIENTS, named_clients([lost.client]), lost_at)
 
 
 def _failing_clients(timeline: Timeline, broken: Break) -> set[str]:

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from telemetry.alerting.store import AlertStore
-from telemetry.cluster.clients import KnownClient
+from telemetry.cluster.known_clients import KnownClient
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup

@@ -9,7 +9,7 @@ from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import NO_EVIDENCE, AlertEvidence, AlertRecord, Subject
 from telemetry.alerting.stored import packed, unpacked
 from telemetry.alerting.table import StoredPending
-from telemetry.cluster.clients import KnownClient
+from telemetry.cluster.known_clients import KnownClient
 from telemetry.cluster.servers import KnownServer
 from telemetry.jobs.groups import GroupKey
 from telemetry.jobs.policies.page import GroupState, GroupStatus

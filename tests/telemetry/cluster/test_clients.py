@@ -54,11 +54,60 @@ def test_a_long_dead_client_does_not_count_towards_the_page(region):
 @pytest.mark.parametrize(
     ("ahead", "pool", "pages"), [(20, "default", False), (400, "default", True), (20, "gpu", True)]
 )
-def test_clients_that_started_just_before_replace_the_lost_ones(region, ahead, pool, pages):
-    """They replace only clients of their own node pool."""
+def test_clients_that_started_just_before_turn_the_page_into_warnings(region, ahead, pool, pages):
+    """They make up only for clients of their own node pool."""
     region.listed("e f", NodePool=pool).wait(ahead).listed("a b", "down").wait(60)
 
-    assert ([], pages, []) == alerts_of(region)
+    assert ([], pages, [] if pages else ["a", "b"]) == alerts_of(region)
+
+
+@pytest.mark.parametrize("joins_after", [-30, 10, 100])
+def test_a_new_client_neither_hides_a_dead_one_nor_ends_its_warning(region, joins_after):
+    if joins_after < 0:
+        region.listed("e").wait(-joins_after).listed("a", "down")
+    else:
+        region.listed("a", "down").wait(joins_after).listed("e")
+
+    [record] = region.wait(60).restart().wait(600).alert_store.records()
+
+    assert (CLIENT_DOWN.name, ("a",), None) == (record.alert, record.subject, record.ending)
+    assert record.has_newcomer
+    assert {} == region.of(verdicts.CLIENT_REPLACED)
+
+
+def test_the_warning_names_the_new_client_and_ends_when_nomad_drops_the_dead_one(region):
+    region.listed("e").wait(30).listed("a", "down").wait(60)
+    assert "Client e is new in its node pool, but may not be a replacement." in region.open(CLIENT_DOWN)["a"]
+
+    assert [Ending.REPLACED] == [each.ending for each in region.listed("a", None).wait().alert_store.records()]
+
+
+def test_the_same_name_ends_the_warning_although_another_client_came_first(region):
+    region.listed("e").wait(30).listed("a", "down").wait(60).listed("x", Name="a").wait()
+
+    assert [Ending.REPLACED] == [each.ending for each in region.alert_store.records()]
+    assert {"a"} == region.clients.evidence.with_new_id
+
+
+def test_a_namesake_replaces_its_own_predecessor_and_no_later_loss(region):
+    region.listed("a", "down").wait(5).listed("b", "down").listed("x", Name="a").wait(60)
+
+    assert ([], False, ["b"]) == alerts_of(region)
+
+
+@pytest.mark.parametrize(("address", "warned"), [("10.0.0.1", []), ("10.0.0.3", ["worker"])])
+def test_a_name_that_several_clients_have_needs_the_same_address(region, address, warned):
+    region.listed("v", Name="worker", Address="10.0.0.1").listed("w", Name="worker", Address="10.0.0.2").wait(30)
+
+    region.listed("x", Name="worker", Address=address).listed("v", "down").wait(60)
+
+    assert ([], False, warned) == alerts_of(region)
+
+
+def test_a_process_without_state_knows_a_new_id_by_the_name_and_the_address():
+    region = Region().listed("a b", "down", Address="10.0.0.1").listed("x", Name="a", Address="10.0.0.1").wait()
+
+    assert {"a"} == region.clients.evidence.with_new_id
 
 
 def test_clients_of_a_forming_cluster_are_not_replacements():
@@ -81,7 +130,10 @@ def test_a_new_client_replaces_one_lost_client_for_good(region):
 
 def test_a_replaced_client_is_exported_until_it_is_back(region):
     """The fall-back reads this series when `serve` dies."""
-    region.listed("a", "down").listed("e").wait(20).listed("b", "down").restart().wait()
+    region.clients.elastic_pools = ("default",)
+    region.listed("a", "down").listed("e").wait(20).listed("b", "down").restart()
+    region.clients.elastic_pools = ("default",)
+    region.wait()
 
     assert {("a",): 1} == region.of(verdicts.CLIENT_REPLACED)
     assert {} == region.listed("a b").wait().of(verdicts.CLIENT_REPLACED)
