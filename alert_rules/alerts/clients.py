@@ -171,6 +171,19 @@ FLAPPING = decided(
     no_fault="The simulated region stalls a client three times.",
 )
 
+ID_SHARED = decided(
+    alerts.CLIENT_ID_SHARED,
+    group=Group.NODES,
+    onset=Onset(scrapes=1, seconds=10.0),
+    promise=Promise(26),
+    hold_why="One change of the name and the address is all that Nomad shows.",
+    summary="Nomad client $client of cluster $cluster shares its ID with another machine.",
+    description=f"Compare the file client/client-id in the data directories of these machines. {CAUSE}",
+    dashboard=CLIENTS,
+    panels=("Client availability",),
+    no_fault="The simulated region gives a client another name and address.",
+)
+
 _INITIALIZING = 'nomad_client_allocations_running{node_status="initializing"}'
 _LISTED_DOWN = "last_over_time(outrider_verdict_client_down[15m]) == 1"
 
@@ -346,4 +359,14 @@ DRAIN_STUCK = decided(
     fault="drained-too-long",
 )
 
-ALERTS = (MANY_DOWN, CLIENT_DOWN, FLAPPING, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)
+ALERTS = (
+    MANY_DOWN,
+    CLIENT_DOWN,
+    FLAPPING,
+    ID_SHARED,
+    NOT_READY,
+    HEARTBEATS_MISSED,
+    HEARTBEATS_STRETCHED,
+    DRAIN_STUCK,
+    INELIGIBLE,
+)

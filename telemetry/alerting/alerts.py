@@ -131,6 +131,14 @@ CLIENT_FLAPPING = AlertDefinition(
     series=outrider.NODES,
     advice=_CLIENT_ADVICE,
 )
+CLIENT_ID_SHARED = AlertDefinition(
+    "NomadClientIdShared",
+    ("client",),
+    titles=Titles("Client {name} shares its ID", "Client {name} has its own ID again"),
+    step="Compare the file client/client-id in the data directories of these machines.",
+    series=outrider.NODES,
+    advice=(CAUSE, Command("nomad node status -verbose {id}", "{} shows the machine that Nomad lists now.")),
+)
 DRAIN_STUCK = AlertDefinition(
     "NomadDrainStuck",
     ("client",),

@@ -17,7 +17,7 @@ from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subje
 from telemetry.alerting.results import Clear, Finding, Gone, Result
 from telemetry.alerting.shared_causes import CAUSE_SECONDS
 from telemetry.alerting.store import AlertStore
-from telemetry.cluster import client_texts
+from telemetry.cluster import client_texts, shared_ids
 from telemetry.cluster.known_clients import OUTAGE_SECONDS, KnownClient
 from telemetry.cluster.quorum import RUNNING
 from telemetry.cluster.replacements import with_new_id, with_replacements
@@ -46,6 +46,8 @@ VISIT_SECONDS = 3.0
 """How long NomadManyClientsDown waits to learn the clients' jobs and whether their agents still run."""
 CLIENTS_MAX = 1_000
 """Maximum clients that get an individual warning. This bounds the number of series."""
+
+_ALERTS = (alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN, alerts.CLIENT_ID_SHARED)
 
 
 class _NamedClients(NamedTuple):
@@ -87,6 +89,7 @@ class ClientEvaluator:
         self._nodes: NodeCounts | None = None
         self._named: _NamedClients | None = None
         self._ready: dict[str, list[str]] = {}
+        self._shared_ids: list[Finding] = []
         self._just_lost: dict[str, list[str]] = {}
         self.missing: list[ListedClient] = []
         """The lost clients that are not `replaced`, the latest loss first."""
@@ -124,9 +127,7 @@ class ClientEvaluator:
     def evaluate(self, nodes: NodeCounts | None, now: float) -> None:
         """Evaluate the client and zone alerts. *nodes* is None if there is no current node list."""
         if nodes is None:
-            self._alert_store.evaluate(
-                dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN)), now
-            )
+            self._alert_store.evaluate(dict.fromkeys(_ALERTS), now)
             return
         if self.term not in {0, self._servers.term}:
             self.doubted |= dict.fromkeys(nodes.ready[:DOUBTED_MAX], now)
@@ -148,6 +149,8 @@ class ClientEvaluator:
         alone = [each for each in self.missing if (each.zone,) not in covered and each.name not in servers]
         self._alert_store.evaluate({alerts.MANY_CLIENTS_DOWN: self._many(alone, now)}, now)
         self._alert_store.evaluate({alerts.CLIENT_DOWN: [*self._back(nodes), *self._single(alone, now)]}, now)
+        ends = shared_ids.ends(self._alert_store.open(alerts.CLIENT_ID_SHARED), nodes.clients)
+        self._alert_store.evaluate({alerts.CLIENT_ID_SHARED: [*ends, *self._shared_ids]}, now)
 
     def _take(self, nodes: NodeCounts, now: float) -> None:
         """Update what is known about each client from a new node list."""
@@ -160,9 +163,13 @@ class ClientEvaluator:
         before = self.known
         self._seen_lost = {node for node, known in before.items() if known.lost_at is not None}
         newcomer = self._newcomer(now)
-        self.known = {
-            each.node_id: self._updated(before.get(each.node_id, newcomer), each, now) for each in nodes.clients
-        }
+        live_names = shared_ids.live_names(nodes.clients)
+        updated = {}
+        for client in nodes.clients:
+            known = self._updated(before.get(client.node_id, newcomer), client, now)
+            updated[client.node_id] = shared_ids.with_machine(known, client, live_names, now)
+        self.known = updated
+        self._shared_ids = shared_ids.findings(self.known)[:CLIENTS_MAX]
         self._count_alive(nodes)
         self._find_missing(nodes)
         self.evidence.cordoned = self._just_cordoned(nodes, before, now)
@@ -178,7 +185,7 @@ class ClientEvaluator:
     def _updated(self, known: KnownClient, client: ListedClient, now: float) -> KnownClient:
         is_unreachable = client.node_id in self._unreachable
         if client.status not in GONE and not is_unreachable:
-            return KnownClient(known.joined_at)
+            return KnownClient(known.joined_at, machines=known.machines, shared_at=known.shared_at)
         return replace(
             known,
             lost_at=now if known.lost_at is None else known.lost_at,
@@ -405,6 +412,8 @@ class ClientEvaluator:
                 yield Clear(subject, Ending.TURNED_OFF)
             elif subject in missing or record.argument in self.doubted:
                 continue
+            elif record.argument in self.known and len(self.known[record.argument].machines) > 1 and client is None:
+                yield Clear(subject, Ending.REPLACED)  # Another machine has taken its ID.
             elif record.argument in self.known:
                 yield Clear(subject, self._ending(record.argument) or Ending.REMOVED)
             elif client is not None or record.has_newcomer:

@@ -1,9 +1,18 @@
 """What is remembered about a client between two node lists. Nomad's list has no timestamps and no past."""
 
+from typing import NamedTuple
+
 import msgspec
 
 OUTAGE_SECONDS = 600.0
 """Losses that are at most this far apart are one outage. After an election, Nomad needs five minutes to notice a loss."""
+
+
+class Machine(NamedTuple):
+    """The name and the address under which Nomad has listed a node ID."""
+
+    name: str
+    host: str
 
 
 class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -22,3 +31,7 @@ class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
     """The election after which it has not answered yet. Set only in stored data."""
     needs_warning: bool = False
     """Whether *replaced_by* shares only its node pool, and no page has reported the loss."""
+    machines: tuple[Machine, ...] = ()
+    """The machines that have lately had its ID, the first one first. Usually there is one."""
+    shared_at: float = 0.0
+    """When the last of several *machines* appeared."""

@@ -3,7 +3,7 @@
 import pytest
 
 from telemetry.alerting import alerts
-from telemetry.alerting.alerts import CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN
+from telemetry.alerting.alerts import CLIENT_DOWN, CLIENT_ID_SHARED, MANY_CLIENTS_DOWN, ZONE_DOWN
 from telemetry.alerting.evidence import LossReport
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
@@ -336,3 +336,46 @@ def test_clients_of_a_hung_server_get_time_to_reconnect_before_their_zone_is_dow
     assert {} == region.see("L-L", 28).open(ZONE_DOWN)
     assert 2 == len(region.clients.suspects()["z2"])
     assert ["z2"] == [*region.see("L-L", 20).open(ZONE_DOWN)]
+
+
+def shared(region):
+    return [(each.subject, each.ending) for each in region.alert_store.records() if each.alert == CLIENT_ID_SHARED.name]
+
+
+@pytest.mark.parametrize(
+    ("change", "warns"),
+    [({"Name": "copy", "Address": "10.0.0.2"}, True), ({"Name": "copy"}, False), ({"Address": "10.0.0.2"}, False)],
+)
+@pytest.mark.parametrize("is_seen", [True, False], ids=["watched", "during a restart"])
+def test_an_id_that_changes_its_name_and_its_address_warns(change, warns, is_seen):
+    region = Region().listed("a", Address="10.0.0.1").wait(30)
+
+    (region if is_seen else region.restart()).listed("a", **change).wait()
+
+    assert ([(("a",), None)] if warns else []) == shared(region)
+
+
+@pytest.fixture
+def cloned():
+    return Region().listed("a", Address="10.0.0.1").wait(30).listed("a", Name="copy", Address="10.0.0.2").wait()
+
+
+def test_machines_that_take_turns_with_an_id_warn_once_until_each_has_its_own(cloned):
+    cloned.listed("a", Name="a", Address="10.0.0.1").wait(30).restart().wait(30)
+    assert [(("a",), None)] == shared(cloned)
+
+    assert [(("a",), Ending.RECOVERED)] == shared(cloned.listed("copy", Address="10.0.0.2").wait(30))
+
+
+def test_the_warning_about_a_machine_that_has_moved_expires_after_a_day(cloned):
+    cloned.now += alerts.RETENTION_SECONDS
+
+    assert [(("a",), Ending.EXPIRED)] == shared(cloned.wait(20).listed("b").wait(20))
+
+
+def test_a_dead_client_is_not_called_back_if_a_copy_takes_its_id():
+    region = Region().listed("a", Address="10.0.0.1").listed("b c d").wait(30).listed("a", "down").wait(60)
+
+    region.listed("a", Name="copy", Address="10.0.0.2").wait()
+
+    assert Ending.REPLACED is region.alert_store.last_ended(CLIENT_DOWN, ("a",)).ending

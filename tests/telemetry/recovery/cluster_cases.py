@@ -237,6 +237,17 @@ def client_keeps_stalling(region, network, name):
     is_repaired = True
 
 
+@case("NomadClientIdShared", opens=26, ends=15, source="nodes")
+def client_is_cloned(region, network, name):
+    client = region.join(name, name)
+    original = {"name": client.name, "host": client.host}
+    yield {"client": name}
+    region.change(client, name=f"{name}-copy", host="2001:db8:1::1")
+    yield
+    region.change(client, **original)
+    region.join(f"{name}-copy", name)
+
+
 # Without Prometheus.
 
 

@@ -28,6 +28,7 @@ SHOWN = {
     "NomadDriverUnhealthy": ("WARNING: Driver docker fails on web", "No answer"),
     "NomadCsiUnhealthy": ("WARNING: CSI plugin web is unhealthy", "Unhealthy or missing nodes: 2"),
     "NomadClientFlapping": ("WARNING: Client web keeps going down", "down 3 times within 60 minutes"),
+    "NomadClientIdShared": ("WARNING: Client web shares its ID", "Clients web and web-copy have used one ID"),
     "NomadClientDiskFilling": ("WARNING: A disk of web is nearly full", "Disk /dev/sdb1 at /data is 97 % full"),
     "NomadCertificateExpiring": ("WARNING: Certificate of server-3 expires soon", "expires in 10 days"),
     "NomadCertificateAlmostExpired": ("CRITICAL: Certificate of server-3 runs out", "expires in 12.0 hours"),
