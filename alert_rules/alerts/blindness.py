@@ -15,6 +15,7 @@ from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.apis.certificate import SHORT_SECONDS, WARNING_SECONDS, WARNING_SHARE
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.cluster.figures import ROUND_SECONDS
 from telemetry.jobs.observations.delays import REGISTRATION_SECONDS
 from telemetry.jobs.visibility import STALE_SECONDS
 from telemetry.nomad.source import LIST_SECONDS
@@ -151,6 +152,19 @@ BLIND = AlertSpec(
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
     fault="exporter-dead-for-long",
+)
+
+CLUSTER_REPLACED = decided(
+    alerts.CLUSTER_REPLACED,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=ROUND_SECONDS),
+    promise=Promise(35),
+    hold_why="A server that has just restarted can deny every token for a moment.",
+    summary="Nomad cluster $cluster has lost its data in region $region.",
+    description=f"Check that the servers have their usual data directories. {CAUSE}",
+    dashboard=TELEMETRY,
+    panels=("Reasons for blindness",),
+    no_fault=_NEEDS_ACLS,
 )
 
 NAMESPACES_UNWATCHED = decided(
@@ -370,6 +384,7 @@ ALERTS = (
     EXPORTER_DOWN,
     JOBS_UNWATCHED,
     BLIND,
+    CLUSTER_REPLACED,
     NAMESPACES_UNWATCHED,
     EXPORTER_DENIED,
     JOBS_SKIPPED,

@@ -84,6 +84,13 @@ SERVER_BLOCKED = AlertDefinition(
     role="server",
     has_title=True,
 )
+CLUSTER_REPLACED = AlertDefinition(
+    "NomadClusterReplaced",
+    titles=Titles("Nomad has lost its data", "Nomad has its data again"),
+    step="Check that the servers have their usual data directories. If the data is gone, restore a snapshot.",
+    for_seconds=5.0,
+    is_critical=True,
+)
 
 # Clients.
 

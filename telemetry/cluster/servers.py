@@ -75,6 +75,8 @@ class ServerEvidence:
     """Whether this process has lately been unable to open a socket."""
     no_leader_age_seconds: float = 0.0
     """The age of the newest answer that there is no leader; 0 if no server gives that answer."""
+    end_of_outage: Ending | None = Ending.RECOVERED
+    """How a leader ends the pages. None until it is known whether that leader has the cluster's data."""
 
 
 class KnownServer(msgspec.Struct, frozen=True):
@@ -252,7 +254,8 @@ class ServerEvaluator:
             return {alerts.QUORUM_LOST: [] if is_alive else None, alerts.NO_LEADER: None}
         if not quorum.is_leaderless:
             self._has_seen_leader = True
-            return {alerts.QUORUM_LOST: [Clear()], alerts.NO_LEADER: [Clear()]}
+            ends = [Clear(ending=evidence.end_of_outage)] if evidence.end_of_outage else []
+            return {alerts.QUORUM_LOST: ends, alerts.NO_LEADER: ends}
         if self._has_seen_leader and quorum.expected > _SMALL:
             lost = FAILOVER_SECONDS if quorum.has_quorum_without(quorum.having(Answer.REFUSED)) else REFUSED_SECONDS
             leaderless = alert_store.thresholds.number(alerts.NO_LEADER, "contact")

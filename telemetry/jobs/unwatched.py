@@ -1,5 +1,6 @@
 """Evaluates the warnings about what this process cannot see. Pure."""
 
+import dataclasses
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -69,7 +70,7 @@ class ReadAccess:
     is_denied: Mapping[str, bool] = field(default_factory=dict)
     """For each source that has been read or refused, whether the last such answer was a refusal."""
     has_outage: bool = False
-    """Whether the region has no leader or accepts no connections, which has its own page."""
+    """Whether the region has no leader, accepts no connections or has lost its data, which has its own page."""
     shortage: str = ""
     """Why this process cannot open sockets."""
 
@@ -79,6 +80,8 @@ def evaluate_unwatched(
 ) -> Results:
     """Return what one evaluation says about the four warnings."""
     jobs, denied = (alert_store.open(each).get(()) for each in (alerts.JOBS_UNWATCHED, alerts.EXPORTER_DENIED))
+    if alert_store.notified(alerts.CLUSTER_REPLACED):
+        access = dataclasses.replace(access, has_outage=True)
     names = listed(visibility.watched)
     partial = Finding((), f"Namespaces that the current token can read: {names}.") if visibility.is_partial else Clear()
     return {

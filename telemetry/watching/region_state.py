@@ -3,6 +3,7 @@
 `RegionState` has no clock. Callers pass *now* in monotonic seconds, and *wall* in Unix seconds for alert records.
 """
 
+import dataclasses
 import math
 import threading
 from collections import deque
@@ -22,6 +23,7 @@ from telemetry.cluster import conditions, raft, standalone
 from telemetry.cluster.clients import ClientEvaluator
 from telemetry.cluster.connections import NewConnections
 from telemetry.cluster.figures import FIGURES
+from telemetry.cluster.identity import ClusterIdentity, JobAccess
 from telemetry.cluster.quorum import GONE, RUNNING
 from telemetry.cluster.servers import ServerEvaluator, ServerEvidence
 from telemetry.jobs.unwatched import JobCoverage, ReadAccess, evaluate_unwatched
@@ -115,6 +117,7 @@ class RegionState:
         self.alert_store.awaits_peer = bool(settings.peers)
         self.peers = PeerViews(wall, has_peers=bool(settings.peers))
         self._server_evaluator = ServerEvaluator(self.alert_store, saved_state.servers, saved_state.term)
+        self._identity = ClusterIdentity(self.alert_store, saved_state.signing_keys)
         self._client_evaluator = ClientEvaluator(self.alert_store, self._server_evaluator, saved_state.clients)
         self.evidence = self._client_evaluator.evidence
         self._verdicts = VerdictSeries(self.alert_store, self._server_evaluator, self._client_evaluator)
@@ -299,6 +302,11 @@ class RegionState:
             self._keyrings = {name: each for name, each in self._keyrings.items() if name in self._servers}
             self._keyrings[server] = is_broken, until
 
+    def signing_keys_read(self, keys: frozenset[str], wall: float) -> None:
+        """Record the IDs of the cluster's signing keys."""
+        with self._lock:
+            self._identity.read(keys, wall)
+
     def draining(self) -> tuple[Client, ...]:
         """Return the draining clients, the oldest drain first."""
         with self._lock:
@@ -352,7 +360,7 @@ class RegionState:
                 self._shortage = ""
             nodes = self._current_nodes(now)
             plugins, volumes = (self._current(each, Troubles, now) for each in (Source.PLUGINS, Source.VOLUMES))
-            self._server_evaluator.evaluate(self._evidence(now), wall)
+            self._server_evaluator.evaluate(self._with_identity(self._evidence(now), wall), wall)
             self._client_evaluator.evaluate(nodes, wall)
             if settings.knows_servers:
                 alert_store.evaluate(
@@ -382,6 +390,11 @@ class RegionState:
         limit = max(self.alert_store.thresholds.number(alerts.LEADER_FLAPPING, "elections"), settings.expected_servers)
         flapping = self._elections.evaluate(views, now, limit=limit, window_seconds=settings.events_seconds)
         return {alerts.LEADER_FLAPPING: flapping, **raft.of_servers(views, self._servers, self.alert_store)}
+
+    def _with_identity(self, evidence: ServerEvidence, wall: float) -> ServerEvidence:
+        access = JobAccess(self.visibility.confirmed_at, is_denied=self.visibility.lost is StaleReason.DENIED)
+        has_leader = Answer.LEADER in {*evidence.servers.values(), evidence.clients}
+        return dataclasses.replace(evidence, end_of_outage=self._identity.evaluate(access, wall, has_leader=has_leader))
 
     def _of_certificates(self, nodes: NodeCounts | None, now: float) -> Results:
         if not self._settings.knows_servers:
@@ -439,6 +452,7 @@ class RegionState:
                 client_addresses=self.client_addresses,
                 drivers=drivers,
                 term=self._client_evaluator.term or self._server_evaluator.term,
+                signing_keys=sorted(self._identity.keys),
                 pending=self.alert_store.stored_pending(),
             )
 

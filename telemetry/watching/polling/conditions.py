@@ -8,12 +8,14 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
+import msgspec
+
 from telemetry.alerting.results import Clear, Finding
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
 from telemetry.cluster.figures import FIGURES, ROUND_SECONDS, Figure
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import Client
+from telemetry.nomad.bodies import Client, typed
 from telemetry.nomad.job_bodies import Allocation
 from telemetry.nomad.reader import read
 from telemetry.nomad.source import Source
@@ -56,9 +58,12 @@ class ConditionsReader:
         for figure in FIGURES:
             self._read_figure(names[0], figure)
         for name in names:
-            is_broken = reading.read(name, Source.KEYRING, partial(_is_keyring_broken, self._apis[name]))
-            if not isinstance(is_broken, Exception) and not reading.is_over:
-                region_state.keyring_read(name, reading.clock.monotonic() + KEPT_SECONDS, is_broken=is_broken)
+            keys = reading.read(name, Source.KEYRING, partial(_signing_keys, self._apis[name]))
+            if isinstance(keys, Exception) or reading.is_over:
+                continue
+            region_state.keyring_read(name, reading.clock.monotonic() + KEPT_SECONDS, is_broken=keys is None)
+            if keys and name == names[0]:
+                region_state.signing_keys_read(keys, reading.clock.wall())
         if (now := self._reading.clock.monotonic()) >= self._drains_due:
             self._drains_due = now + self._settings.list_seconds
             self._read_drains(names[0])
@@ -95,15 +100,26 @@ class ConditionsReader:
         )
 
 
-def _is_keyring_broken(api: NomadApi) -> bool:
-    """Check the keyring. A server answers a stale read locally, and needs decrypted root keys to derive public keys."""
+class _Key(msgspec.Struct, frozen=True):
+    kid: str = ""
+
+
+class _KeySet(msgspec.Struct, frozen=True):
+    keys: list[_Key] | None = None
+
+
+def _signing_keys(api: NomadApi) -> frozenset[str] | None:
+    """Return the IDs of the public keys, or None if the keyring is broken.
+
+    A server answers a stale read locally, and needs decrypted root keys to derive public keys.
+    """
     try:
-        api.get(Source.KEYRING.path, stale=True)
+        body = api.get(Source.KEYRING.path, stale=True).value
     except ApiError as error:
         if error.status != HTTPStatus.INTERNAL_SERVER_ERROR or "no such key" not in error.body:
             raise
-        return True
-    return False
+        return None
+    return frozenset(key.kid for key in typed(body, _KeySet).keys or () if key.kid)
 
 
 def _left_on(client: Client, api: NomadApi) -> list[str]:

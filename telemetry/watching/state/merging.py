@@ -32,6 +32,7 @@ def merged(mine: SavedState, theirs: SavedState) -> SavedState:
         drivers=mine.drivers | drivers,
         runs=list(runs.values()),
         consul_clients=sorted({*mine.consul_clients, *theirs.consul_clients}),
+        signing_keys=theirs.signing_keys or mine.signing_keys,
         term=theirs.term or mine.term,
         pending=list({(each.alert, each.subject): each for each in (*mine.pending, *theirs.pending)}.values()),
     )

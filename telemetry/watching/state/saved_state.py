@@ -39,6 +39,8 @@ class SavedState(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     pending: list[StoredPending] = msgspec.field(default_factory=list, name="waits")
     standing: Standing | None = None
     """Like `started_at`, it is only sent to peers."""
+    signing_keys: list[str] = []
+    """The IDs of the cluster's public keys."""
 
 
 class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):

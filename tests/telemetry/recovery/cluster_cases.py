@@ -144,6 +144,16 @@ def keys_are_lost(region, network, name):
     server.has_keys = True
 
 
+@case("NomadClusterReplaced", opens=35, ends=20, source="keyring")
+def servers_lose_their_data(region, network, name):
+    keys = region.signing_keys
+    yield {}
+    region.signing_keys, region.knows_token = ["new"], False
+    region.end_streams()
+    yield
+    region.signing_keys, region.knows_token = keys, True
+
+
 @case("NomadEvalBrokerPaused", opens=85, ends=20, source="operator")
 def broker_is_paused(region, network, name):
     yield {}

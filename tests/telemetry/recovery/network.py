@@ -161,6 +161,8 @@ class Network:
 
     def _of_server(self, server, path, query, headers):
         region = self.region
+        if not (region.knows_token or path in _OPEN):
+            return _DENIED
         if (self.denied or self._denied_to) and self._is_denied(path, query):
             return _DENIED
         if path == "/v1/agent/self":
@@ -183,7 +185,8 @@ class Network:
             case ["operator", "scheduler", "configuration"]:
                 return 200, {"SchedulerConfig": {"PauseEvalBroker": region.is_broker_paused}}
             case ["jwks.json"]:
-                return (200, {"keys": []}) if server.has_keys else (500, b'no such key "0df482d5" in keyring')
+                keys = [{"kid": each} for each in region.signing_keys]
+                return (200, {"keys": keys}) if server.has_keys else (500, b'no such key "0df482d5" in keyring')
             case ["evaluations", "count"]:
                 return 200, {"Count": 0}
             case ["plugins"]:

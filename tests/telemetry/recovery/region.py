@@ -94,6 +94,8 @@ class Region:
         """Whether each CSI plugin is healthy."""
         self.leftovers = []
         """The allocations that stay in their catalog, whatever becomes of them."""
+        self.signing_keys = ["first"]
+        self.knows_token = True
         self.is_broker_paused = False
         self.streams = []
         self.announces_collection = random.random() < 0.5
