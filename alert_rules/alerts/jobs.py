@@ -267,7 +267,7 @@ ALLOCATIONS_UNKNOWN = decided(
     summary=group_summary("has allocations in an unknown state"),
     description=CAUSE,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
-    fault="client-disconnected",
+    no_fault="Needs a client that answers `serve`, but reaches no server.",
 )
 
 ALERTS = (

@@ -271,7 +271,7 @@ ALLOCATIONS_UNKNOWN = _of_group(
     numbers=STEADY,
     advice=(
         CAUSE,
-        "Nomad cannot tell whether these allocations are still running, so they do not trigger NomadJobDown.",
+        "Nomad cannot tell whether these allocations are still running.",
         WHY,
         Command(JOB_STATUS, "{} shows their clients."),
     ),

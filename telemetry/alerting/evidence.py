@@ -122,6 +122,9 @@ class ClusterEvidence:
     """The clients that Nomad lists as ready but that nobody reaches after an election, each with the time of its loss."""
     gone: Mapping[str, float] = field(default_factory=dict)
     """The clients that are down, disconnected or unreachable now, each with the time when that was noticed, or 0."""
+    disconnected: Collection[str] = ()
+    unanswering: Mapping[str, float] = field(default_factory=dict)
+    """The `disconnected` clients that do not answer this process either, each with the time of the first such probe."""
     with_new_id: Collection[str] = ()
     """The old IDs of the clients that are back under a new one."""
     silent: Collection[str] = ()

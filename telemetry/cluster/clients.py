@@ -254,6 +254,7 @@ class ClientEvaluator:
         evidence.expected = {*evidence.missing, *(node for zone in self._ready.values() for node in zone)}
         evidence.unreachable = self._unreachable_since()
         evidence.gone = {node: known.lost_at for node, known in self.known.items() if known.lost_at is not None}
+        evidence.disconnected = [client.node_id for client in nodes.clients if client.status == "disconnected"]
         evidence.with_new_id = set(with_new_id(self.known, nodes.clients))
         evidence.names = {client.node_id: client.name for client in nodes.clients}
         evidence.drivers = {(node, driver) for _, node, driver, _ in nodes.unhealthy_drivers}

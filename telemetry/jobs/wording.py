@@ -253,7 +253,8 @@ def _obstacle(
     if not_placed := unplaced("Nomad cannot place the group", timeline, survey=survey):
         return not_placed
     if timeline.counts.disconnected:
-        return Barrier.DISCONNECTED.value
+        is_silent = any(allocation.reach.barrier is Barrier.DISCONNECTED for allocation in timeline.allocations)
+        return Barrier.DISCONNECTED.value if is_silent else "Its client is disconnected."
     if not timeline.counts.serving:
         return wait_sentence(timeline)
     return "" if status.state is GroupState.STARTING else RUNNING_AGAIN

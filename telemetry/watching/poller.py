@@ -20,6 +20,7 @@ from telemetry.watching.polling.client_certificates import ClientCertificatesRea
 from telemetry.watching.polling.client_events import ClientEventsReader
 from telemetry.watching.polling.conditions import ConditionsReader
 from telemetry.watching.polling.credentials import CredentialsReader
+from telemetry.watching.polling.disconnected import DisconnectedProbe
 from telemetry.watching.polling.disks import DisksReader
 from telemetry.watching.polling.evaluators import ClusterEvaluation, JobsEvaluation
 from telemetry.watching.polling.found_consul import FoundConsulReader
@@ -120,6 +121,7 @@ class Poller:
             ("probe of zones", ZonesProbe(settings, reading)),
             ("probe after elections", ElectionProbe(settings, reading)),
             ("probe of recoveries", RecoveryProbe(settings, reading)),
+            ("probe of disconnected clients", DisconnectedProbe(settings, reading)),
             ("nodes", ListsReader(settings, reading, [Source.NODES])),
             ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),
             ("jobs", JobsReader(settings, reading)),

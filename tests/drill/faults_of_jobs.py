@@ -304,7 +304,7 @@ JOB_FAULTS = (
         arrives=on(
             _SMALL,
             one("NomadClientDown", needs_seconds=_DEPLOYMENT_SECONDS),
-            one("NomadJobAllocationsUnknown", needs_seconds=_DEPLOYMENT_SECONDS + HEARTBEAT_SECONDS),
+            one("NomadJobDown", needs_seconds=_DEPLOYMENT_SECONDS + HEARTBEAT_SECONDS),
         ),
         setup=Setup.EXPORTER,
         nomad_since="1.8.0",

@@ -21,8 +21,9 @@ from telemetry.jobs.policies.durations import ENDED_SECONDS, WELL_SECONDS
 from telemetry.jobs.policies.page import GroupState, may_open_page, with_recovery, without_page
 from telemetry.jobs.policies.recovery import recovered_from
 from telemetry.jobs.policies.restarts import is_only_restarting
+from telemetry.jobs.statements import stated
 from telemetry.jobs.timeline.model import CATALOG, Timeline
-from telemetry.jobs.wording import missed_deadline, outage_sentences
+from telemetry.jobs.wording import missed_deadline, not_replaced, outage_sentences
 from telemetry.metrics.registry import Sampled
 
 _WARNING = "warning"
@@ -95,6 +96,7 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
     finding = case.found(
         case.unreadable_variable(),
         *outage_sentences(case.timeline, group.status, cause, case.check_errors, case.survey),
+        stated(not_replaced(case.timeline)),
         case.room,
         missed_deadline(case.timeline, group.status.stopped_at),
         case.reverted,

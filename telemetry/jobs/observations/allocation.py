@@ -19,7 +19,7 @@ class Barrier(Enum):
     CANARY = "A canary runs, but lacks the tags of the service."
     CATALOG = "A service is missing from Nomad's catalog."
     CLIENT = "Its client does not answer, although Nomad still lists the client as ready."
-    DISCONNECTED = "Its client is disconnected."
+    DISCONNECTED = "Its client is disconnected, and does not answer Outrider either."
 
 
 class Reach(NamedTuple):
@@ -165,9 +165,12 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     @property
     def disconnected_at(self) -> float:
         """When its client disconnected, if it should still run there; otherwise `OPEN`."""
-        if self.desired == "run" and self.client_status == "unknown":
-            return min(self.changed_at, self._barred_at(Barrier.DISCONNECTED))
-        return self._barred_at(Barrier.DISCONNECTED) if self.runs else OPEN
+        return self.changed_at if self.desired == "run" and self.client_status == "unknown" else OPEN
+
+    @property
+    def may_have_served(self) -> Sequence[Interval]:
+        """The periods in which its client was disconnected, but was not known to be out of reach."""
+        return without([Interval(self.disconnected_at, OPEN)], self.reach.barred) if self.is_disconnected else ()
 
     @property
     def is_disconnected(self) -> bool:
@@ -215,6 +218,3 @@ class ObservedAllocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     def was_restarted_at(self, moment: float) -> bool:
         """Return whether a run ended at *moment* because of a `Restart`."""
         return any(restart.at == moment and restart.is_of_main_task for restart in self.faults.restarts)
-
-    def _barred_at(self, barrier: Barrier) -> float:
-        return self.reach.barred[-1].start if self.reach.barrier is barrier else OPEN

@@ -316,8 +316,11 @@ class Observations:
             if _hides_canaries(version.spec):
                 return updates.barred(allocation, Barrier.CANARY, -OPEN, now)
         if allocation.node in evidence.unreachable:
-            barrier = Barrier.DISCONNECTED if self.spec.may_disconnect else Barrier.CLIENT
-            return updates.barred(allocation, barrier, evidence.unreachable[allocation.node], now)
+            return updates.barred(allocation, Barrier.CLIENT, evidence.unreachable[allocation.node], now)
+        if allocation.is_disconnected:
+            silent_since = evidence.unanswering.get(allocation.node)
+            barrier = None if silent_since is None else Barrier.DISCONNECTED
+            return updates.barred(allocation, barrier, silent_since or now, now)
         absence = self.catalog.absent.get(allocation.id)
         if absence is not None and absence.is_confirmed:
             return updates.barred(allocation, Barrier.CATALOG, absence.since or now, now)

@@ -66,12 +66,9 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
     if reach.barrier is Barrier.CANARY:
         # A promotion has no timestamp. If it is noticed late, the canary may have served all along.
         reach = reach._replace(barred=(), promoted_at=now)
-    elif reach.barrier is Barrier.DISCONNECTED:
-        # Such tasks go on without their client. As after Nomad's status "unknown", their events say when they ran.
-        reach = reach._replace(barred=reach.barred[:-1], reconnected_at=now)
     elif reach.barrier is not None:
         lifted = Interval(reach.barred[-1].start, now)
-        reconnected_at = now if reach.barrier is Barrier.CLIENT else reach.reconnected_at
+        reconnected_at = reach.reconnected_at if reach.barrier is Barrier.CATALOG else now
         reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted), reconnected_at=reconnected_at)
     if barrier is not None:
         reach = reach._replace(barred=tuple(union([*reach.barred, Interval(since, OPEN)])))

@@ -32,7 +32,7 @@ class GroupState(Enum):
     REPLACING = "replacing"
     """It is in a grace period."""
     UNKNOWN = "unknown"
-    """Only an allocation on a disconnected client may be serving."""
+    """Only an allocation on a disconnected client may be serving. That client still answers this process."""
     INTERRUPTED = "interrupted"
     """It has an outage that is too short to page."""
     BOOTING = "booting"

@@ -88,9 +88,9 @@ def _with_disconnection(
     """Mark failures as unknown while an allocation on a disconnected client may have served."""
     if disconnected_at == OPEN:
         return intervals
-    unknown = without(
-        [Interval(disconnected_at, OPEN)], outages_despite_disconnection(observed.checks, observed.counted())
-    )
+    allocations = observed.counted()
+    possible = union(period for allocation in allocations for period in allocation.may_have_served)
+    unknown = without(possible, outages_despite_disconnection(observed.checks, allocations))
     found = []
     for interval in intervals:
         period = [Interval(interval.start, interval.end)]

@@ -228,13 +228,14 @@ def test_a_task_that_runs_on_after_its_client_returns_was_never_lost(ran_until, 
 
 
 def test_a_lost_allocation_is_down_and_a_disconnected_one_is_unknown():
-    """The task lives on a paused client. It must page if it is lost, and must not with a disconnect policy."""
+    """The task lives on a paused client. It must page if it is lost, and may with a disconnect policy."""
     paused = {"acts": [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1")], "marks": [Mark("client-1", 120, 252)]}
     jobs = (replace(WEB, disconnects=True),)
 
     assert ([MISSED], []) == (broken([life(0, 253)], **paused), broken([life(0, 253)], [page(150)], **paused))
     assert [] == broken([life(0)], jobs=jobs, **paused)
-    assert [FALSE] == broken([life(0)], [page(150), over(290)], jobs=jobs, **paused)
+    assert [] == broken([life(0)], [page(150), over(290)], jobs=jobs, **paused)
+    assert [FALSE] == broken([life(0)], [page(150), over(290)], jobs=jobs, marks=paused["marks"])
 
 
 @pytest.mark.parametrize(("fails_until", "expected"), [(240, [Limit.DEAD_CLIENT]), (400, [MISSED])])

@@ -242,7 +242,7 @@ def test_time_without_access_to_nomad_is_unknown(past, source):
 def test_a_job_on_a_disconnected_client_is_unknown(past):
     job = past.job(disconnects=True)
     client = job.live()[0].client
-    past.region.kill_client(client)
+    past.region.cut_client(client)
     past.run(200)
     assert AvailabilityState.UNKNOWN is past.of(job).state
 

@@ -17,7 +17,7 @@ NO_RESCHEDULE = {"ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 
 
 def disconnected(world, settings, kind="service"):
-    """Return a job with *settings* in its group, and its warning, after its client has died."""
+    """Return a job with *settings* in its group, and its warning, after its client was cut off from the servers."""
 
     class Configured(Job):
         def _group(self, canaries):
@@ -25,7 +25,7 @@ def disconnected(world, settings, kind="service"):
 
     job = Configured(world.region, "checkout", kind, disconnects=True).submit()
     world.run(60)
-    world.region.kill_client(job.live()[0].client)
+    world.region.cut_client(job.live()[0].client)
     world.run(100)
     [warning] = world.records({"alert": "NomadJobAllocationsUnknown"})
     return job, warning

@@ -28,7 +28,7 @@ def disconnected(world):
     client = world.region.join("edge", "edge")
     job = Job(world.region, "web", pool="edge", disconnects=True).submit()
     world.run(90)
-    world.region.kill_client(client)
+    world.region.cut_client(client)
     assert {UNKNOWN} == firing(world, 120)
     return job, client
 
