@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.jobs import skipped
+from telemetry.jobs import auto_reverts, skipped
 from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.events import stop_of, subjects_of
@@ -469,6 +469,8 @@ class JobTable:
 
     def _watch(self, job: Job, now: float, *, is_followed: bool) -> None:
         key = (job.Namespace, job.ID)
+        before = auto_reverts.groups_before(job, self._jobs.get(key), self._stored)
+        job = auto_reverts.with_alerts_kept(job, before, self._defaults)
         runs = None if job.Type in SERVICE_TYPES else Runs()
         known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
         self._forget(key)
@@ -492,6 +494,7 @@ class JobTable:
                 self._vanished.hand_over((*key, name), group)
             if group.spec.registrations:
                 self._registering.add(key)
+        self._vanished.add(auto_reverts.ended_groups(known, before, now))
         self._watch_checks(key)
         self._touch(key)
 

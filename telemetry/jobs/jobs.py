@@ -177,7 +177,8 @@ class JobState:
         """Return the state to keep across a restart."""
         failures = (each for each in (self.progress, self.rolled_back) if each and each.status == "failed")
         failed = next(((replace(each.deployment, TaskGroups=None), each.at) for each in failures), None)
-        return [stored_group((*key, name), group, failed) for name, group in self.groups.items()]
+        groups = (stored_group((*key, name), group, failed) for name, group in self.groups.items())
+        return [replace(group, submitted=self.submitted, settings=self.meta) for group in groups]
 
     def restore(self, stored: StoredGroup) -> None:
         """Restore the saved state of one group, unless the job has been recreated."""

@@ -52,6 +52,10 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     reviewed_until: float = 0.0
     missed: tuple[MissedOutage, ...] = ()
     unseen_down_time: tuple[Interval, ...] = ()
+    submitted: int = 0
+    """The job's `SubmitTime`. A later version with an earlier time is an automatic revert."""
+    settings: dict[str, str] = {}
+    """The part of the job's `meta` that is for Outrider."""
 
 
 def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] | None) -> StoredGroup:

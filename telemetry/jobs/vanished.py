@@ -1,6 +1,7 @@
-"""Groups that had served, and periodic jobs, that disappeared because Nomad lost data. Pure."""
+"""Groups that had served, and periodic jobs, that disappeared because Nomad lost data or reverted their job. Pure."""
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from dataclasses import replace
 
 import msgspec
 
@@ -20,6 +21,8 @@ from telemetry.nomad.job_bodies import JobStub
 
 _GONE = "The job is gone from Nomad, which has no record of a purge."
 _EXPLANATION = "The servers have probably lost their data, or got an older snapshot."
+_REVERTED = "Nomad automatically reverted the job to a version that does not run this group."
+_AFTER_REVERT = "Submit a version that works. If the group is not needed, any new version ends the alert."
 
 
 class VanishedGroup(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -29,9 +32,10 @@ class VanishedGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     since: float
     owner: tuple[str, str, str]
     restored_index: int = 0
-    """The job version that a restore has brought back, and that does not run the group. 0 if the job is gone."""
+    """The job version that a restore or a revert has brought back, and that does not run the group. 0 if the job is gone."""
     is_opted_in: bool = False
     """Whether its `meta` turned its alerts on, which outrider.yaml then cannot turn off."""
+    is_reverted: bool = False
 
 
 class VanishedGroups:
@@ -55,6 +59,10 @@ class VanishedGroups:
             groups[group.key] = VanishedGroup(group.key, now, owner.labels, stub.JobModifyIndex, owner.is_opted_in)
         elif job in losses.lost and (stub is None or group.status.state.is_overdue):
             self._groups.setdefault(group.key, VanishedGroup(group.key, now, owner.labels, 0, owner.is_opted_in))
+
+    def add(self, groups: Iterable[VanishedGroup]) -> None:
+        """Add the *groups* that an automatic revert has ended."""
+        self._groups.update((group.key, group) for group in groups)
 
     def hand_over(self, key: GroupKey, group: Group) -> None:
         """Note that Nomad wants *group*. The page of a vanished group stays open until it serves."""
@@ -100,7 +108,12 @@ def collected_while_down(pages: Iterable[AlertRecord], jobs: Container[JobKey], 
 
 def vanished_findings(groups: Iterable[VanishedGroup], now: float) -> Iterator[Finding]:
     """Yield the findings of NomadJobDown."""
-    return (_finding(each.key, each.owner, each.since, now) for each in groups)
+    for group in groups:
+        finding = _finding(group.key, group.owner, group.since, now)
+        if group.is_reverted:
+            brief = Brief(cause=_REVERTED, step=_AFTER_REVERT, since=group.since)
+            finding = replace(finding, text=f"{_REVERTED} {_AFTER_REVERT}", cause=None, brief=brief)
+        yield finding
 
 
 def vanished_schedules(jobs: Iterable[StoredRuns], now: float) -> Iterator[Finding]:

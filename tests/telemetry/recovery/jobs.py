@@ -206,6 +206,13 @@ class Job:
             each.stop("alloc not needed as job is stopped")
         self.update_status()
 
+    def revert(self, version, **changes):
+        """`auto_revert` goes back to *version*, which keeps its old time. *changes* make the job what it was then."""
+        earlier = next(each for each in self.versions if each["Version"] == version)
+        self._register("DeploymentStatusUpdate", changes, submitted=earlier["SubmitTime"])
+        self.spent = set()
+        self.schedule()
+
     def write(self, kind, **fields):
         self.changed_at = self.region.now
         self.body |= fields | {"ModifyIndex": self.region.write("jobs")}
