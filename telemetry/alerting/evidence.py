@@ -131,6 +131,8 @@ class ClusterEvidence:
     """The clients of recovering groups that did not answer the last probe."""
     probed: Collection[str] | None = None
     """The clients of recovering groups at the last probe. None if this process makes no probes."""
+    confirmed: Collection[str] | None = None
+    """The allocations of recovering groups whose clients confirm that they keep running. None without probes."""
     cordoned: Mapping[str, float] = field(default_factory=dict)
     """The ineligible clients that have just been lost, each with the time. `LossReader` looks for their allocations."""
     occupied: Collection[str] = ()

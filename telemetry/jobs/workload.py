@@ -15,20 +15,20 @@ from telemetry.alerting import alerts
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.evidence import ClusterEvidence, Variable
 from telemetry.alerting.read_times import SHORT_GAP_SECONDS
-from telemetry.alerting.records import Subject
+from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.alerting.results import Finding
 from telemetry.alerting.shared_causes import WAVE_SECONDS
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.thresholds import JobRules
 from telemetry.catalogue import workload as series
 from telemetry.jobs import skipped
-from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment
+from telemetry.jobs.alerts.cases import JobCase, Moment
 from telemetry.jobs.alerts.causes import last_break
 from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.missed import MissedOutages
 from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_samples
-from telemetry.jobs.alerts.present import present_page
+from telemetry.jobs.alerts.present import present_page, present_warning
 from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
@@ -51,6 +51,7 @@ from telemetry.jobs.residents import Residents, residents_of, stray_services
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
+from telemetry.jobs.task_watch import Recovering
 from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.unwatched import JobCoverage
 from telemetry.jobs.upstream_changes import note_upstream_changes
@@ -264,11 +265,15 @@ class Workload(JobTable):
             return {each.node for each in on_lost if each.ran_until(lost[each.node] - WAVE_SECONDS)}
 
     def recovering_clients(self) -> set[str]:
-        """Return the clients of the allocations that are about to end a page."""
+        """Return the clients of the `recovering_allocations`."""
+        return {allocation.node for allocation in self.recovering_allocations()}
+
+    def recovering_allocations(self) -> list[Recovering]:
+        """Return the allocations that are about to end a page."""
         with self._lock:
-            groups = (group for key in self._restless for group in self._jobs[key].groups.values())
-            recovering = (group for group in groups if group.status.state in _MAY_RECOVER)
-            return {each.node for group in recovering for each in group.timeline.serving}
+            groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
+            recovering = ((key, group) for key, group in groups if group.status.state in _MAY_RECOVER)
+            return [Recovering.of(each, key[0]) for key, group in recovering for each in group.timeline.serving]
 
     def is_down(self, key: Subject) -> bool:
         """Return False only if the job is known, and none of its groups has an outage that pages."""
@@ -293,13 +298,13 @@ class Workload(JobTable):
 
     def present_page(self, subject: Subject) -> Finding | None:
         """Return the page that a group would get now, or None if it has no outage."""
-        namespace, job, name = subject
         with self._lock:
-            known = self._jobs.get((namespace, job))
-            group = known.groups.get(name) if known else None
-            if self._last is None or known is None or group is None or not group.status.state.is_outage:
-                return None
-            return present_page(GroupCase((namespace, job), known, self._last, name, group))
+            return present_page(subject, self._jobs, self._last) if self._last else None
+
+    def present_warning(self, record: AlertRecord) -> Finding | None:
+        """Return the warning that the subject of *record* would get now, or None if its fault does not show."""
+        with self._lock:
+            return present_warning(record, self._jobs, self._last) if self._last else None
 
     def serving(self, key: JobKey) -> tuple[int, int]:
         """Return how many allocations of a job serve, and how many should."""

@@ -42,6 +42,7 @@ from telemetry.watching.polling.room_reader import RoomReader
 from telemetry.watching.polling.state_file import StateWriter
 from telemetry.watching.polling.stderr_reader import StderrReader
 from telemetry.watching.polling.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.watching.polling.task_probe import TaskProbe
 from telemetry.watching.polling.variables import VariablesReader
 from telemetry.watching.polling.version_reader import VersionReader
 from telemetry.watching.region_state import RegionState
@@ -121,6 +122,7 @@ class Poller:
             ("probe of zones", ZonesProbe(settings, reading)),
             ("probe after elections", ElectionProbe(settings, reading)),
             ("probe of recoveries", RecoveryProbe(settings, reading)),
+            ("probe of tasks", TaskProbe(settings, reading)),
             ("probe of disconnected clients", DisconnectedProbe(settings, reading)),
             ("nodes", ListsReader(settings, reading, [Source.NODES])),
             ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),

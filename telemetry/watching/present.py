@@ -176,13 +176,14 @@ class Present:
         return began_at if group is None or record.is_flapping else max(began_at, group.steady_until)
 
     def restated(self, record: AlertRecord) -> AlertRecord:
-        """Return a page with its present cause and advice. It has no `shared_incident` if that cause is over."""
+        """Return a job's record with its present cause and advice. It has no `shared_incident` if that cause is over."""
         if record.ended_at and self.health(record) is not BAD:
             return record
         names_cause = record.details is not None and bool(record.details.unmarked)
-        if record.alert != JOB_DOWN.name or not (names_cause or record.shared_incident):
+        is_page = record.alert == JOB_DOWN.name
+        if not record.job or not (names_cause or (is_page and record.shared_incident)):
             return record
-        finding = self._workload.present_page(record.subject) if self._workload else None
+        finding = self._present_finding(record)
         if finding is None:
             return self._without_culprit(record)
         has_no_other_cause = finding.cause is None or finding.cause.job == record.job
@@ -191,6 +192,13 @@ class Present:
         shared = record.shared_incident
         has_same_cause = shared is not None and shared.key in {record.alert, finding.cause and finding.cause.key}
         return replace(restated(record, finding), shared_incident=shared if has_same_cause else None)
+
+    def _present_finding(self, record: AlertRecord) -> Finding | None:
+        if self._workload is None:
+            return None
+        if record.alert == JOB_DOWN.name:
+            return self._workload.present_page(record.subject)
+        return self._workload.present_warning(record)
 
     def _without_culprit(self, record: AlertRecord) -> AlertRecord:
         """The job's own error is not known now. It must still not be blamed on a job that has recovered."""

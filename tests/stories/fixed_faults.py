@@ -516,5 +516,12 @@ STORIES = {
         for name in ("gate", "db")
         for kind in (Kind.SERVE_STOPS, Kind.STATE_LOST)
     },
+    **{
+        f"late_task_updates_look_like_a_recovery_with_{setup.name}_from_{at}": story(
+            setup, Event(5, Kind.CRASH, "wiki", 400), Event(at, Kind.CLIENT_LAGS, "wiki", 80), until=450
+        )
+        for setup in (Setup.NOTIFY, Setup.ONE_SERVE)
+        for at in (60, 100)
+    },
     **dict(_long_stories()),
 }

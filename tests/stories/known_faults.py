@@ -4,10 +4,6 @@ Each function recognises the findings of one fault, so that new seeds fail only 
 has a short story for each. When that story passes, delete the function.
 """
 
-from tests.drill.judge.truth import CLIENT
-from tests.drill.judge.violations import Breach
-from tests.stories.observer import Fact
-
 
 class Case:
     """A finding, and its circumstances."""
@@ -26,21 +22,7 @@ class Case:
         return bool(self._record.when(fact, name).within(0.0, self._finding.at))
 
 
-def late_task_updates_look_like_a_recovery(case):
-    """A crash loop is called over while its client reports late. It then pages as flapping, and ends late."""
-    is_about_the_end = case.breach in {Breach.FALSE_OVER, Breach.NO_END, Breach.FALSE_DOWN}
-    return is_about_the_end and case.had_before(Fact.ON_SLOW_CLIENT, case.name)
-
-
-def client_that_is_back_is_blamed(case):
-    """A job that stays down after its client has returned can still be blamed on that client."""
-    return case.breach is Breach.FALSE_CAUSE and case.subject.topic == CLIENT
-
-
-KNOWN_FAULTS = (
-    late_task_updates_look_like_a_recovery,
-    client_that_is_back_is_blamed,
-)
+KNOWN_FAULTS = ()
 """The first one that fits explains a finding."""
 
 

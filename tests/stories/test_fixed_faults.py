@@ -86,10 +86,10 @@ WIKI_FAILS = Event(30, Kind.CRASH, "wiki", 70)
     ("events", "flapping"),
     [
         ((WIKI_FAILS, Event(380, Kind.CRASH, "wiki", 70)), [False, True]),
-        ((Event(30, Kind.CRASH, "wiki", 250), Event(85, Kind.CLIENT_LAGS, "wiki", 80)), [False, False]),
+        ((Event(30, Kind.CRASH, "wiki", 250), Event(85, Kind.CLIENT_LAGS, "wiki", 80)), [False]),
         ((WIKI_FAILS, Event(90, Kind.SERVE_STOPS, "first", 300), Event(500, Kind.CRASH, "wiki", 70)), [False, False]),
     ],
-    ids=["a relapse", "late task updates fake the recovery", "an old recovery is seen late"],
+    ids=["a relapse", "late task updates fake no recovery", "an old recovery is seen late"],
 )
 def test_only_a_relapse_is_called_flapping(setup, events, flapping):
     verdict = tell(story(setup, *events, until=600))

@@ -307,7 +307,7 @@ class _JobHistory:
             gaps = Spans([(first, last)]) - (self._serving - self._failed_restarts)
             harmless = Spans(gap for gap in gaps if gap[1] <= armed or self._is_planned(*gap))
             outages += [Outage(start, end, min(self._surely_steady(end), last), Spans()) for start, end in harmless]
-            outages += [_with_breaks(each, unreported) for each in _joined(gaps - harmless, self._surely_steady, last)]
+            outages += _joined(gaps - harmless, self._surely_steady, last)
         # Limit 4: a promoted canary counts as serving only when the catalog is next read.
         outages += [Outage(at, at + CATALOG_SECONDS, at + CATALOG_SECONDS, Spans()) for at in self._promoted]
         # Limit 3: a task counts as down until its client has reported its start.
@@ -322,12 +322,6 @@ class _JobHistory:
         is_replaced = any(at <= start and end <= at + grace - MARGIN * (grace > MARGIN) for at, grace in self._replaced)
         faults = Spans((first, self._surely_steady(last + 15.0)) for first, last in self._when(Fact.HAS_FAULT))
         return is_replaced and not faults.within(start, self._surely_steady(end))
-
-
-def _with_breaks(outage, unreported):
-    """Limit 3: a crash loop looks like a recovery while its client cannot report. The outage may still page."""
-    later = Spans((start + 1.0, end) for start, end in unreported if start >= outage.start + STEADY - MARGIN)
-    return replace(outage, unreported=later)
 
 
 def _joined(down, steady_at, last):

@@ -41,6 +41,8 @@ class Moment:
     upstream: Mapping[GroupKey, Cause] = field(default_factory=dict)
     """The causes that only a look at other jobs shows: dependencies, and shared symptoms."""
     last_ended: Callable[[AlertDefinition, Subject], AlertRecord | None] = lambda _alert, _subject: None
+    is_over: Callable[[Cause, Group], bool] = lambda _cause, _group: False
+    """Whether a message must no longer name the cause of a group's failure. A first message always does."""
 
 
 class GroupCause(NamedTuple):
@@ -246,6 +248,8 @@ class GroupCase(JobCase):
         """Return what broke the group. Notifications, the web pages and `why` all show this."""
         evidence = self.moment.evidence
         cause = self.moment.upstream.get((*self.key, self.name)) or shared_cause_of(self.key, self.group, evidence)
+        if cause and self.moment.is_over(cause, self.group):
+            cause = None
         if cause and (cause.through or cause.kind is not CauseKind.JOB):
             return GroupCause(sentence(cause), cause)
         version = evidence.bad_versions.get(self.key, {}).get(self.name)

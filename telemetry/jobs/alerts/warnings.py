@@ -137,6 +137,12 @@ def _new_findings(
             yield finding
 
 
+def finding_for(record: AlertRecord, case: JobCase) -> Finding | None:
+    """Return what the evaluator of an open warning finds in *case*."""
+    rule = _RULES.get(record.definition)
+    return rule.bad(case, record) if rule else None
+
+
 def note_reported(case: JobCase) -> None:
     """Record that an alert has reported the kills and the failed deployment so far. They open no later warning."""
     progress = case.job.unsettled

@@ -32,7 +32,7 @@ class Reach(NamedTuple):
     reconnected_at: float = 0.0
     """When its unreachable client was last found to be back."""
     is_client_silent: bool = False
-    """Whether its client did not answer the last probe. Nomad needs up to 30 s to notice a dead client."""
+    """Whether its client has not confirmed that it runs. Nomad can be late to notice a dead client or a failed task."""
 
 
 class Tasks(NamedTuple):

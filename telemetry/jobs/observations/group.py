@@ -241,13 +241,11 @@ class Observations:
     def correlate(self, evidence: ClusterEvidence, now: float, *, needs_probe: bool = False) -> None:
         """Apply to each allocation what is known about its client, the catalog, its job and its replacement.
 
-        With *needs_probe*, the client of a serving allocation counts as silent until it has been probed.
+        With *needs_probe*, the client of a serving allocation counts as silent until it has confirmed its tasks.
         """
         for known in list(self.allocations.values()):
             allocation = self._with_barrier(known, evidence, now)
-            is_unprobed = (
-                needs_probe and known.serves and evidence.probed is not None and known.node not in evidence.probed
-            )
+            is_unprobed = needs_probe and known.serves and not _is_probed(known, evidence)
             allocation = updates.probed(allocation, is_silent=is_unprobed or known.node in evidence.silent)
             if known.node in evidence.gone and not self.spec.may_disconnect:
                 allocation = updates.client_gone(allocation, noticed_at=evidence.gone[known.node] or now)
@@ -332,6 +330,11 @@ class Observations:
         newest = {allocation.node: allocation for allocation in by_age}
         failed = (each for each in newest.values() if each.client_status == "failed" and each.desired == "run")
         return [each.node for each in failed if each.modified_index >= self.versions.current.index]
+
+
+def _is_probed(allocation: ObservedAllocation, evidence: ClusterEvidence) -> bool:
+    is_client_probed = evidence.probed is None or allocation.node in evidence.probed
+    return is_client_probed and (evidence.confirmed is None or allocation.id in evidence.confirmed)
 
 
 def _hides_canaries(spec: TaskGroup) -> bool:

@@ -68,8 +68,8 @@ def _last_sidecar_failure(allocation: ObservedAllocation) -> float:
 
 
 def _was_replaced_while_steady(allocation: ObservedAllocation) -> bool:
-    """Run time after the stop is ignored, because the client may have been dead."""
-    if not allocation.replacement or not allocation.served:
+    """Run time after the stop is ignored, because the client may have been dead. Its report may also bring failures."""
+    if not allocation.replacement or not allocation.served or allocation.is_stopping:
         return False
     last_run = allocation.served[-1]
     end = min(last_run.end, allocation.end.stopped_at)

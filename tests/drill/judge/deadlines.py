@@ -185,7 +185,7 @@ class Deadlines:
     def _may_be_two(self, outage: Outage) -> bool:
         """Return whether a possible *outage* has a period of service that may have ended its alert."""
         first = self.may_page(outage)
-        breaks = ((end, start) for (_, end), (start, _) in pairwise(outage.down - outage.unreported))
+        breaks = ((end, start) for (_, end), (start, _) in pairwise(outage.down))
         return first is not None and any(first <= end <= start - self._terms.steady + MARGIN for end, start in breaks)
 
     def _steady_at(self, recovered: float) -> float:

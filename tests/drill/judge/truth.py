@@ -49,8 +49,6 @@ class Outage:
     start: float
     end: float
     down: Spans
-    unreported: Spans = field(default_factory=Spans)
-    """Limit 3: when its client could not report, so that a crash loop may have looked like a recovery."""
 
 
 class Loss(NamedTuple):

@@ -300,8 +300,11 @@ class GroupTruth:
         """Return when an allocation served, and Nomad had no reason to doubt it."""
         away = self._away.get(self._allocs[alloc][0].client, Spans())
         if self.job.disconnects:
-            # A process on a paused client lives on, but its agent answers nobody.
-            return self._running(alloc) - away.moved(0, RECOVERY)
+            # A process on a paused client lives on when Nomad stops its allocation.
+            changes = Spans((act.began, act.ended + ROLLING) for act in self.acts if act.kind in REPLACING)
+            # Such a client does not answer `serve` either, so its allocation may count as down.
+            silent = during(self._record, *_CLIENT_AWAY, target=self._allocs[alloc][0].client).moved(0, RECOVERY)
+            return self._running(alloc) - silent - Spans(span for span in away if changes.within(*span))
         doubted = away | self._marks(alloc).moved(-LOST_BEFORE - MARGIN, RECOVERY)
         return (self._running(alloc) - doubted).within(0.0, self._marked(alloc) - LOST_BEFORE - MARGIN)
 

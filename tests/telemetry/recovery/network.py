@@ -216,9 +216,11 @@ class Network:
                 return self._of_node(region.clients.get(name), "".join(part))
             case ["client", "stats"]:
                 client = region.clients.get(query["node_id"])
-                return (200, _host_stats(client)) if client and client.is_up else _NO_PATH
+                return (200, _host_stats(client, region.now)) if client and client.is_up else _NO_PATH
             case ["client", "allocation", name, "checks"]:
                 return _checks(region.allocations.get(name))
+            case ["client", "allocation", name, "stats"]:
+                return _task_stats(region.allocations.get(name), region.now)
         raise AssertionError(f"the simulation has no answer for {path}")
 
     def _is_denied(self, path, query):
@@ -421,11 +423,24 @@ def _node(client):
     }
 
 
-def _host_stats(client):
+def _host_stats(client, now):
     disks = [{"Device": "/dev/sda1", "Mountpoint": "/", "Size": 2**36, "UsedPercent": 50.0}]
     if client.disk_percent is not None:
         disks.append({"Device": "/dev/sdb1", "Mountpoint": "/data", "Size": 2**37, "UsedPercent": client.disk_percent})
-    return {"AllocDirStats": {"Size": 2**36, "Available": 2**35}, "DiskStats": disks}
+    return {"AllocDirStats": {"Size": 2**36, "Available": 2**35}, "DiskStats": disks, "Timestamp": int(now * 1e9)}
+
+
+def _task_stats(allocation, now):
+    """A task that has ended keeps its last measurement. Source: Nomad 1.11.3."""
+    if allocation is None:
+        return 404, b"Unknown allocation"
+    if not (allocation.client.is_up and allocation.client.is_reporting):
+        return _NO_PATH
+    started = {name: state for name, state in allocation.tasks.items() if state["StartedAt"]}
+    running = {name: int(now * 1e9) for name, state in started.items() if state["State"] == "running"}
+    measured = {name: state["Events"][-1]["Time"] for name, state in started.items()} | running
+    tasks = {name: {"Timestamp": at} for name, at in measured.items()}
+    return 200, {"Tasks": tasks, "Timestamp": max(running.values(), default=0)}
 
 
 def _stub(allocation):

@@ -1,0 +1,109 @@
+"""Confirms with a client's own measurements that the tasks of an allocation keep running. Pure.
+
+On an overloaded cluster, task updates reach the servers late, and they list a task in a crash loop as running. The client
+measures only the tasks that run, at the same interval as its host. Source: Nomad 1.11.3.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import NamedTuple
+
+import msgspec
+
+from telemetry.alerting.health import RECOVERED_SECONDS
+from telemetry.jobs.observations.allocation import ObservedAllocation
+from telemetry.nomad.job_bodies import NANOSECONDS
+
+WATCH_SECONDS = 20.0
+"""Less than a recovery takes, so that the watch does not delay one that is reported in time."""
+STEP_SECONDS_MAX = 10.0
+"""A longer time between two answers counts only as this long."""
+DOUBT_SECONDS = 360.0
+"""After this long without a clear answer, the servers are believed. A driver can stop measuring a task that runs."""
+LATE_SECONDS = 2.0
+"""A task's measurement can be this much later than its interval. Docker needs a second or two for one."""
+
+
+class Recovering(NamedTuple):
+    """An allocation that the servers list as running, and that is about to end a page."""
+
+    id: str
+    namespace: str
+    node: str
+    main_tasks: Collection[str]
+    started_at: float
+    failed_at: float
+
+    @classmethod
+    def of(cls, allocation: ObservedAllocation, namespace: str) -> Recovering:
+        """Return what the watch needs to know about *allocation*."""
+        return cls(
+            id=allocation.id,
+            namespace=namespace,
+            node=allocation.node,
+            main_tasks=tuple(allocation.tasks.runs),
+            started_at=allocation.started_at,
+            failed_at=allocation.last_failure_at,
+        )
+
+
+class Measured(msgspec.Struct, frozen=True):
+    """When a client last measured its host or a task."""
+
+    Timestamp: int = 0
+
+
+class AllocationStats(msgspec.Struct, frozen=True):
+    """The body of /v1/client/allocation/ID/stats. *Tasks* keeps the last measurement of a task that has ended."""
+
+    Timestamp: int = 0
+    """The latest measurement of a task that runs, or 0 if none does."""
+    Tasks: Mapping[str, Measured] | None = None
+
+
+class _Sign(Enum):
+    RUNS = auto()
+    """Nothing speaks against the servers. That includes a client that measures nothing."""
+    OVERDUE = auto()
+    ENDED = auto()
+
+
+@dataclass(slots=True)
+class TaskWatch:
+    """The watch over one allocation since its last reported failure. Its times are monotonic seconds."""
+
+    asked_at: float
+    cleared_at: float
+    """When the client last gave a clear answer."""
+    left_seconds: float = WATCH_SECONDS
+    is_running: bool = False
+    is_measured: bool = False
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the allocation may end a page."""
+        return (self.is_running and self.left_seconds <= 0) or self.asked_at - self.cleared_at >= DOUBT_SECONDS
+
+    def record(self, allocation: Recovering, stats: AllocationStats | None, round_before: float, now: float) -> None:
+        """Take the client's answer, or None without one. *round_before* is its host's last measurement but one, or 0."""
+        sign = None if stats is None else self._sign(allocation, stats, round_before)
+        if sign is _Sign.RUNS and self.is_running:
+            self.left_seconds -= min(now - self.asked_at, STEP_SECONDS_MAX)
+        if sign in {_Sign.OVERDUE, _Sign.ENDED}:
+            self.left_seconds = RECOVERED_SECONDS
+        if sign in {_Sign.RUNS, _Sign.ENDED}:
+            self.cleared_at = now
+        self.is_running = sign is _Sign.RUNS
+        self.is_measured = self.is_measured or bool(stats and stats.Tasks)
+        self.asked_at = now
+
+    def _sign(self, allocation: Recovering, stats: AllocationStats, round_before: float) -> _Sign:
+        tasks = stats.Tasks or {}
+        if not tasks:
+            return _Sign.OVERDUE if self.is_measured else _Sign.RUNS
+        if not stats.Timestamp:
+            return _Sign.ENDED
+        measured_at = (tasks[name].Timestamp / NANOSECONDS for name in allocation.main_tasks if name in tasks)
+        is_overdue = any(max(at, allocation.started_at) < round_before - LATE_SECONDS for at in measured_at if at)
+        return _Sign.OVERDUE if is_overdue else _Sign.RUNS
