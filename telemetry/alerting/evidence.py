@@ -123,8 +123,8 @@ class ClusterEvidence:
     gone: Mapping[str, float] = field(default_factory=dict)
     """The clients that are down, disconnected or unreachable now, each with the time when that was noticed, or 0."""
     disconnected: Collection[str] = ()
-    unanswering: Mapping[str, float] = field(default_factory=dict)
-    """The `disconnected` clients that do not answer this process either, each with the time of the first such probe."""
+    unanswering: Mapping[str, float] | None = None
+    """The `disconnected` clients that do not answer this process either, each with the time. None before the probes."""
     with_new_id: Collection[str] = ()
     """The old IDs of the clients that are back under a new one."""
     silent: Collection[str] = ()

@@ -52,6 +52,8 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     reviewed_until: float = 0.0
     missed: tuple[MissedOutage, ...] = ()
     unseen_down_time: tuple[Interval, ...] = ()
+    silences: dict[str, float] = {}
+    """Since when each of its disconnected clients has not answered, by node ID."""
     submitted: int = 0
     """The job's `SubmitTime`. A later version with an earlier time is an automatic revert."""
     settings: dict[str, str] = {}
@@ -79,6 +81,11 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
         reviewed_until=group.reviewed_until,
         missed=group.missed,
         unseen_down_time=_unreviewed_down_time(group),
+        silences={
+            allocation.node: allocation.reach.barred[-1].start
+            for allocation in observed.allocations.values()
+            if allocation.reach.barrier is Barrier.DISCONNECTED
+        },
     )
 
 
@@ -124,6 +131,7 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
         else:
             absent[unusable.allocation] = Absence(since=None)
     observed.catalog = Catalog(absent)
+    observed.saved_silences = stored.silences
     observed.record_passed(stored.passed)
     if stored.took_over_at:
         observed.record_takeover(stored.took_over_at)

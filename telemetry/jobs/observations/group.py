@@ -3,7 +3,7 @@
 Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree within seconds.
 """
 
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -83,6 +83,8 @@ class Observations:
     """When its autoscaler reached its maximum."""
     took_over_at: float = 0.0
     """When the group took the place of one that had served, or 0."""
+    saved_silences: Mapping[str, float] = field(default_factory=dict)
+    """Since when each disconnected client has not answered another process. That counts until this one has asked."""
     revision: int = 0
 
     @property
@@ -245,6 +247,8 @@ class Observations:
         """
         for known in list(self.allocations.values()):
             allocation = self._with_barrier(known, evidence, now)
+            if known.reach.barrier is Barrier.DISCONNECTED and allocation.reach.barrier is None and not needs_probe:
+                allocation = updates.ran_on(allocation)
             is_unprobed = needs_probe and known.serves and not _is_probed(known, evidence)
             allocation = updates.probed(allocation, is_silent=is_unprobed or known.node in evidence.silent)
             if known.node in evidence.gone and not self.spec.may_disconnect:
@@ -314,11 +318,13 @@ class Observations:
             if _hides_canaries(version.spec):
                 return updates.barred(allocation, Barrier.CANARY, -OPEN, now)
         if allocation.node in evidence.unreachable:
-            return updates.barred(allocation, Barrier.CLIENT, evidence.unreachable[allocation.node], now)
+            barrier = Barrier.DISCONNECTED if self.spec.may_disconnect else Barrier.CLIENT
+            return updates.barred(allocation, barrier, evidence.unreachable[allocation.node], now)
         if allocation.is_disconnected:
-            silent_since = evidence.unanswering.get(allocation.node)
-            barrier = None if silent_since is None else Barrier.DISCONNECTED
-            return updates.barred(allocation, barrier, silent_since or now, now)
+            silences = self.saved_silences if evidence.unanswering is None else evidence.unanswering
+            silent_since = silences.get(allocation.node)
+            if silent_since is not None:
+                return updates.barred(allocation, Barrier.DISCONNECTED, silent_since, now)
         absence = self.catalog.absent.get(allocation.id)
         if absence is not None and absence.is_confirmed:
             return updates.barred(allocation, Barrier.CATALOG, absence.since or now, now)

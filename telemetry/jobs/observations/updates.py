@@ -75,6 +75,11 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
     return replace(known, reach=reach._replace(barrier=barrier))
 
 
+def ran_on(known: ObservedAllocation) -> ObservedAllocation:
+    """Forget a disconnected client's silence that was too short to page. The events of its tasks say when they ran."""
+    return replace(known, reach=known.reach._replace(barred=known.reach.barred[:-1]))
+
+
 def probed(known: ObservedAllocation, *, is_silent: bool) -> ObservedAllocation:
     """Record whether its client answered the last probe."""
     if is_silent == known.reach.is_client_silent:

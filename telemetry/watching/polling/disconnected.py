@@ -31,14 +31,15 @@ class DisconnectedProbe:
     def step(self) -> float:
         """Probe the clients whose turn it is. One that was just disconnected comes first."""
         evidence = self._reading.region_state.evidence
+        server = answering_server(self._settings, self._reading)
+        if server is None or evidence.expected is None:
+            return ROUND_SECONDS
         disconnected = set(evidence.disconnected)
         self._addresses = {node: address for node, address in self._addresses.items() if node in disconnected}
         waiting = [node for node in self._turns if node in disconnected]
         self._turns = deque([*sorted(disconnected.difference(waiting)), *waiting])
-        unanswering = {node: since for node, since in evidence.unanswering.items() if node in disconnected}
-
-        server = answering_server(self._settings, self._reading)
-        if server is not None and self._turns:
+        unanswering = {node: since for node, since in (evidence.unanswering or {}).items() if node in disconnected}
+        if self._turns:
             asked_at = self._reading.clock.wall()
             due = list(self._turns)[:CLIENTS_MAX]
             self._turns.rotate(-len(due))

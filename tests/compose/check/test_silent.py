@@ -7,7 +7,7 @@ from compose.inspection.check.silent import silent_alerts
 from telemetry.cluster.figures import FIGURES
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
-OF_READS = {"NomadClientFlapping", "NomadServiceInstanceStale"}
+OF_READS = {"NomadClientFlapping", "NomadClientIdShared", "NomadClusterReplaced", "NomadServiceInstanceStale"}
 OF_JOBS = {spec.alert for spec in SPECS if spec.judged and "job" in spec.judged.subject} - {"NomadJobOutOfMemory"}
 OF_THE_EXPORTER = {
     "OutriderHistoryFailing",

@@ -216,7 +216,11 @@ class Network:
                 return self._of_node(region.clients.get(name), "".join(part))
             case ["client", "stats"]:
                 client = region.clients.get(query["node_id"])
-                return (200, _host_stats(client, region.now)) if client and client.is_up else _NO_PATH
+                return (
+                    (200, _host_stats(client) | {"Timestamp": int(region.now * 1e9)})
+                    if client and client.is_up
+                    else _NO_PATH
+                )
             case ["client", "allocation", name, "checks"]:
                 return _checks(region.allocations.get(name))
             case ["client", "allocation", name, "stats"]:
@@ -423,11 +427,11 @@ def _node(client):
     }
 
 
-def _host_stats(client, now):
+def _host_stats(client):
     disks = [{"Device": "/dev/sda1", "Mountpoint": "/", "Size": 2**36, "UsedPercent": 50.0}]
     if client.disk_percent is not None:
         disks.append({"Device": "/dev/sdb1", "Mountpoint": "/data", "Size": 2**37, "UsedPercent": client.disk_percent})
-    return {"AllocDirStats": {"Size": 2**36, "Available": 2**35}, "DiskStats": disks, "Timestamp": int(now * 1e9)}
+    return {"AllocDirStats": {"Size": 2**36, "Available": 2**35}, "DiskStats": disks}
 
 
 def _task_stats(allocation, now):

@@ -2,7 +2,9 @@
 
 import pytest
 
+from tests.telemetry.recovery.commands import why
 from tests.telemetry.recovery.jobs import Job
+from tests.telemetry.recovery.test_availability import recording
 from tests.telemetry.recovery.world import Delivery, living
 
 pytestmark = pytest.mark.slow
@@ -99,3 +101,24 @@ def test_another_allocation_that_serves_prevents_the_page():
         world.run(150)
 
         assert ["NomadJobAllocationsUnknown"] == [record.alert for record in world.records({"job": "till"})]
+
+
+def test_a_silence_that_is_too_short_to_page_is_no_down_time(tmp_path):
+    with recording(tmp_path) as past:
+        job = past.job(disconnects=True)
+        client = job.live()[0].client
+        past.region.kill_client(client)
+        past.run(40)
+
+        past.region.start_client(client)
+        past.run(60)
+
+        assert (False, 0) == (has_page(past.world), past.of(job).down_seconds)
+
+
+def test_why_calls_the_job_down_as_serve_does():
+    with living(1, Delivery.NOTIFY) as world:
+        world.region.kill_client(on_edge(world))
+        world.run(40)
+
+        assert "has been down since" in why(world.region.jobs["shop", "till"], serve=world.first).state

@@ -296,8 +296,8 @@ def test_a_client_that_returns_unseen_causes_no_down_time(past, disconnects):
     past.run(10)
 
     assert near(10, 1) == past.of(job, allowed_at).down_seconds
-    if disconnects:
-        assert ([], near(10, 1)) == (pages(past), past.of(job).down_seconds)
+    [page] = pages(past)
+    assert 1 == page.count("does not answer"), "nobody reached the client for a minute"
 
 
 def test_the_time_on_an_unreachable_client_does_not_end_a_page(past):
