@@ -36,6 +36,9 @@ class ClusterIdentity:
         self._shown = frozenset[str]()
         """The keys that were read under the present leader."""
         self._shown_since = 0.0
+        self._read_at = 0.0
+        self._accepted_since = math.inf
+        """Since when the token is known to work while the servers show these keys."""
         self._led_since = math.inf
 
     def read(self, keys: frozenset[str], now: float) -> None:
@@ -43,6 +46,8 @@ class ClusterIdentity:
         if keys != self._shown:
             self._shown = keys
             self._shown_since = now
+            self._accepted_since = math.inf
+        self._read_at = now
 
     def evaluate(self, access: JobAccess, now: float, *, has_leader: bool) -> Ending | None:
         """Evaluate the alert. Return how a leader ends the pages about the quorum, or None while they must wait."""
@@ -53,6 +58,8 @@ class ClusterIdentity:
             self._shown = frozenset()
         if record := self._alert_store.open(CLUSTER_REPLACED).get(()):
             self.keys = frozenset(record.evidence.names)
+        is_accepted = not access.is_denied and access.confirmed_at >= self._shown_since
+        self._accepted_since = min(self._accepted_since, now) if is_accepted else math.inf
         result = self._result(access)
         if isinstance(result, Clear):
             self.keys = self._shown
@@ -73,6 +80,7 @@ class ClusterIdentity:
         if access.is_denied:
             evidence = AlertEvidence(names=tuple(sorted(self.keys)))
             return Finding((), f"{_CAUSE} {_MEANING}", evidence=evidence, brief=Brief(cause=_CAUSE, evidence=_MEANING))
-        if access.confirmed_at >= self._shown_since:
+        # A restore brings back the token and the keys together, so the keys must be read once more.
+        if self._read_at > self._accepted_since:
             return Clear(ending=Ending.REPLACED)  # Each job that is missing now gets its own page.
         return None

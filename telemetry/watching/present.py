@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from telemetry.alerting.alerts import JOB_DOWN, RETENTION_SECONDS
+from telemetry.alerting.alerts import CLIENT_DOWN, JOB_DOWN, MANY_CLIENTS_DOWN, RETENTION_SECONDS, ZONE_DOWN
 from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.lifecycle import GAP_SECONDS
@@ -22,6 +22,8 @@ CAUSE_OVER_SECONDS = 60.0
 """A job gets this long to follow the job that it needs. Nomad waits 15 to 30 s before it starts a task again."""
 PROOF_SECONDS = 40.0
 """A job that has worked all along has proved its recovery this long after a blind period."""
+_CLIENT_ALERTS = (CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN)
+_CLIENT_CAUSES = frozenset({CauseKind.CLIENTS.name, CauseKind.CUT.name, CauseKind.ZONE.name})
 
 
 class Present:
@@ -201,13 +203,26 @@ class Present:
         return self._workload.present_warning(record)
 
     def _without_culprit(self, record: AlertRecord) -> AlertRecord:
-        """The job's own error is not known now. It must still not be blamed on a job that has recovered."""
-        culprit = record.details.caused_by if record.details else ()
-        if record.ended_at or culprit in {(), record.job} or not self._alerts.has_recovered(culprit, record.opened_at):
+        """The job's own error is not known now. It must still not be blamed on a job or client that has recovered."""
+        if record.ended_at:
             return record
-        text = "The job that it needs works again, but it has not recovered."
+        culprit = record.details.caused_by if record.details else ()
+        if culprit not in {(), record.job} and self._alerts.has_recovered(culprit, record.opened_at):
+            text = "The job that it needs works again, but it has not recovered."
+        elif self._are_its_clients_back(record):
+            text = "The lost clients are back, but the job has not recovered."
+        else:
+            return record
         finding = Finding(record.subject, text, record.argument, brief=replace(record.brief, cause=text, step=""))
         return replace(restated(record, finding), shared_incident=None)
+
+    def _are_its_clients_back(self, record: AlertRecord) -> bool:
+        """Return whether the record blames clients, and every alert about clients has ended with a recovery since."""
+        details = record.shared_incident.details if record.shared_incident else None
+        if details is None or details.kind not in _CLIENT_CAUSES or self._store.notified(*_CLIENT_ALERTS):
+            return False
+        endings = {ended.ending for alert in _CLIENT_ALERTS for ended in self._store.ended(alert, record.opened_at)}
+        return endings == {Ending.RECOVERED}
 
     def _without_open_record(self, record: AlertRecord) -> Health:
         if record.job and not self.is_seen(record.job):

@@ -137,7 +137,7 @@ def _client(world):
 
 CLIENT_ACTS = {
     "ineligible": (Ending.REMOVED, lambda world: world.region.change(_client(world), is_eligible=False)),
-    "replaced": (Ending.REPLACED, lambda world: world.region.join("successor", "web")),
+    "replaced": (Ending.REPLACED, lambda world: world.region.join("web", "web")),
 }
 
 
