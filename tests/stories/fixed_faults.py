@@ -20,7 +20,7 @@ RECOVERY_STAYS_UNPROVEN = (
     Event(46, Kind.SILENCE_JOB, "db", 293),
     Event(206.8, Kind.SERVE_STOPS, "first", 52.2),
     Event(250.9, Kind.SILENCE_JOB, "billing", 130.9),
-    Event(298.3, Kind.SERVE_STOPS, "first", 30),
+    Event(288.3, Kind.SERVE_STOPS, "first", 40),
 )
 """The page of db is still open when its silence ends, at 339 s."""
 

@@ -45,7 +45,7 @@ def test_a_restart_after_an_unseen_outage_is_not_quoted_as_its_cause():
 def test_a_job_whose_silenced_page_was_withdrawn_pages_if_it_fails_again():
     relapse = Event(310, Kind.CHECKS_FAIL, "db", 400)
 
-    verdict = tell(story(Setup.ONE_SERVE, *RECOVERY_STAYS_UNPROVEN, relapse, until=400, seed=460060))
+    verdict = tell(story(Setup.ONE_SERVE, *RECOVERY_STAYS_UNPROVEN, relapse, until=360, seed=460060))
 
     assert any(text.startswith("CRITICAL: shop/db") for _, text in verdict.texts)
 
