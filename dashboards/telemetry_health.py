@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
-from alert_rules.alerts.blindness import BLIND, SEES_NO_JOB
+from alert_rules.alerts.blindness import BLIND, CLUSTER_REPLACED, SEES_NO_JOB
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
@@ -327,7 +327,10 @@ _OURS = Row(
             ),
             unit=Unit.NONE,
             kind=PanelKind.STATE_TIMELINE,
-            series=(Series(_SIGHT, "{{instance}} {{region}}"), alert_bars(f'alertname="{BLIND.alert}", {_WHERE}')),
+            series=(
+                Series(_SIGHT, "{{instance}} {{region}}"),
+                alert_bars(f'alertname=~"{BLIND.alert}|{CLUSTER_REPLACED.alert}", {_WHERE}'),
+            ),
             words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD), FIRING_WORD),
             when_empty="needs serve",
             width=12,

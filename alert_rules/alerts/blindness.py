@@ -163,7 +163,7 @@ CLUSTER_REPLACED = decided(
     summary="Nomad cluster $cluster has lost its data in region $region.",
     description=f"Check that the servers have their usual data directories. {CAUSE}",
     dashboard=TELEMETRY,
-    panels=("Reasons for blindness",),
+    panels=(_SIGHT, "Reasons for blindness"),
     no_fault=_NEEDS_ACLS,
 )
 

@@ -39,6 +39,7 @@ _SHARED_ROUTES = (
     },
     {
         "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
+        "NomadClientIdShared", "NomadClusterReplaced",
     },
 )  # fmt: skip
 

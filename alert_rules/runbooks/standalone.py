@@ -45,7 +45,6 @@ REWORDED: Mapping[str, str] = {
     ),
     "Prometheus can scrape all servers,": "All servers answer,",
     "Prometheus cannot scrape a server.": "a server is down.",
-    "Prometheus cannot scrape the client itself.": "the client itself is down.",
     "but Prometheus cannot reach it. Fix the route from Prometheus to the zone.": (
         "but `serve` cannot reach it. Fix the route from `serve` to the zone."
     ),

@@ -479,12 +479,8 @@ class JobTable:
         known.choose(key, self._defaults, self._elastic_pools)
         self._jobs[key] = known
         self._sizes[key[0]] += known.size
-        if (
-            (saved := self._stored_runs.pop(key, None))
-            and known.runs
-            and saved.index >= known.created
-            and not saved.vanished_at
-        ):
+        saved = self._stored_runs.pop(key, None)
+        if saved and known.runs and saved.index >= known.created and not saved.vanished_at:
             known.runs.restore(saved, now)
         known.inherit(key, self._stored)
         for name, group in known.groups.items():

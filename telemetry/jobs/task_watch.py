@@ -25,7 +25,7 @@ LATE_SECONDS = 2.0
 """A task's measurement can be this much later than its interval. Docker needs a second or two for one."""
 
 
-class Recovering(NamedTuple):
+class RecoveringAllocation(NamedTuple):
     """An allocation that the servers list as running, and that is about to end a page."""
 
     id: str
@@ -36,7 +36,7 @@ class Recovering(NamedTuple):
     failed_at: float
 
     @classmethod
-    def of(cls, allocation: ObservedAllocation, namespace: str) -> Recovering:
+    def of(cls, allocation: ObservedAllocation, namespace: str) -> RecoveringAllocation:
         """Return what the watch needs to know about *allocation*."""
         return cls(
             id=allocation.id,
@@ -85,7 +85,9 @@ class TaskWatch:
         """Whether the allocation may end a page."""
         return (self.is_running and self.left_seconds <= 0) or self.asked_at - self.cleared_at >= DOUBT_SECONDS
 
-    def record(self, allocation: Recovering, stats: AllocationStats | None, round_before: float, now: float) -> None:
+    def record(
+        self, allocation: RecoveringAllocation, stats: AllocationStats | None, round_before: float, now: float
+    ) -> None:
         """Take the client's answer, or None without one. *round_before* is its host's last measurement but one, or 0."""
         sign = None if stats is None else self._sign(allocation, stats, round_before)
         if sign is _Sign.RUNS and self.is_running:
@@ -98,7 +100,7 @@ class TaskWatch:
         self.is_measured = self.is_measured or bool(stats and stats.Tasks)
         self.asked_at = now
 
-    def _sign(self, allocation: Recovering, stats: AllocationStats, round_before: float) -> _Sign:
+    def _sign(self, allocation: RecoveringAllocation, stats: AllocationStats, round_before: float) -> _Sign:
         tasks = stats.Tasks or {}
         if not tasks:
             return _Sign.OVERDUE if self.is_measured else _Sign.RUNS

@@ -51,7 +51,7 @@ from telemetry.jobs.residents import Residents, residents_of, stray_services
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.skipped import GROUPS_MAX, Skip
 from telemetry.jobs.stored_groups import StoredGroup
-from telemetry.jobs.task_watch import Recovering
+from telemetry.jobs.task_watch import RecoveringAllocation
 from telemetry.jobs.timeline.model import ObservedAllocation
 from telemetry.jobs.unwatched import JobCoverage
 from telemetry.jobs.upstream_changes import note_upstream_changes
@@ -268,12 +268,14 @@ class Workload(JobTable):
         """Return the clients of the `recovering_allocations`."""
         return {allocation.node for allocation in self.recovering_allocations()}
 
-    def recovering_allocations(self) -> list[Recovering]:
+    def recovering_allocations(self) -> list[RecoveringAllocation]:
         """Return the allocations that are about to end a page."""
         with self._lock:
             groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
             recovering = ((key, group) for key, group in groups if group.status.state in _MAY_RECOVER)
-            return [Recovering.of(each, key[0]) for key, group in recovering for each in group.timeline.serving]
+            return [
+                RecoveringAllocation.of(each, key[0]) for key, group in recovering for each in group.timeline.serving
+            ]
 
     def is_down(self, key: Subject) -> bool:
         """Return False only if the job is known, and none of its groups has an outage that pages."""

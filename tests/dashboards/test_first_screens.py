@@ -50,6 +50,7 @@ TITLES = {
     "NomadManyClientsDown": "Many clients are down",
     "NomadKeyringBroken": "Server s1 is missing a root key",
     "NomadCertificateAlmostExpired": "Certificate of s1 runs out",
+    "NomadClusterReplaced": "Nomad has lost its data",
     "OutriderBlind": "OutriderBlind",
     "NomadJobDown": "web is down",
 }

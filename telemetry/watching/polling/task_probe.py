@@ -7,7 +7,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed
-from telemetry.jobs.task_watch import AllocationStats, Measured, Recovering, TaskWatch
+from telemetry.jobs.task_watch import AllocationStats, Measured, RecoveringAllocation, TaskWatch
 from telemetry.nomad.job_bodies import NANOSECONDS
 from telemetry.nomad.reader import Reader
 from telemetry.scrape.description import Target
@@ -64,7 +64,7 @@ class TaskProbe:
         self._watches = {key: watch for key, watch in self._watches.items() if now - watch.asked_at < KEPT_SECONDS}
         return ROUND_SECONDS
 
-    def _watch(self, server: Target, allocations: list[Recovering]) -> None:
+    def _watch(self, server: Target, allocations: list[RecoveringAllocation]) -> None:
         nodes = sorted({allocation.node for allocation in allocations})
         with ThreadPoolExecutor(_THREADS) as pool:
             # The hosts come first, so that a slow answer cannot make a task look overdue.
@@ -82,7 +82,7 @@ class TaskProbe:
         measured_at = host.Timestamp / NANOSECONDS if host else known.last
         return known if measured_at == known.last else _HostRounds(before=known.last, last=measured_at)
 
-    def _stats_of(self, server: Target, allocation: Recovering) -> AllocationStats | None:
+    def _stats_of(self, server: Target, allocation: RecoveringAllocation) -> AllocationStats | None:
         path = f"/v1/client/allocation/{quote(allocation.id, safe='')}/stats"
         return self._ask(server, allocation.node, path, AllocationStats, {"namespace": allocation.namespace})
 
@@ -99,6 +99,6 @@ class TaskProbe:
             return kind() if is_unable else None
 
 
-def _key(allocation: Recovering) -> tuple[str, float]:
+def _key(allocation: RecoveringAllocation) -> tuple[str, float]:
     """A failure that the servers report begins a new watch."""
     return allocation.id, allocation.failed_at

@@ -2,10 +2,10 @@
 
 import pytest
 
-from telemetry.jobs.task_watch import AllocationStats, Measured, Recovering, TaskWatch
+from telemetry.jobs.task_watch import AllocationStats, Measured, RecoveringAllocation, TaskWatch
 
 START = 1_000
-ALLOCATION = Recovering("a", "default", "c1", main_tasks=("app",), started_at=START, failed_at=0.0)
+ALLOCATION = RecoveringAllocation("a", "default", "c1", main_tasks=("app",), started_at=START, failed_at=0.0)
 
 
 def stats(latest, **tasks):
