@@ -205,8 +205,10 @@ groups:
           and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[30s])
         )
         or label_replace(
-          outrider_verdict_client_replaced{cluster="demo"}
-          unless outrider_verdict_client_replaced{cluster="demo"} offset 30s,
+          group by (cluster, region, agent) (
+            outrider_verdict_client_replaced{cluster="demo"}
+            unless outrider_verdict_client_replaced{cluster="demo"} offset 30s
+          ),
           "instance", "$1", "agent", "(.+)"
         )
       )
