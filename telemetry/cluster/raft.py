@@ -8,7 +8,7 @@ from telemetry.alerting.records import Ending, listed
 from telemetry.alerting.results import Clear, Finding, Result, Results
 from telemetry.alerting.store import AlertStore
 from telemetry.nomad.bodies import OwnView
-from telemetry.scrape.duration import format_duration
+from telemetry.shared.durations import duration_in_words
 
 Views = Mapping[str, OwnView]
 """What the servers that answer say about themselves, by name."""
@@ -35,7 +35,9 @@ class Elections:
             del self._seen_at[each]
         elections = len(self._seen_at) - 1
         if elections > limit:
-            return [Finding(text=f"There were {elections} leader elections within {format_duration(window_seconds)}.")]
+            return [
+                Finding(text=f"There were {elections} leader elections within {duration_in_words(window_seconds)}.")
+            ]
         return [Clear()] if old and term - old[-1] <= limit else []
 
 

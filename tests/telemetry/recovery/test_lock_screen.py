@@ -62,7 +62,7 @@ SHOWN = {
     "OutriderStateUnsaved": ("WARNING: Outrider cannot save its state", "No space left on device"),
     "OutriderSettingsRefused": ("WARNING: Outrider refused its new settings", "outrider.yaml:3"),
     "OutriderCredentialExpiring": ("WARNING: Outrider's token will expire", "expires in 10 days"),
-    "NomadLeaderFlapping": ("WARNING: The leader keeps changing", "leader elections within 10m"),
+    "NomadLeaderFlapping": ("WARNING: The leader keeps changing", "leader elections within 10 minutes"),
     "NomadFollowerLagging": ("WARNING: Server server-3 lags behind", "5,000 Raft entries behind"),
     "NomadRaftLogGrowing": ("WARNING: Server server-3 takes no snapshots", "50,000 Raft entries"),
     "NomadVersionSkew": ("WARNING: The servers run different versions", "2.0.5 on server-3"),
