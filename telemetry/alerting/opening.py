@@ -1,6 +1,7 @@
 """Writes the records of due findings: their numbers, their texts, and the labels of their incidents. Pure."""
 
 from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
@@ -169,9 +170,19 @@ def _text(finding: Finding, prefix: str) -> str:
     return (prefix + text)[:CAUSE_LETTERS_MAX].replace("\t", " ")
 
 
+def _phrase_of(record: AlertRecord) -> str:
+    """Alertmanager groups by the phrase, so each summary of failed runs needs another one."""
+    evidence = record.evidence
+    if evidence.usual_share is not None:
+        return "is failing"
+    if evidence.is_summary:
+        return f"had a failed run at {datetime.fromtimestamp(evidence.at, UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return record.definition.phrase
+
+
 def _in_own_incident(record: AlertRecord) -> AlertRecord:
     alert = record.definition
-    phrase = alert.phrase if record.evidence.usual_share is None else "is failing"
+    phrase = _phrase_of(record)
     title = f"Job {'/'.join(record.job):.200} {phrase}." if phrase else ""
     is_numbered = record.number != 1 and not alert.is_own
     return replace(record, incident=str(record.number) if is_numbered else "", about=title)

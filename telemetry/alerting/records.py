@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting.advice import Advice, advice_of, description_of, fields_of
-from telemetry.alerting.alerts import BY_NAME, CLIENT_DOWN, RUN_MISSED
+from telemetry.alerting.alerts import BY_NAME, CLIENT_DOWN, RUN_FAILED, RUN_MISSED
 from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.definition import AlertDefinition, Titles
 from telemetry.catalogue.verdicts import SUBJECTS
@@ -91,11 +91,17 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     cause: str = ""
     """Why that run has failed. The record's own cause is that of the first failure."""
     is_stray: bool = False
-    """Whether its message has said that another follows only if the job keeps failing."""
+    """Whether it is about single failed runs of a frequent job."""
+    is_summary: bool = False
+    """Whether it names the failed runs that had no message of their own. It is news even right after another record."""
+    named_until: float | None = None
+    """Its message accounts for the failed runs that were logged until then. None in the records of releases up to 0.7.0."""
+    shared_trait: str = ""
+    """What its failed runs have in common, and the successful ones lack."""
     usual_share: float | None = None
     """Set if a frequent job is failing: the share of its runs that had failed before."""
     began_at: float = 0.0
-    """When the first of the runs ended that make a frequent job failing."""
+    """When the first of its failed runs ended."""
     sources: tuple[str, ...] = ()
     """The sources that show a server's fault which the leader probes do not show. They must be read to end the record."""
     reported: tuple[str, ...] | None = None
@@ -292,6 +298,11 @@ class AlertRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def has_newcomer(self) -> bool:
         """Whether it is about a lost client whose node pool has a new one."""
         return self.alert == CLIENT_DOWN.name and bool(self.evidence.names)
+
+    @property
+    def was_not_repeated(self) -> bool:
+        """Whether it is about failed runs that no schedule repeats, and has ended without a success of the same work."""
+        return self.ending is Ending.EXPIRED and self.definition is RUN_FAILED and bool(self.evidence.expires_at)
 
     @property
     def is_of_unreachable_region(self) -> bool:

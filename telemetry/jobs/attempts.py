@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
+from telemetry.jobs.work import UNKNOWN_WORK, Work
 from telemetry.nomad.diagnosis import Fault, diagnose, failures
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
@@ -125,6 +126,8 @@ class Run:
     attempts: dict[str, RunAttempt] = field(default_factory=dict)
     specs: Mapping[str, TaskGroup] | None = None
     """The groups of a job in a family. Other runs have those of their parent."""
+    work: Work = UNKNOWN_WORK
+    """Of a dispatched job, or a job in a family. Nomad's list of jobs does not show it."""
     was_placed: bool = False
     is_stopped: bool = False
     _is_dead: bool = False

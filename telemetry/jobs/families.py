@@ -14,7 +14,9 @@ WILDCARD = "*"
 
 _SEPARATOR = r"[-_.:+/]"
 _UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_HASH = r"[0-9a-f]{8,}|(?=[a-f]*\d)[0-9a-f]{4,7}"
+_NUMBERED_NAME = r"[a-f]{1,5}\d{1,5}(?![^\W_])"
+"""A short word and a number, such as db01. People write such names."""
+_HASH = rf"[0-9a-f]{{8,}}|(?=[a-f]*\d)(?:[0-9a-f]{{7}}|(?!{_NUMBERED_NAME})[0-9a-f]{{4,6}})"
 _NUMBER_OR_TIME = r"\d+(?:t\d+)?z?"
 _PART = rf"(?:{_UUID}|{_HASH}|{_NUMBER_OR_TIME})(?![^\W_])"
 _GENERATED = re.compile(rf"(?<![^\W_]){_PART}(?:{_SEPARATOR}{_PART})*|(?<=[a-z])\d{{4,}}(?![^\W_])", re.IGNORECASE)
@@ -33,11 +35,22 @@ def pattern_of(job_id: str) -> str | None:
     return pattern if has_stem and pattern != job_id else None
 
 
+def generated_parts(job_id: str) -> list[str]:
+    """Return the numbers, hashes, UUIDs and times in *job_id*."""
+    found = (each[0] for each in _GENERATED.finditer(job_id))
+    parts = (part for text in found for part in re.findall(rf"{_UUID}|[^\W_]+", text, re.IGNORECASE))
+    return [part for part in parts if len(part) >= _GENERATED_LETTERS_MIN]
+
+
 class FamilySettings(NamedTuple):
     """The parts of outrider.yaml that decide the family of a job."""
 
     defaults: tuple[Default, ...] = ()
     thresholds: Thresholds = Thresholds()
+
+    def is_stated(self, key: JobKey, meta: Mapping[str, str]) -> bool:
+        """Return whether a setting names the job's family, so that its ID does not decide."""
+        return bool(owner_of(*key, meta, self.defaults).family)
 
     def family_of(self, key: JobKey, kind: str, meta: Mapping[str, str]) -> str:
         """Return the name of the family of a one-off job, or "" if it has none.

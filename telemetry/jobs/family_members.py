@@ -1,14 +1,19 @@
 """The one-off jobs that count as runs of a family. Pure, and not thread-safe."""
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.jobs.attempts import Run
+from telemetry.jobs.failure_log import FailureLog
 from telemetry.jobs.families import FamilySettings
+from telemetry.jobs.family_memory import FamilyMemory
 from telemetry.jobs.jobs import PROBLEM_LETTERS_MAX, JobKey, JobState, settings_in
 from telemetry.jobs.owner import Owner, problems
-from telemetry.jobs.runs import Runs
+from telemetry.jobs.runs import Runs, StoredRuns
 from telemetry.jobs.skipped import size_of
 from telemetry.nomad.job_bodies import Job
 
@@ -27,15 +32,54 @@ class _Member(NamedTuple):
 class FamilyMembers:
     """A family stands among the *jobs*, as the parent of a parameterized job does. Its members do not."""
 
-    def __init__(self, jobs: dict[JobKey, JobState], settings: FamilySettings) -> None:
+    def __init__(
+        self, jobs: dict[JobKey, JobState], settings: FamilySettings, stored: Iterable[StoredRuns] = ()
+    ) -> None:
         self.settings = settings
         self.sizes: Counter[str] = Counter()
         """How much the members count against the limit of each namespace."""
         self._jobs = jobs
         self._members: dict[JobKey, _Member] = {}
+        self._memories = {
+            runs.key: FamilyMemory(FailureLog(runs.log), dict(runs.created), runs.submitted_at)
+            for runs in stored
+            if runs.created
+        }
 
-    def family_of(self, job: Job) -> JobKey | None:
-        """Return the family that *job* belongs to. A real job with the family's name keeps that name."""
+    def with_memories(self, stored: Iterable[StoredRuns]) -> list[StoredRuns]:
+        """Return the *stored* batch jobs, and what is remembered of each family."""
+        by_key = {runs.key: runs for runs in stored}
+        for key, memory in self._memories.items():
+            by_key[key] = replace(
+                by_key.get(key) or StoredRuns(key, 0),
+                log=memory.failures.stored(),
+                created=dict(memory.created),
+                submitted_at=memory.submitted_at,
+            )
+        return list(by_key.values())
+
+    def place(self, job: Job) -> JobKey | None:
+        """Remember a version of *job*, and return its family. An ID that is submitted again is a job of its own."""
+        family_key = self._family_by_name(job)
+        if family_key is None:
+            return None
+        self._memories.setdefault(family_key, FamilyMemory()).note(job)
+        return None if self._has_left((job.Namespace, job.ID), family_key[1], settings_in(job)) else family_key
+
+    def set_apart(self, job: Job, runs: Runs, earlier: Run | None) -> None:
+        """Tell the *runs* of a job that is in no family about the family that it has left, if any."""
+        memory = self._memories.get(family_key) if (family_key := self._family_by_name(job)) else None
+        if memory is not None and memory.was_resubmitted(job.ID):
+            runs.family_log = memory.failures
+            if earlier is not None:
+                runs.take_over(earlier)
+
+    def _has_left(self, key: JobKey, family: str, meta: Mapping[str, str]) -> bool:
+        memory = self._memories.get((key[0], family))
+        return memory is not None and memory.was_resubmitted(key[1]) and not self.settings.is_stated(key, meta)
+
+    def _family_by_name(self, job: Job) -> JobKey | None:
+        """A real job with the family's name keeps that name."""
         if job.Type not in _ONE_OFF_TYPES or job.Periodic or job.ParameterizedJob:
             return None
         name = self.settings.family_of((job.Namespace, job.ID), job.Type, settings_in(job))
@@ -58,7 +102,8 @@ class FamilyMembers:
         if key in self._members and self._members[key].family != family_key:
             self.remove(key)
         family = self._jobs.get(family_key) or JobState(0, Owner(), job.Type)
-        runs = family.runs = family.runs or Runs(name=family_key[1], is_family=True)
+        log = self._memories[family_key].failures
+        runs = family.runs = family.runs or Runs(name=family_key[1], is_family=True, log=log)
         runs.enrol(job)
         self._release(key)
         self._members[key] = _Member(family_key, runs, job.JobModifyIndex, size_of(job), job.Type, settings_in(job))
@@ -69,10 +114,10 @@ class FamilyMembers:
         self._jobs[family_key] = family
         return family
 
-    def remove(self, key: JobKey) -> None:
-        """Take a job out of its family, if it has one."""
-        if member := self._release(key):
-            member.runs.drop(key[1])
+    def remove(self, key: JobKey) -> Run | None:
+        """Take a job out of its family, if it has one. Return its run there."""
+        member = self._release(key)
+        return member.runs.drop(key[1]) if member else None
 
     def misplaced(self) -> Iterator[JobKey]:
         """Yield the jobs that new settings put into another family, or into none."""
@@ -81,13 +126,17 @@ class FamilyMembers:
                 yield key
         for key, known in self._jobs.items():
             is_one_off = known.runs is not None and known.may_vanish and not known.is_family
-            if is_one_off and self.settings.family_of(key, known.kind, known.meta):
+            family = self.settings.family_of(key, known.kind, known.meta) if is_one_off else ""
+            if family and not self._has_left(key, family, known.meta):
                 yield key
 
     def keep_only(self, listed: Container[JobKey], is_listed: Callable[[str], bool], now: float) -> list[JobKey]:
         """Forget the members that Nomad no longer has. Return the families of which nothing is worth keeping."""
         for key in [key for key in self._members if is_listed(key[0]) and key not in listed]:
             self._release(key)
+        self._memories = {
+            key: memory for key, memory in self._memories.items() if key in self._jobs or not memory.has_expired(now)
+        }
         in_use = {member.family for member in self._members.values()}
         idle = ((key, job.runs) for key, job in self._jobs.items() if job.is_family and key not in in_use)
         return [key for key, runs in idle if runs and is_listed(key[0]) and _is_spent(runs, now)]

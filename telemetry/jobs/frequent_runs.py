@@ -12,8 +12,6 @@ from telemetry.jobs.attempts import Result
 from telemetry.jobs.runs import STEADY_RUNS
 
 FREQUENT_SECONDS = 3_600.0
-QUIET_SECONDS = 72_000.0
-"""After a warning, stray failures are quiet this long. It is less than a day, so that each night's batch is reported."""
 WINDOW_RUNS = 20
 """The failure rate is that of this many runs. The usual rate needs as many earlier ones."""
 _CHANCE = 1e-6

@@ -66,7 +66,7 @@ class JobTable:
         self._consul = ConsulResults()
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, JobState] = {}
-        self._members = FamilyMembers(self._jobs, FamilySettings(defaults))
+        self._members = FamilyMembers(self._jobs, FamilySettings(defaults), self._stored_runs.values())
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
         self._registering: set[JobKey] = set()
@@ -137,7 +137,15 @@ class JobTable:
         """Return the state of the batch jobs to keep across a restart."""
         with self._lock:
             jobs = ((key, self._jobs[key]) for key in self._restless)
-            return [*self._stored_runs.values(), *(job.runs.stored(key, job.owner) for key, job in jobs if job.runs)]
+            watched = (job.runs.stored(key, job.owner) for key, job in jobs if job.runs)
+            return self._members.with_memories([*self._stored_runs.values(), *watched])
+
+    def shared_trait(self, key: JobKey) -> str:
+        """Return what the failed runs of a job or family have in common, or ""."""
+        with self._lock:
+            known = self._jobs.get(key)
+            trait = known.runs.log.shared_trait() if known and known.runs else None
+            return trait.text if trait else ""
 
     # Updates from Nomad.
 
@@ -413,6 +421,7 @@ class JobTable:
             return
         if self._join_family(job, now):
             return
+        earlier_run = self._members.remove(key)
         known = self._jobs.get(key)
         # Nomad also sends an event when only the job's status changes. Data from a list is accepted even with a lower
         # index, which happens after a snapshot restore.
@@ -437,6 +446,8 @@ class JobTable:
             self._skip(key, Skip(reason, job.JobModifyIndex, now))
         elif not job.Stop:
             self._watch(job, now, is_followed=is_followed)
+            if runs := self._jobs[key].runs:
+                self._members.set_apart(job, runs, earlier_run)
 
     def _note_stop(self, key: JobKey, now: float, job: Job | None = None) -> None:
         if (key in self._jobs or key not in self._stops) and (stop := stop_of(key, self._jobs.get(key), job, now)):
@@ -445,10 +456,9 @@ class JobTable:
     def _join_family(self, job: Job, now: float) -> bool:
         """Return whether *job* counts as a run of a family."""
         key = (job.Namespace, job.ID)
-        family_key = self._members.family_of(job)
+        family_key = self._members.place(job)
         is_member = self._members.runs_of(key) is not None
         if family_key is None or (not is_member and (job.Stop or key in self._left_out or self._past_limit(job))):
-            self._members.remove(key)
             return False
         if key in self._jobs:
             self._forget(key)

@@ -24,7 +24,9 @@ from telemetry.jobs.attempts import (
     RunDelay,
     RunError,
 )
+from telemetry.jobs.failure_log import FailureLog, StoredFailures
 from telemetry.jobs.owner import Owner
+from telemetry.jobs.work import SAME_WORK, Work, dispatched_work, member_work
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
 from telemetry.nomad.job_bodies import (
@@ -69,6 +71,10 @@ class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
     owner: tuple[str, str, str] | None = None
     """Set for a periodic job with alerts, whose loss is reported."""
     vanished_at: float = 0.0
+    log: StoredFailures | None = None
+    created: dict[str, int] = {}
+    submitted_at: float = 0.0
+    """The last two are those of a `FamilyMemory`."""
 
 
 class Timing(NamedTuple):
@@ -92,6 +98,14 @@ class _JobResult(NamedTuple):
 
     result: Result
     job: str
+
+
+class _NewResult(NamedTuple):
+    """A result that the log of failures has yet to get."""
+
+    result: Result
+    job: str
+    work: Work
 
 
 def _results_of(entries: set[_JobResult]) -> tuple[Result, ...]:
@@ -132,6 +146,10 @@ class Runs:
     """The last runs that succeeded or failed, the oldest first."""
     withdrawn: dict[str, Ending] = field(default_factory=dict)
     """The last jobs of a family that a person has stopped or purged."""
+    log: FailureLog = field(default_factory=FailureLog)
+    family_log: FailureLog | None = None
+    """Of a job that has left its family, because it was submitted again. Its first run stays a run of the family."""
+    _new_results: list[_NewResult] = field(default_factory=list)
     _kept: tuple[Result, ...] = ()
     _children: int = 0
     """How many children the job has ever had, as far as they are accounted for."""
@@ -170,11 +188,15 @@ class Runs:
     def stored(self, key: tuple[str, str], owner: Owner) -> StoredRuns:
         """Return the state to keep across a restart."""
         labels = owner.labels if owner.alerts and self.is_scheduled else None
-        return StoredRuns(key, self._modified, self._kept, self.started_at, self._children, labels)
+        return StoredRuns(
+            key, self._modified, self._kept, self.started_at, self._children, labels, log=self.log.stored()
+        )
 
     def restore(self, stored: StoredRuns, now: float) -> None:
         """Restore the saved state. Call it before the children are applied."""
         self._results[_RESTORED], self._children = list(stored.results), stored.children
+        if not self.is_family:
+            self.log = FailureLog(stored.log)
         self.begun(stored.started_at)
         self._digest(now)
 
@@ -201,6 +223,7 @@ class Runs:
         run = self.open[job.ID] = self._runs.setdefault(job.ID, Run(job.ID, submitted_at))
         self._modified = max(self._modified, job.JobModifyIndex)
         run.status(job)
+        run.work = member_work(job)
         if run.is_stopped:
             self.withdraw(job.ID, Ending.STOPPED)
         elif submitted_at >= run.started_at:
@@ -213,10 +236,16 @@ class Runs:
         if len(self.withdrawn) > RECENT_RUNS:
             del self.withdrawn[next(iter(self.withdrawn))]
 
-    def drop(self, job: str) -> None:
-        """Forget a job that now belongs to another family, or to none."""
-        self._runs.pop(job, None)
+    def drop(self, job: str) -> Run | None:
+        """Forget a job that now belongs to another family, or to none. Return what was known about it."""
         self.open.pop(job, None)
+        return self._runs.pop(job, None)
+
+    def take_over(self, earlier: Run) -> None:
+        """Take the allocations that this job had in its family. The last of them may have no result yet."""
+        if run := self._runs.get(earlier.job):
+            run.attempts = earlier.attempts | run.attempts
+            run.was_placed |= earlier.was_placed
 
     def specs_of(self, job: str) -> Mapping[str, TaskGroup]:
         """Return the groups of a run, by name."""
@@ -252,6 +281,8 @@ class Runs:
             self._children += job.SubmitTime / NANOSECONDS > self.started_at
             self.begun(job.SubmitTime / NANOSECONDS)
         run = self._runs.get(job.ID)
+        if run is not None and self._is_parameterized and isinstance(job, Job):
+            run.work = dispatched_work(job)
         if run is not None and run.status(job):
             self.open[job.ID] = run
 
@@ -296,6 +327,7 @@ class Runs:
                 del self.open[job]
         if has_changed:
             self._digest(now)
+        self._log_results(now)
         self.failed = [at for at in self.failed if now - at < FAILED_SECONDS]
         if self._listed_children > self._children:
             # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
@@ -448,9 +480,21 @@ class Runs:
             self.ended_at = max(self.ended_at, now)  # Nomad does not report when the run was stopped.
         elif is_over and not run.was_placed and (groups := self._main_tasks_of(run)):
             after = [run.never_placed(min(groups))]
+        if (family_log := self.family_log) is not None:
+            after = [result for result in after if not (result.failures and family_log.has(run.job, result.started_at))]
         if after != before:
             self._results[run.job] = after
+            work = run.work if self.is_dispatched else SAME_WORK
+            self._new_results += (_NewResult(result, run.job, work) for result in after if result not in before)
         return after != before
+
+    def _log_results(self, now: float) -> None:
+        for result, job, work in sorted(self._new_results):
+            self.log.add(job, result, work)
+            if self.family_log is not None and not (result.failures or result.was_stopped):
+                self.family_log.repair(job, result.ended_at)
+        self._new_results = []
+        self.log.pass_time(now)
 
     def _digest(self, now: float) -> None:
         """Sum up the results, and drop those that no longer count."""

@@ -200,6 +200,8 @@ class Job(msgspec.Struct, frozen=True, gc=False):
     Datacenters: list[str] | None = None
     NodePool: str = ""
     Priority: int = DEFAULT_PRIORITY
+    Payload: str | None = None
+    """The input of a dispatched job."""
 
 
 class JobVersions(msgspec.Struct, frozen=True, gc=False):

@@ -37,11 +37,16 @@ def masked(message: str) -> str:
     return _without_credentials(text)
 
 
+def names_secret(name: str) -> bool:
+    """Return whether the *name* of a variable or a `meta` key suggests that its value is a secret."""
+    return _NAMES_SECRET.search(name) is not None
+
+
 def masked_setting(name: str, value: str) -> str:
     """Return the *value* of the field *name* in a job's diff."""
     if not value:
         return value
-    if _MAPS.match(name) and _NAMES_SECRET.search(name):
+    if _MAPS.match(name) and names_secret(name):
         return GAP
     if _COMMANDS.match(name):
         return _masked_command(value)

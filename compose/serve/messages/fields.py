@@ -117,6 +117,8 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     first = records[0]
     titles = first.definition.titles
     ending = first.ending or Ending.RECOVERED
+    if first.was_not_repeated:
+        return _end_without_repeat(first, name)
     if ending is not Ending.RECOVERED:
         if first.job and ending in _ACTS_ON_JOBS:
             # The usual title after "STOPPED" would read as a new outage.
@@ -137,6 +139,17 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
         lasted = "The outage lasted" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
     return AlertEnd(ending.word, outcome, detail)
+
+
+def _end_without_repeat(record: AlertRecord, name: str) -> AlertEnd:
+    word = Ending.EXPIRED.word
+    if record.evidence.has_expired(record.ended_at):
+        return AlertEnd(word, f"the failed run of {name} was not repeated", "This is no recovery. A day has passed.")
+    if record.evidence.usual_share is None:
+        detail = "This is no recovery. Only runs with another ID or another input have succeeded."
+        return AlertEnd(word, f"a failed run of {name} was not repeated", detail)
+    detail = "The failed runs were not repeated, so their work is still undone."
+    return AlertEnd(word, f"other runs of {name} succeed", detail)
 
 
 def _worked_again_at(record: AlertRecord) -> float:

@@ -33,7 +33,8 @@ class DueMessage:
 def _ends_quietly(record: AlertRecord) -> bool:
     if record.evidence.is_stray or record.definition.is_notice:
         return True
-    is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job
+    is_outage = record.evidence.usual_share is not None
+    is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job and not is_outage
     return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)
 
 

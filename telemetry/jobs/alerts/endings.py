@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from telemetry.alerting.alerts import RUN_FAILED
 from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.results import Clear, Gone
 from telemetry.alerting.thresholds import INFO
@@ -62,11 +63,11 @@ class Register:
         return Gone(record.subject)
 
     def _of_collected_job(self, key: JobKey, record: AlertRecord, moment: Moment) -> Clear | Gone:
-        """Such a job never runs again. A page about it stays until it expires, because nobody may have seen it yet."""
+        """A page or a failed run stays until it expires, because the work is undone."""
         if not owner_of(*key, {}, self.defaults).has_alert(record.definition):
             return Clear(record.subject, Ending.TURNED_OFF)
         is_page = moment.thresholds.is_page(record.definition, record.owner[1])
-        if is_page or moment.now - record.opened_at < COLLECTED_SECONDS:
+        if is_page or record.definition is RUN_FAILED or moment.now - record.opened_at < COLLECTED_SECONDS:
             return Gone(record.subject)
         return Clear(record.subject, Ending.EXPIRED)
 

@@ -87,6 +87,30 @@ def test_a_streak_is_news_while_the_warning_about_a_failed_run_is_open(world):
     assert {"ends"} == set(got(world)[before:])
 
 
+def test_each_summary_of_failed_runs_is_news_while_the_last_warning_is_open(world):
+    world.findings[RUN_FAILED][""] = Finding(BUILDS, "It failed.", evidence=AlertEvidence(run="build-101"))
+    world.wait(100)
+    for at in (1.0, 2.0):
+        evidence = AlertEvidence(run="build-101", at=at, is_summary=True)
+        world.findings[RUN_FAILED][""] = Finding(BUILDS, "More failed.", replaces_record=True, evidence=evidence)
+        world.wait(1).findings[RUN_FAILED][""] = Finding(BUILDS, "More failed.", evidence=evidence)
+        world.wait(400)
+
+    assert 3 == got(world).count("fires")
+
+
+def test_a_person_gets_the_end_of_a_failing_family_although_no_run_was_repeated():
+    world = with_notify.World()
+    world.phone.needs_every_end = False
+    evidence = AlertEvidence(usual_share=0.1, may_vanish=True, expires_at=1e12)
+    world.findings[RUN_FAILED][""] = Finding(BUILDS, "Five runs failed.", evidence=evidence)
+    end(world.wait(100), RUN_FAILED, BUILDS, Ending.EXPIRED).wait(100)
+
+    [_, last] = world.phone.got
+    assert "other runs of build-* succeed" in last.subject
+    assert "The failed runs were not repeated" in last.lines[0]
+
+
 def test_only_programs_get_the_end_of_a_stray_failure():
     world = with_notify.World()
     world.phone.needs_every_end = False

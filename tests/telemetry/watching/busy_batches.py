@@ -35,6 +35,10 @@ class Batches:
     def submit(self, name, kind="batch", **more):
         self.index += 1
         indexes = dict.fromkeys(("CreateIndex", "JobModifyIndex", "ModifyIndex"), self.index)
+        if earlier := self.jobs.get(name):
+            indexes |= {"CreateIndex": earlier.CreateIndex, "Version": earlier.Version + 1}
+        if earlier_run := self.allocations.pop(name, None):
+            self.allocations[earlier_run.ID] = earlier_run
         self.jobs[name] = bodies.Job(
             name, "ci", kind, SubmitTime=nanoseconds(self.now), TaskGroups=GROUPS, Status="running", **indexes, **more
         )
@@ -52,7 +56,7 @@ class Batches:
             "dead", StartedAt=moment(self.now), FinishedAt=moment(self.now + 1), Events=events if code else None
         )
         self.allocations[name] = bodies.Allocation(
-            *(f"of-{name}", "ci", name, "g", f"{name}.g[0]", "failed" if code else "complete", "run"),
+            *(f"of-{name}-{self.index}", "ci", name, "g", f"{name}.g[0]", "failed" if code else "complete", "run"),
             ModifyIndex=self.index,
             CreateTime=nanoseconds(self.now),
             ModifyTime=nanoseconds(self.now + 1),
@@ -77,7 +81,7 @@ class Batches:
 
     def collect(self):
         self.jobs = {name: job for name, job in self.jobs.items() if job.Status != "dead"}
-        self.allocations = {name: each for name, each in self.allocations.items() if name in self.jobs}
+        self.allocations = {name: each for name, each in self.allocations.items() if each.JobID in self.jobs}
         self.list()
 
     def list(self):

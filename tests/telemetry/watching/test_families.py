@@ -36,6 +36,9 @@ def rules(**numbers):
         ("backup-2027-01-04T03:00:00Z", "backup-*"),
         ("backup_20270104T030000Z", "backup_*"),
         ("run-0f8fad5b-d9cb-469f-a165-70867728950e", "run-*"),
+        ("render-3fa9", "render-*"),
+        ("build-abc1234", "build-*"),
+        *((job, None) for job in ("backup-db01", "sync-dc001", "cache-cafe01")),
         *((job, None) for job in ("web", "export-1", "k8s-backup", "pg16-dump", "feed-cafe", "12345", "")),
     ],
 )
@@ -51,7 +54,7 @@ def test_all_generated_names_of_one_stem_have_one_pattern():
         assert {"deploy-web-*"} == {pattern_of(f"deploy-web-{end}") for end in ends}, ends
 
 
-def test_stray_failures_warn_once_a_day_and_another_job_still_warns():
+def test_stray_failures_warn_once_an_hour_and_another_job_still_warns():
     cluster = Batches()
     cluster.runs("sssF" * 12 + "ssssssF")
     cluster.run("nightly-backup", code=3)
@@ -59,10 +62,11 @@ def test_stray_failures_warn_once_a_day_and_another_job_still_warns():
     assert not any(record.shared_incident for record in cluster.opened)
 
     cluster.wait(2 * HOUR)
-    assert ["nightly-backup"] == list(cluster.open), "a pause makes no old failure news"
+    assert ["build-*", "nightly-backup", "ci/build-* has 12 failed runs"] == cluster.reported
     cluster.wait(19 * HOUR)
+    assert 3 == len(cluster.reported), "a pause makes no old failure news"
     cluster.runs("ssssssFsssF")
-    assert ["build-*", "nightly-backup", "build-*"] == cluster.reported
+    assert ["build-*"] == cluster.reported[3:]
 
 
 def test_commands_name_the_failed_job():
@@ -94,7 +98,7 @@ def test_a_streak_after_stray_failures_is_news_and_so_is_its_end(is_dispatched, 
     cluster.runs("ss", **more)
     assert cluster.open
     cluster.runs("s", **more)
-    assert {name: Ending.RECOVERED} == cluster.endings
+    assert {name: Ending.RECOVERED if is_dispatched else Ending.EXPIRED} == cluster.endings
     cluster.runs("FssFs", **more)
     assert 2 == len(cluster.reported), "the runs of the ended outage are no jump"
 
@@ -222,12 +226,14 @@ def test_jobs_that_are_purged_at_once_still_make_a_streak():
 
 
 @pytest.mark.parametrize("name", ["migrate", "migrate-2027"])
-def test_a_collected_one_off_job_leaves_no_alert_and_no_series(name):
+def test_a_collected_one_off_job_keeps_its_warning_for_the_day_and_then_leaves_nothing(name):
     cluster = Batches()
     cluster.run(name, code=1)
     cluster.collect()
-    assert cluster.open, "the warning must first be sent"
-    cluster.wait(70)
+    cluster.restart()
+    cluster.wait(23 * HOUR)
+    assert cluster.open
+    cluster.wait(HOUR + 60)
 
     assert [Ending.EXPIRED] == list(cluster.endings.values())
     assert "migrate" not in cluster.workload.text(START + cluster.now)

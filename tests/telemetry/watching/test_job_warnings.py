@@ -1,10 +1,11 @@
 """Each warning about a job opens at its threshold with its cause, and one fault is one warning."""
 
 import pytest
+from msgspec.structs import replace
 
 from telemetry.alerting import alerts
 from telemetry.alerting.evidence import ClusterEvidence
-from telemetry.alerting.records import FLAPPING, AlertRecord
+from telemetry.alerting.records import FLAPPING, AlertEvidence, AlertRecord
 from telemetry.alerting.store import AlertStore
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.cases import JobCase, Moment
@@ -209,11 +210,13 @@ def test_a_failed_set_up_is_one_failure_of_the_allocation():
     assert [1] == [*life.results(101)["failures"].values()]
 
 
-def of_runs(batch, at, record=None, **owner):
+def of_runs(batch, at, record=None, ended=None, **owner):
     """Return the cause of each finding about *batch*, by alert."""
     batch.runs.look(START + at)
     job = JobState(1, Owner(**owner), "batch", runs=batch.runs)
-    case = JobCase(("default", "job"), job, Moment(START + at, Thresholds(), ClusterEvidence()))
+    case = JobCase(
+        ("default", "job"), job, Moment(START + at, Thresholds(), ClusterEvidence(), last_ended=lambda *_: ended)
+    )
     found = {
         rule.alert: rule.bad(case, record if record and record.alert == rule.alert.name else None) for rule in OF_RUNS
     }
@@ -294,7 +297,7 @@ def test_a_run_is_slow_at_a_multiple_of_the_usual_duration(usual, limit):
 @pytest.mark.parametrize("forgets", [False, True], ids=["running", "collected and restarted"])
 def test_a_periodic_job_is_bad_until_its_next_success_and_longer_after_a_relapse(outcomes, states, forgets):
     """`F` is the warning, and `!` the warning that says "flapping"."""
-    batch, seen, record = Batch(Periodic=HOURLY), "", None
+    batch, seen, record, ended = Batch(Periodic=HOURLY), "", None, None
     for number, outcome in enumerate(outcomes, 1):
         at = 3_600 * number
         name = batch.run(at, at + 5, "failed" if outcome == "F" else "complete")
@@ -305,7 +308,9 @@ def test_a_periodic_job_is_bad_until_its_next_success_and_longer_after_a_relapse
             batch.runs = Runs()
             batch.runs.restore(stored, START + at + 30)
             batch.merge(batch.runs, at + 30)
-        cause = of_runs(batch, at + 60, record).get(alerts.RUN_FAILED)
+        cause = of_runs(batch, at + 60, record, ended).get(alerts.RUN_FAILED)
+        if record and cause is None:
+            ended = replace(record, ended_at=START + at + 60, evidence=AlertEvidence(named_until=batch.runs.failed_at))
         record = (
             None
             if cause is None
