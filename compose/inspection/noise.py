@@ -120,6 +120,8 @@ class NoiseEvidence:
     """When each failed run was launched."""
     launches: Callable[[str, str], Sequence[float]] = lambda _namespace, _job: ()
     """Returns when the last runs of a job were launched."""
+    shared_trait: Callable[[JobKey], str] = lambda _job: ""
+    """Returns what the last failed runs of a job have in common, if anything."""
     thresholds: Thresholds = field(default_factory=Thresholds)
     defaults: tuple[Default, ...] = ()
     elastic_pools: Collection[str] = ()
@@ -388,6 +390,10 @@ def _of_runs(
     thresholds = evidence.thresholds.with_rules(owner.rules)
     # Earlier releases have stored each job of a family by itself.
     members = jobs.members[source.namespace, source.name] if source.kind is SourceKind.FAMILY else []
+    if evidence.shared_trait((source.namespace, source.name)) or any(each.evidence.shared_trait for each in records):
+        return "No advice: its failed runs share a part of their ID or a meta value, so the same work may keep failing."
+    if own := _failed_on_its_own(source, members, evidence, jobs):
+        return f"No advice: the pattern also matches the job {own}, which is submitted again and has failed."
     launches = evidence.launches(source.namespace, source.name)
     if len(launches) >= _RUNS_MIN:
         interval = (max(launches) - min(launches)) / (len(launches) - 1)
@@ -400,7 +406,7 @@ def _of_runs(
     names = (source.name, *(job.job for job in members))
     failures = {at for name in names for at in evidence.failures.get((source.namespace, name), ())}
     strays = sum(size for size in _bursts(list(failures), 1.5 * interval) if size <= _STRAY_RUNS_MAX)
-    # Stray failures warn only once a day, so one warning can be a pattern.
+    # One warning can stand for many stray failures, so it can be a pattern.
     warnings = [record for record in records if record.alert == alerts.RUN_FAILED.name]
     if not (evidence.is_recurring(strays, 1) and evidence.is_recurring(len(warnings), 1)):
         return _REAL
@@ -414,6 +420,15 @@ def _of_runs(
         " failure rate, still warns."
     )
     return Quieting(_entry(source, pattern, f"rules: {{{alerts.RUN_FAILED.name}: {{stray: 0}}}}"), hides)
+
+
+def _failed_on_its_own(
+    source: _Source, members: Sequence[JobAvailability], evidence: NoiseEvidence, jobs: _Jobs
+) -> str:
+    """Return a job with the family's pattern whose ID was submitted again, and which has failed since. Or ""."""
+    has_family = source.name in jobs.of_namespace[source.namespace]
+    failed = (job.job for job in members if evidence.failures.get((source.namespace, job.job)))
+    return next((job for job in failed if has_family or len(evidence.launches(source.namespace, job)) > 1), "")
 
 
 def _of_previews(source: _Source, records: Sequence[AlertRecord], jobs: _Jobs) -> Verdict:

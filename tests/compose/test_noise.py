@@ -59,6 +59,12 @@ def runs(name, kind, interval, failed):
     }
 
 
+def resubmitted():
+    family = runs("export-*", "family", 12, [3, 20, 41])
+    failures = family["failures"] | {("ci", "export-1043"): [START + 900]}
+    return family | {"jobs": [*family["jobs"], job("ci", "export-1043", "batch")], "failures": failures}
+
+
 def noise(period=PERIOD, **evidence):
     return noise_of(NoiseEvidence(since=START, now=START + period, **evidence))
 
@@ -163,6 +169,8 @@ REAL = {
     "two dead clients": {"past_alerts": lost("database", times=2)},
     "a nightly job": runs("backup", "periodic", DAY, [3, 9, 15]),
     "a streak": runs("thumbnail", "parameterized", 10, range(30, 60)),
+    "failures of one customer": runs("export-*", "family", 12, [3, 20, 41]) | {"shared_trait": lambda _: "1043"},
+    "an ID that is submitted again, and fails": resubmitted(),
 }
 
 

@@ -268,6 +268,7 @@ def _noise(
 ) -> Noise:
     """The result names only *records* and *jobs*, which the caller may read."""
     job_history, tallies = watched.history, watched.incident_history.tallies
+    workload = watched.exporter.region_state.workload
     past_alerts = []
     for record in sorted(records, key=record_id):
         tally = tallies.get(record_id(record))
@@ -279,6 +280,7 @@ def _noise(
         jobs=jobs,
         failures=job_history.failed_launches(since),
         launches=lambda namespace, job: [run.launched_at for run in job_history.runs(namespace, job).runs],
+        shared_trait=workload.shared_trait if workload else lambda _job: "",
         thresholds=settings.thresholds,
         defaults=settings.job_defaults,
         elastic_pools=settings.elastic_pools,
