@@ -121,9 +121,34 @@ def _crash_looping(case: GroupCase, record: AlertRecord | None) -> Finding | Non
     if record is not None and loop is None:
         # A new process sees only the last two restarts.
         loop = case.failures.loop or min(case.failures.slow_loops.values(), default=None)
+    if record is not None and _is_of_new_exits(record):
+        # Neither a new process nor the next version sees the change with which the exits began.
+        is_going_on = loop is not None or any(each.is_of_exits for each in case.failures.repeated.values())
+        return case.found(evidence=record.evidence) if is_going_on else None
     if loop is None:
         return None
+    if loop.is_of_exits and loop in case.failures.slow_loops.values():
+        return _new_exits(case, loop)
     return case.found(_restart_loop(case, loop), since=loop.first_at, argument=loop.task)
+
+
+def _new_exits(case: GroupCase, loop: Loop) -> Finding:
+    """The warning expires after a day, because the change may have been meant to limit the task's lifetime."""
+    count = f"{loop.restarts} times in {duration_in_words(loop.seconds)}"
+    statement = Statement(
+        full=f"Task {loop.task} exited with code 0, {count}. It had never exited before its job or a template changed.",
+        short=first_line(
+            f"exited with code 0 since a change, {count}", task=unless_only(loop.task, case.timeline.spec)
+        ),
+        step="Check the last change of the job and of the data in its templates.",
+    )
+    evidence = AlertEvidence(at=loop.last_at, expires_at=loop.first_at + alerts.RETENTION_SECONDS)
+    return case.found(statement, since=loop.first_at, argument=loop.task, evidence=evidence)
+
+
+def _is_of_new_exits(record: AlertRecord) -> bool:
+    """No other crash loop has a time to expire while its job is in Nomad."""
+    return bool(record.evidence.expires_at) and not record.evidence.may_vanish
 
 
 def _many_restarts(case: GroupCase) -> Loop | None:
@@ -153,6 +178,10 @@ def _restart_loop(case: GroupCase, loop: Loop) -> Statement:
 def _runs_steadily(case: GroupCase, record: AlertRecord) -> bool:
     """Return whether the slots that kept failing have recovered. Nomad may have forgotten their failures."""
     slots = set(record.evidence.names)
+    if _is_of_new_exits(record):
+        wanted = case.timeline.wanted
+        have_stayed = all(each.ran and case.moment.now - each.ran[-1].start >= WELL_SECONDS for each in wanted)
+        return have_stayed and not case.failures.streaks and _is_whole(case)
     if not slots:
         return not case.failures.streaks and _is_whole(case)
     if not slots.isdisjoint(case.failures.streaks):

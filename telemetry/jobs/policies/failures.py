@@ -16,9 +16,13 @@ from telemetry.jobs.policies.durations import (
     TEMPLATE_LOOP_SECONDS,
     WELL_SECONDS,
 )
+from telemetry.jobs.policies.new_exits import exits_since_change
 from telemetry.jobs.timeline.model import ObservedAllocation, Restart, Timeline
-from telemetry.nomad.diagnosis import BY_TEMPLATE, Failure
+from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Failure
 from telemetry.nomad.job_bodies import TaskGroup
+
+NEW_EXITS = 3
+"""A task that had never exited before a change warns at this many exits with code 0."""
 
 
 @dataclass(slots=True)
@@ -48,6 +52,11 @@ class Loop(NamedTuple):
     def is_by_template(self) -> bool:
         """Whether templates requested the restarts."""
         return self.reason == BY_TEMPLATE
+
+    @property
+    def is_of_exits(self) -> bool:
+        """Whether the task has exited with code 0 each time."""
+        return self.reason == AFTER_WORK
 
 
 class LoopKey(NamedTuple):
@@ -90,7 +99,9 @@ class Failures(NamedTuple):
 
 
 def _is_lasting(slow: Loop) -> bool:
-    return slow.seconds >= SLOW_TEMPLATE_LOOP_SECONDS if slow.is_by_template else slow.restarts >= LOOP_RESTARTS
+    if slow.is_by_template:
+        return slow.seconds >= SLOW_TEMPLATE_LOOP_SECONDS
+    return slow.restarts >= (NEW_EXITS if slow.is_of_exits else LOOP_RESTARTS)
 
 
 NO_FAILURES = Failures()
@@ -116,7 +127,11 @@ def failures_of(
         for key, restarts in _automatic_restarts(allocation).items():
             if loop := _loop(restarts, last.repeated.get(key), WELL_SECONDS, now):
                 repeated[key] = loop
-            normal_until = _normal_until(restarts[-1], timeline.spec, followed_until)
+            if restarts[-1].is_after_work:
+                is_fault = key in last.slow_loops or exits_since_change(timeline.allocations, key.task)
+                normal_until = 0.0 if is_fault else OPEN
+            else:
+                normal_until = _normal_until(restarts[-1], timeline.spec, followed_until)
             if loop := _loop(restarts, last.slow_loops.get(key), WELL_SECONDS, now, after=normal_until):
                 slow_loops[key] = loop
     all_failures = (failure for allocation in timeline.allocations for failure in allocation.faults.failures)
@@ -132,8 +147,6 @@ def failures_of(
 
 def _normal_until(restart: Restart, spec: TaskGroup, followed_until: float) -> float:
     """Return until when occasional restarts like this one are normal work."""
-    if restart.is_after_work:
-        return OPEN
     if not restart.is_by_template:
         return 0.0
     task = spec.task(restart.task)

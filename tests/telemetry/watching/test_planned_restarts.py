@@ -33,6 +33,7 @@ class Web:
         self.passes = True if has_check else None
         self.history = intervals.ALL_UP
         self.settled = []
+        self.version = None
         task = bodies.Task("app", Templates=[bodies.Template("local/config", EmbeddedTmpl=template)])
         services = [bodies.Service("web", "consul", [bodies.Check()])] if has_check else None
         self.job = {"TaskGroups": [bodies.TaskGroup("g", count, Tasks=[task], Services=services)], **job}
@@ -59,6 +60,7 @@ class Web:
         self.body = bodies.Allocation(
             self.name, *KEY, "g", "web.g[0]", status, self.desired, ModifyIndex=self.life.index,
             CreateTime=int((START + self.created_at) * 1e9), ModifyTime=self.events[-1].Time, TaskStates={"app": state},
+            JobVersion=self.version,
         )  # fmt: skip
         self.life.workload.take([self.body], START + self.now)
         return self
@@ -283,6 +285,47 @@ def test_an_early_exit_and_an_error_still_fail(code, run, alert):
         web.exit(code, 5, run)
 
     assert [alert.name] == web.alerts()
+
+
+def quitting_after_a_change():
+    web = Web(VARIABLE, age=600).restart(2, 33).exit(0, 10, 33).exit(0, 10, 33)
+    assert [] == web.alerts()
+    return web.exit(0, 10, 33)
+
+
+def test_a_service_that_begins_to_exit_with_0_after_a_change_warns_until_it_stays():
+    web = quitting_after_a_change()
+    [record] = web.records()
+    assert record.brief.cause.startswith("Exited with code 0 since a change, 3 times")
+
+    for number in range(40):
+        web = web.restart_serve() if number == 35 else web
+        assert [""] == web.exit(0, 10, 33).open_severities()
+    assert [""] == web.wait(200).open_severities()
+    assert ([], [CRASH_LOOPING.name]) == (web.wait(120).open_severities(), web.alerts())
+
+
+def test_a_service_that_begins_to_exit_with_0_in_a_new_version_warns():
+    web = Web(age=600)
+    web.life.job(web.now, Version=1, **web.job)
+    web.desired = "stop"
+    web.event("Killing").event("Terminated", Signal=2).event("Killed")
+    web.version = 1
+    web.place("b").wait(33).exit(0, 5, 33).exit(0, 5, 33).exit(0, 5, 33)
+
+    assert [CRASH_LOOPING.name] == web.alerts()
+
+
+@pytest.mark.parametrize(("age", "has_exited"), [(600, True), (40, False)])
+def test_a_change_makes_no_fault_of_a_worker_that_has_exited_or_was_not_due_to(age, has_exited):
+    web = Web(VARIABLE, age=age)
+    if has_exited:
+        web.exit(0, 5, 600)
+    web.restart(2, 45)
+    for _ in range(40):
+        web.exit(0, 5, 45)
+
+    assert [] == web.alerts()
 
 
 def test_a_long_restart_delay_pages():
