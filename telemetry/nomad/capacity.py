@@ -360,12 +360,11 @@ def _counts(amounts: _Amount | _Amounts | None) -> Counter[Resource]:
 
 
 def _peak(tasks: list[tuple[_Lifecycle | None, Counter[Resource]]]) -> Counter[Resource]:
-    """Tasks that run before or after the main tasks share their room."""
-    sidecars = Counter[Resource]()
+    """Return what the largest phase needs. Source: AllocatedResources.Comparable in Nomad's structs."""
     phases = {name: Counter[Resource]() for name in ("prestart", "main", "poststop")}
     for lifecycle, counts in tasks:
-        if lifecycle and lifecycle.Sidecar:
-            sidecars += counts
-        else:
-            phases[lifecycle.Hook if lifecycle and lifecycle.Hook in phases else "main"] += counts
-    return sidecars + (phases["prestart"] | phases["main"] | phases["poststop"])
+        phase = lifecycle.Hook if lifecycle and lifecycle.Hook in phases else "main"
+        phases[phase] += counts
+        if phase == "prestart" and lifecycle and lifecycle.Sidecar:
+            phases["main"] += counts
+    return phases["prestart"] | phases["main"] | phases["poststop"]

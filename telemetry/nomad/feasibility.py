@@ -3,7 +3,7 @@
 Source: scheduler/feasible/stack.go and feasible.go of Nomad. The scheduler counts a client only for its first failed check.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import IntEnum, auto
 from fnmatch import fnmatchcase
 from typing import NamedTuple
@@ -120,7 +120,7 @@ def verdicts(survey: PlacementSurvey, room: ClientRoom) -> dict[SchedulerCheck, 
     if demand.has_csi_volume:
         found[SchedulerCheck(FilterStage.CSI_VOLUME)] = None
     operands = {constraint.Operand for constraint in (*demand.job_constraints, *demand.group_constraints)}
-    if DISTINCT_HOSTS in operands:
+    if _wants_distinct_hosts(demand.job_constraints) or _wants_distinct_hosts(demand.group_constraints):
         runs_other_group = any(group[:2] == survey.group[:2] for group in room.groups)
         found[SchedulerCheck(FilterStage.DISTINCT_HOSTS)] = (
             False if survey.group in room.groups else None if runs_other_group else True
@@ -128,6 +128,12 @@ def verdicts(survey: PlacementSurvey, room: ClientRoom) -> dict[SchedulerCheck, 
     if "distinct_property" in operands:
         found[SchedulerCheck(FilterStage.DISTINCT_PROPERTY)] = None
     return found
+
+
+def _wants_distinct_hosts(constraints: Iterable[Constraint]) -> bool:
+    """The first such constraint decides. Nomad reads its value as Go reads a boolean."""
+    values = (constraint.RTarget for constraint in constraints if constraint.Operand == DISTINCT_HOSTS)
+    return next(values, "false") not in {"0", "f", "F", "false", "False", "FALSE"}
 
 
 def missing_volumes(demand: Demand, room: ClientRoom) -> list[str]:

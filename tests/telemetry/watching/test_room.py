@@ -95,6 +95,25 @@ def test_a_sidecar_adds_to_the_needed_cpu_but_a_prestart_task_does_not():
     assert TOO_LITTLE == Nomad([client("c1")], [taking(700)], Tasks=tasks).text()
 
 
+@pytest.mark.parametrize("hook", ["prestart", "poststop"])
+def test_a_poststart_sidecar_runs_beside_neither_a_prestart_nor_a_poststop_task(hook):
+    tasks = [
+        task(500, Lifecycle={"Hook": hook}),
+        task(256),
+        task(128, Lifecycle={"Hook": "poststart", "Sidecar": True}),
+    ]
+
+    assert TOO_LITTLE == Nomad([client("c1")], [taking(700)], Tasks=tasks).text()
+
+
+@pytest.mark.parametrize(("value", "is_on"), [("", True), ("true", True), ("false", False)])
+def test_distinct_hosts_can_be_turned_off(value, is_on):
+    constraints = [{"Operand": "distinct_hosts", "RTarget": value}]
+    nomad = Nomad([client("c1")], [taking(700, JobID="web", TaskGroup="g")], Constraints=constraints)
+
+    assert is_on != (nomad.text() == TOO_LITTLE)
+
+
 def test_free_capacity_is_omitted_if_there_are_too_many_allocations():
     expected = "No client fits: cpu exhausted. It needs 500 MHz of CPU."
 
