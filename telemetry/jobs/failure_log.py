@@ -42,10 +42,10 @@ class StoredFailures(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class SharedTrait(NamedTuple):
-    """*count* of the last *failures* have a trait that is rare among the successful runs."""
+    """*matching* of the last *failures* have a trait that is rare among the successful runs."""
 
     text: str
-    count: int
+    matching: int
     failures: int
 
 

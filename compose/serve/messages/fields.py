@@ -142,14 +142,15 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
 
 
 def _end_without_repeat(record: AlertRecord, name: str) -> AlertEnd:
-    word = Ending.EXPIRED.word
-    if record.evidence.has_expired(record.ended_at):
-        return AlertEnd(word, f"the failed run of {name} was not repeated", "This is no recovery. A day has passed.")
-    if record.evidence.usual_share is None:
-        detail = "This is no recovery. Only runs with another ID or another input have succeeded."
-        return AlertEnd(word, f"a failed run of {name} was not repeated", detail)
-    detail = "The failed runs were not repeated, so their work is still undone."
-    return AlertEnd(word, f"other runs of {name} succeed", detail)
+    evidence = record.evidence
+    last = f"The last failed run was {record.run:.{NAME_LETTERS_MAX}}."
+    has_other_successes = not evidence.has_expired(record.ended_at)
+    if has_other_successes and evidence.usual_share is not None:
+        detail = f"The failed runs were not repeated, or only a few of them. {last}"
+        return AlertEnd(Ending.EXPIRED.word, f"other runs of {name} succeed", detail)
+    why = f"Only other work has succeeded. {last}" if has_other_successes else "A day has passed."
+    outcome = f"a failed run of {name} was not repeated successfully"
+    return AlertEnd(Ending.EXPIRED.word, outcome, f"This is no recovery. {why}")
 
 
 def _worked_again_at(record: AlertRecord) -> float:

@@ -35,7 +35,7 @@ def with_trait(finding: Finding, trait: SharedTrait | None) -> Finding:
     """Return *finding* with what the failed runs have in common. That comes first, because it points at the cause."""
     if trait is None:
         return finding
-    which = "The" if trait.count == trait.failures else f"{trait.count} of the"
+    which = "The" if trait.matching == trait.failures else f"{trait.matching} of the"
     sentence = f"{which} last {trait.failures} failed runs have {trait.text}."
     cause = f"{sentence} {finding.evidence.cause}"
     return dataclasses.replace(

@@ -88,7 +88,11 @@ def test_the_successes_of_other_customers_are_no_recovery():
     cluster.wait(70)
 
     [record] = cluster.workload.alert_store.records()
-    assert ("EXPIRED", "a failed run of export-* was not repeated") == end_of([record], "export-*")[:2]
+    assert (
+        "EXPIRED",
+        "a failed run of export-* was not repeated successfully",
+        "This is no recovery. Only other work has succeeded. The last failed run was export-1044.",
+    ) == end_of([record], "export-*")
 
 
 @pytest.mark.parametrize(
