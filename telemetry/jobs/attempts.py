@@ -113,6 +113,8 @@ class RunAttempt(NamedTuple):
     failures: int = 0
     """How often its most-failed task has failed."""
     error: RunError = NO_RUN_ERROR
+    node: str = ""
+    preempted_by: str = ""
 
 
 @dataclass(slots=True)
@@ -325,6 +327,8 @@ def _attempt(allocation: Allocation, spec: TaskGroup | None, now: float) -> RunA
         unstarted=unstarted if states else None,
         failures=restarts + (allocation.ClientStatus == "failed"),
         error=_error(failed, allocation, spec),
+        node=allocation.NodeID,
+        preempted_by=allocation.preempted_by,
     )
 
 

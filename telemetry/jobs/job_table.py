@@ -14,7 +14,7 @@ from telemetry.jobs import auto_reverts, skipped
 from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.events import stop_of, subjects_of
-from telemetry.jobs.failed_tasks import FailedTask, failed_tasks
+from telemetry.jobs.failed_tasks import FailedTask, LiveTask, failed_tasks, live_tasks
 from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
@@ -117,6 +117,11 @@ class JobTable:
         """Return the tasks whose stderr a message may soon quote."""
         with self._lock:
             return [task for key in self._restless for task in failed_tasks(key, self._jobs[key])]
+
+    def live_tasks(self) -> list[LiveTask]:
+        """Return the tasks whose stderr a message would quote if they failed."""
+        with self._lock:
+            return [task for key, known in self._jobs.items() for task in live_tasks(key, known)]
 
     def stored(self) -> list[StoredGroup]:
         """Return the state to keep across a restart."""

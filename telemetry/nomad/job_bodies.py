@@ -127,6 +127,11 @@ class Allocation(msgspec.Struct, frozen=True, gc=False):
         return self.ClientStatus == "lost" or (self.DesiredStatus == "stop" and self.DesiredDescription == _LOST)
 
     @property
+    def preempted_by(self) -> str:
+        """The ID of the allocation that has taken its room, or ""."""
+        return self.DesiredDescription.partition("Preempted by alloc ID ")[2] if self.DesiredStatus == "evict" else ""
+
+    @property
     def is_wanted(self) -> bool:
         """Whether Nomad wants the allocation to run and it has not ended."""
         return self.DesiredStatus == "run" and self.ClientStatus in {"pending", "running", "unknown"}

@@ -4,7 +4,8 @@ import json
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from telemetry.nomad.quoting import quote
+from telemetry.nomad.other_scripts import foreign_words, without_foreign_values
+from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
 
 TAIL_BYTES = 16_384
 """The trace of a Java program can be 10 kB long."""
@@ -23,6 +24,23 @@ _ERROR = re.compile(
     r"\w(?:Error|Exception)\b|(?i:\b(?:error|err|exception|fatal|panic(?:ked)?|emerg|crit(?:ical)?|fail(?:ed|ure)?|cannot|can't"
     r"|could not|couldn't|unable|denied|refused|not found|no such|invalid|missing|unbound|not set|required|illegal)\b)"
 )
+_SYSTEM_ERROR = re.compile(
+    r"\b(?:no such file or directory|no space left on device|disk quota exceeded|read-only file system|permission denied"
+    r"|operation not permitted|is a directory|not a directory|exec format error|too many open files|input/output error"
+    r"|cannot allocate memory|address already in use|connection (?:refused|reset by peer|timed out)|broken pipe"
+    r"|no route to host|network is unreachable|name or service not known|temporary failure in name resolution"
+    r"|certificate verify failed)\b",
+    re.IGNORECASE,
+)
+"""Fixed texts of the system. They hold no value, so they can pass the filter from anywhere in a line."""
+_CLOSING = re.compile(
+    r"previous errors?|errors? above|above errors?|see above|not recoverable|\b(?:exiting|aborting|giving up)\b"
+    r"|\bexit(?:ed)? (?:with )?(?:code|status)|returned (?:non-zero exit )?status|\*\*\* \[.*\] Error \d|^rsync error: ",
+    re.IGNORECASE,
+)
+"""A line that says only that there was an error."""
+_CAUSE_LINES_MAX = 5
+"""How far before such a line its error can be."""
 _ROUTINE = re.compile(
     r"^.{0,60}?(?:\b(?:INFO|DEBUG|TRACE|WARN(?:ING)?)\b|(?i:level\"?[=:] ?\"?(?:info|debug|trace|warn)))"
 )
@@ -41,30 +59,56 @@ _TECHNICAL = re.compile(r"\b(?:[A-Z][A-Za-z]{0,30}(?:Error|Exception)|E[A-Z]{4,1
 _MODULE = re.compile(r"""(?:No module named|Cannot find module) ['"]([a-z][a-z_-]{1,24})['"]""")
 
 
-def stderr_line(tail: str, names: Collection[str] = ()) -> str:
-    """Return the last error in the *tail* of a log without any value, or "". *names* are the job's own names."""
+def is_cut(tail: str) -> bool:
+    """Return whether the log may have more before *tail*."""
+    return len(tail.encode(errors="replace")) >= TAIL_BYTES
+
+
+def stderr_line(tail: str, names: Collection[str] = (), start: int = 0) -> str:
+    """Return the last error in the *tail* of a log without any value, or "". *names* are the job's own names.
+
+    Only the lines that end after *start* count.
+    """
     lines = [_COLOUR.sub("", line[:_LINE_LETTERS_MAX]).rstrip() for line in tail.splitlines()]
-    if len(tail) >= TAIL_BYTES:
-        del lines[0]  # Its beginning is missing, and with it the label of a secret.
-    line = _chosen([line for line in _outside_keys(lines) if not _NO_MESSAGE.match(line)])
+    first = len(lines) - len(tail[start:].splitlines())
+    if is_cut(tail):
+        first = max(first, 1)  # The beginning of the first line is missing, and with it the label of a secret.
+    line = _chosen([line for line in [*_without_keys(lines)][first:] if not _NO_MESSAGE.match(line)])
     line = _ERRNO.sub("", line)
     line = _HOST_AND_PORT.sub(r"port \1", _PACKAGE.sub("", _PREFIX.sub("", _message_in(line))))
-    return quote(line, {*names, *_TECHNICAL.findall(line), *_MODULE.findall(line)})
+    text = without_foreign_values(line)
+    kept = {*names, *_TECHNICAL.findall(text), *_MODULE.findall(text), *foreign_words(text)}
+    return _with_system_error(quote(text, kept), line)
 
 
-def _outside_keys(lines: Sequence[str]) -> Iterator[str]:
+def _with_system_error(quoted: str, line: str) -> str:
+    """Add the system's error in *line* if the filter has removed it, as a part of text in quotes or brackets."""
+    errors = _SYSTEM_ERROR.findall(line)
+    if not errors or _SYSTEM_ERROR.search(quoted):
+        return quoted
+    error = errors[-1].lower()
+    return f"{quoted[: QUOTE_LETTERS_MAX - len(error) - 2]}: {error}" if quoted else error
+
+
+def _without_keys(lines: Sequence[str]) -> Iterator[str]:
+    """Yield each line, but "" for those inside a key."""
     is_in_key = False
     for line in lines:
-        if not is_in_key:
-            yield line
+        yield "" if is_in_key else line
         is_in_key = (is_in_key or "-----BEGIN" in line) and "-----END" not in line
 
 
 def _chosen(lines: Sequence[str]) -> str:
     """Return the last error. Without one, a script's last words are its error, but a routine entry of a log is not."""
-    errors = (line for line in reversed(lines[-_LATER_LINES_MAX:]) if _ERROR.search(line) and not _ROUTINE.match(line))
-    last = lines[-1] if lines and not _ROUTINE.match(lines[-1]) else ""
-    return next(errors, last)
+    newest_first = [line for line in reversed(lines[-_LATER_LINES_MAX:]) if not _ROUTINE.match(line)]
+    errors = [line for line in newest_first if _ERROR.search(line) or _SYSTEM_ERROR.search(line)]
+    if not errors:
+        return lines[-1] if lines and not _ROUTINE.match(lines[-1]) else ""
+    if _CLOSING.search(errors[0]):
+        place = newest_first.index(errors[0])
+        near = newest_first[place : place + _CAUSE_LINES_MAX + 1]
+        return next(filter(_SYSTEM_ERROR.search, near), errors[0])
+    return errors[0]
 
 
 def _message_in(line: str) -> str:

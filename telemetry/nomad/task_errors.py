@@ -6,7 +6,7 @@ from typing import NamedTuple
 from telemetry.nomad.diagnosis import SIGKILLED, Fault, Kind
 from telemetry.nomad.group_bodies import Role
 from telemetry.nomad.host_stats import Shortage, suspected_in
-from telemetry.nomad.job_bodies import Allocation, Task, TaskGroup
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Task, TaskGroup
 from telemetry.nomad.quoting import quote
 
 _READS_OR_WRITES = re.compile(r"Template failed: (?:error rendering|[a-z.]+\()")
@@ -26,6 +26,8 @@ class TaskError(NamedTuple):
     suspected: Shortage | None = None
     """The client's resource that the error points at."""
     is_of_sidecar: bool = False
+    log_began_at: float = 0.0
+    """Of a task that has exited: its log has no older line."""
 
     @property
     def is_own_exit(self) -> bool:
@@ -52,6 +54,8 @@ def _details_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
         return TaskError(fault.kind, memory_limit=memory_limit_of(spec.task(fault.task) if spec else None))
     if fault.kind is Kind.CHECK:
         return TaskError(fault.kind, ran_seconds=fault.ran)
+    if fault.kind is Kind.EXIT and not fault.message and fault.allocation is not None:
+        return TaskError(fault.kind, log_began_at=_first_start(fault.allocation, fault.task))
     if not fault.message or fault.allocation is None:
         return TaskError(fault.kind)
     return TaskError(
@@ -59,6 +63,13 @@ def _details_of(fault: Fault, spec: TaskGroup | None) -> TaskError:
         quote_of(fault.message, fault.allocation, spec),
         may_come_from_data=fault.kind is Kind.TEMPLATE and not _READS_OR_WRITES.match(fault.message),
     )
+
+
+def _first_start(allocation: Allocation, task: str) -> float:
+    """Return when *task* first started. If Nomad has dropped that event, return when its allocation was placed."""
+    state = (allocation.TaskStates or {})[task]
+    starts = [event.Time / NANOSECONDS for event in state.Events or () if event.Type == "Started"]
+    return starts[0] if len(starts) > state.Restarts else allocation.CreateTime / NANOSECONDS
 
 
 def quote_of(message: str, allocation: Allocation, spec: TaskGroup | None) -> str:

@@ -8,20 +8,24 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from compose.install.builder.serve_files import policy_text
 from compose.settings.file import parse_settings
 from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.apis.nomad_api import ApiError
 from telemetry.jobs.owner import Default, problems
+from telemetry.nomad import job_bodies as bodies
 from telemetry.nomad.stderr_lines import TAIL_BYTES, stderr_line
 from telemetry.watching.polling import stderr_reader
 from telemetry.watching.polling.forwarding import Forwarding
+from tests.telemetry.watching.batch_life import moment, nanoseconds
 from tests.telemetry.watching.busy_batches import Batches
 from tests.telemetry.watching.workload_life import START, Life
 
 TAILS = [block.split("\n", 1) for block in Path(__file__).with_name("stderr_tails.txt").read_text().split("=== ")[1:]]
 ON = (Default(settings={"quote_stderr": "on"}),)
+HARMLESS = "could not load the optional theme\n"
 LEAKS = (
     "Error: cannot connect to postgres://shop:{}@db:5432/shop",
     "fatal: login failed, password: {}",
@@ -37,7 +41,7 @@ LEAKS = (
 
 
 class Reading:
-    """A reader whose Nomad has one *tail* for every task."""
+    """A reader whose Nomad has one *tail* for every task. It may be a function of the time."""
 
     def __init__(self, monkeypatch, workload, defaults, tail):
         self.requests, self.now, self.evidence = 0, 0.0, ClusterEvidence()
@@ -46,7 +50,7 @@ class Reading:
             self.requests += 1
             if isinstance(tail, Exception):
                 raise tail
-            return tail
+            return tail(self.now) if callable(tail) else tail
 
         monkeypatch.setattr(stderr_reader, "stderr_of", stderr_of)
         monkeypatch.setattr(stderr_reader, "NomadApi", nullcontext)
@@ -101,6 +105,18 @@ def test_the_error_of_a_real_trace_is_chosen(line, tail):
         ("bash: ./run.sh: No such file or directory\n", "bash: …: No such file or directory"),
         ("cat: /etc/shop.conf: Permission denied\n", "cat: …: Permission denied"),
         ("listen EADDRINUSE: address already in use :::8080\n", "listen EADDRINUSE: address already in use port 8080"),
+        (
+            "tar: /srv/up: Cannot stat: No such file or directory\ntar: Exiting with failure status due to previous errors\n",
+            "tar: Cannot stat: No such file or directory",
+        ),
+        ("open: Permission denied\nError: the schema is invalid\n", "Error: the schema is invalid"),
+        ("urllib.error.URLError: <urlopen error [Errno 111] Connection refused>\n", "URLError: connection refused"),
+        ("Ошибка подключения к базе db7\n", "Ошибка подключения к базе …"),
+        ("错误\N{FULLWIDTH COLON}无法连接数据库\n", "错误: 无法连接数据库"),
+        ("Неверный пароль: лошадь батарея\n", "Неверный пароль …"),
+        ("Нет доступа для «лошадь батарея» и лЖиЗнь и жизнь7\n", "Нет доступа для … и … и …"),
+        ("错误的密码是马电池\n", "错误的密码 …"),
+        ("login failed, password: лошадь\n", "login failed, password"),
         ("listen: address already in use port 8080 hunter\n", "listen: address already in use"),
     ],
 )
@@ -108,11 +124,59 @@ def test_logs_without_a_trace(tail, line):
     assert line == stderr_line(tail)
 
 
-def test_a_page_begins_with_the_error_and_needs_one_request(monkeypatch):
-    record, requests = page(monkeypatch, "KeyError: 'DATABASE_URL'\n")
+def test_a_page_begins_with_the_error_and_needs_one_request_after_its_marks(monkeypatch):
+    record, requests = page(monkeypatch, lambda now: "KeyError: 'DATABASE_URL'\n" * (now >= 40))
 
-    assert ("KeyError: DATABASE_URL. Exit code 1.", 1) == (record.brief.cause, requests)
+    assert ("KeyError: DATABASE_URL. Exit code 1.", 3) == (record.brief.cause, requests)
     assert not record.brief.has_only_exit_code
+
+
+@pytest.mark.parametrize("noise", ["", "INFO started\n" * 2_000], ids=["short", "long"])
+@pytest.mark.parametrize(
+    ("at_exit", "cause"),
+    [
+        ("", "Exit code 1."),
+        ("the index is corrupt\n", "The index is corrupt. Exit code 1."),
+        (HARMLESS, "Could not load the optional theme. Exit code 1."),
+    ],
+)
+def test_only_a_line_from_shortly_before_the_exit_is_quoted(monkeypatch, noise, at_exit, cause):
+    record, _ = page(monkeypatch, lambda now: (noise + HARMLESS + at_exit * (now >= 40))[-TAIL_BYTES:])
+
+    assert cause == record.brief.cause
+
+
+def test_a_long_batch_run_has_its_error(monkeypatch):
+    cluster = Batches(ON)
+    cluster.submit("backup")
+    state = bodies.TaskState("running", StartedAt=moment(0))
+    running = bodies.Allocation("a", "ci", "backup", "g", "g[0]", "running", "run", CreateTime=nanoseconds(0))
+    cluster.workload.take([replace(running, TaskStates={"main": state})], START)
+    reading = Reading(monkeypatch, cluster.workload, ON, lambda now: HARMLESS + "the disk is gone\n" * (now >= 600))
+    reading.run(1, 600)
+    assert reading.requests <= 30
+
+    events = [
+        bodies.TaskEvent("Terminated", nanoseconds(600), ExitCode=1),
+        bodies.TaskEvent("Not Restarting", nanoseconds(600), RestartReason="Policy allows no restarts"),
+    ]
+    ended = {"ClientStatus": "failed", "ModifyIndex": 9, "ModifyTime": nanoseconds(600)}
+    state = bodies.TaskState("dead", StartedAt=moment(0), FinishedAt=moment(600), Events=events)
+    cluster.workload.take([replace(running, TaskStates={"main": state}, **ended)], START + 600)
+    [record] = reading.run(600, 620)
+    assert "The disk is gone. Exit code 1." == record.brief.cause
+
+
+def test_a_cut_first_line_is_never_quoted_although_the_log_is_not_ascii():
+    tail = "correct horse battery\n" + " é" * ((TAIL_BYTES - 22) // 3)
+
+    assert "" == stderr_line(tail)
+
+
+def test_a_key_that_began_before_the_recent_part_stays_hidden():
+    earlier = "-----BEGIN PRIVATE KEY-----\n"
+
+    assert "" == stderr_line(f"{earlier}horse battery\n", start=len(earlier))
 
 
 def test_a_failed_run_of_a_family_has_its_error(monkeypatch):
