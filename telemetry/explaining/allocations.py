@@ -42,7 +42,9 @@ class GroupEvidence:
         return allocation.NodeID if self.is_on_every_client else allocation.Name
 
     def _has_finished(self, allocation: Allocation) -> bool:
-        return self.is_batch and allocation.DesiredStatus == "run" and allocation.ClientStatus == "complete"
+        """An allocation of an earlier version belongs to an earlier run."""
+        is_complete = allocation.DesiredStatus == "run" and allocation.ClientStatus == "complete"
+        return self.is_batch and is_complete and self._is_up_to_date(allocation)
 
     def _is_up_to_date(self, allocation: Allocation) -> bool:
         return bool(self.evidence.run) or allocation.JobVersion in {None, self.job.Version}

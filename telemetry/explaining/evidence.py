@@ -54,6 +54,8 @@ class JobEvidence:
     """The stderr saved in the history, by allocation and task."""
     remembered: tuple[StoredGroup, ...] = ()
     """The state that `serve` keeps for the job's groups."""
+    preemptors: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """The namespace and the job of each allocation that took the room of one of these, if the reader may see it."""
     culprit: str = ""
     """The cause outside the job that `serve` names, as sentences."""
     needed_job: tuple[str, str] | None = None

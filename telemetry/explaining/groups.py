@@ -1,5 +1,6 @@
 """Finds the failure that best explains one task group. Its timeline says whether the group serves. Pure."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
@@ -19,6 +20,7 @@ from telemetry.jobs.timeline.model import Reason
 from telemetry.jobs.wording import missed_deadline, not_replaced, predecessor_wait, templates_of, wait_of
 from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
+from telemetry.shared.durations import short_duration
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,10 +109,23 @@ def _report(group: GroupEvidence, task_group: Group) -> GroupReport:
 def _notes(group: GroupEvidence, *, has_service_fault: bool) -> Iterator[str]:
     if not has_service_fault:
         yield from partial_failures(group)
+    yield from _exits(group)
     if too_slow := missed_deadline(group.timeline, group.job.SubmitTime / NANOSECONDS):
         yield too_slow
     if no_replacement := not_replaced(group.timeline):
         yield f'Group "{group.timeline.spec.Name}": {no_replacement}'
+
+
+def _exits(group: GroupEvidence) -> Iterator[str]:
+    """Yield a note for each task that exits with code 0 and is restarted. That is no failure, but may not be meant."""
+    times = defaultdict(list)
+    for fault in (fault for allocation in group.wanted for fault in diagnose(allocation)):
+        if fault.reason == AFTER_WORK:
+            times[fault.task].append(fault.at)
+    for task, exits in sorted(times.items()):
+        first, last = (short_duration(max(1.0, group.evidence.now - at)) for at in (min(exits), max(exits)))
+        when = f"{last} ago" if len(exits) == 1 else f"at least {len(exits)} times in the last {first}, last {last} ago"
+        yield f'Task "{task}" of group "{group.name}" exited with code 0 {when}. Nomad restarts it after each exit.'
 
 
 def _without(allocations: list[Allocation], faults: list[Fault]) -> list[Allocation]:
@@ -136,10 +151,18 @@ def _past_faults(group: GroupEvidence, task_group: Group) -> Iterator[Fault]:
                 yield replace(fault, kind=Kind.WAITING, text=text)
             elif _is_harmless_restart(fault, task_group):
                 continue
+            elif fault.kind is Kind.PREEMPTED and (taker := group.evidence.preemptors.get(allocation.preempted_by)):
+                yield replace(fault, text=_preemption_by(*taker, allocation))
             elif fault.reason == BY_TEMPLATE and (names := templates_of(group.timeline.spec, fault.task)):
                 yield replace(fault, text=f'Task "{fault.task}" was {BY_TEMPLATE}: {names}.')
             else:
                 yield fault
+
+
+def _preemption_by(namespace: str, job: str, allocation: Allocation) -> str:
+    where = "" if namespace == allocation.Namespace else f' in namespace "{namespace}"'
+    client = allocation.NodeName or allocation.NodeID[:8]
+    return f'Job "{job}"{where} has a higher priority, and took the place of the allocation on client "{client}".'
 
 
 def _awaits_restart_after_work(fault: Fault, allocation: Allocation) -> bool:

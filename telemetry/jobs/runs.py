@@ -408,6 +408,16 @@ class Runs:
         run = self._runs.get(failed.job)
         return run.error_behind(failed) if run else NO_RUN_ERROR
 
+    def has_allocation(self, allocation: str) -> bool:
+        """Return whether an allocation belongs to one of its runs."""
+        return any(allocation in run.attempts for run in self._runs.values())
+
+    def preemptor_of(self, job: str) -> str:
+        """Return the allocation that has taken the room of a run's last allocation, or ""."""
+        run = self._runs.get(job)
+        last = max(run.attempts.values(), key=lambda each: each.created_at, default=None) if run else None
+        return last.preempted_by if last else ""
+
     def last_attempts(self) -> Iterator[tuple[str, RunAttempt]]:
         """Yield the allocations that a message may soon be about, each with its run: the newest that failed in a group."""
         last_failed = self._runs.get(self.last_failure.job) if self.failed else None

@@ -12,7 +12,8 @@ def families_in(stubs: Iterable[JobStub]) -> dict[tuple[str, str], list[JobStub]
     families = defaultdict[tuple[str, str], list[JobStub]](list)
     for stub in stubs:
         is_one_off = stub.Type.endswith("batch") and not (stub.ParentID or stub.Periodic or WILDCARD in stub.ID)
-        if is_one_off and (pattern := pattern_of(stub.ID)):
+        is_submitted_again = stub.JobModifyIndex > stub.CreateIndex > 0 and not stub.Stop
+        if is_one_off and not is_submitted_again and (pattern := pattern_of(stub.ID)):
             families[stub.Namespace, pattern].append(stub)
     return families
 

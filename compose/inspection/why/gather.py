@@ -7,6 +7,7 @@ because a cluster without a leader must be explained, too. The only other reques
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
@@ -135,6 +136,7 @@ class Gatherer:
         nodes = threads.submit(self._nodes, evidence, notes)
         evidence = self._with_checks(evidence, threads, notes)
         evidence = self._with_consul(evidence, notes)
+        evidence = replace(evidence, preemptors=self._preemptors(evidence, notes))
         self._measure(evidence, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
@@ -232,6 +234,17 @@ class Gatherer:
         rooms = optional("the free room", "node:read", notes, lambda: read_rooms(self.nomad))
         surveys = optional("the job", "read-job", notes, lambda: read_surveys(self.nomad, *job, rooms))
         return {group: replace(survey, names_any_job=True) for group, survey in (surveys or {}).items()}
+
+    def _preemptors(self, evidence: JobEvidence, notes: list[str]) -> dict[str, tuple[str, str]]:
+        """Return the job that has last preempted each group. Nomad lists only what the token may read."""
+        by_age = sorted(evidence.allocations, key=lambda allocation: allocation.CreateIndex)
+        last = {allocation.TaskGroup: allocation.preempted_by for allocation in by_age if allocation.preempted_by}
+        found = {}
+        for taker in sorted(set(last.values()))[:THREADS]:
+            read = partial(self.nomad.find, "/v1/allocations", list[Allocation], {"namespace": "*", "prefix": taker})
+            for allocation in optional("the job that took the room", "read-job", notes, read) or ():
+                found[allocation.ID] = allocation.Namespace, allocation.JobID
+        return found
 
     def _measure(self, evidence: JobEvidence, notes: list[str]) -> None:
         """Add a note with the figures of a client, if the last failure points at its disk or memory."""

@@ -29,24 +29,20 @@ def headline(evidence: JobEvidence, reports: Sequence[GroupReport]) -> Answer:
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:
         return Answer(state=f"{name} has no runs in Nomad or in Outrider's job history.", is_well=True)
     if evidence.later_runs:
-        state = (
-            f'{name} is healthy. The last failed run was "{evidence.run}". Number of successful runs after the failure:'
-            f" {evidence.later_runs}."
-        )
-        return Answer(state=state, is_well=True)
+        return Answer(state=_after_failed_run(name, job, evidence), is_well=True)
 
     if evidence.run:
         name = f'Run "{evidence.run}" in namespace "{evidence.namespace}"'
+    if job.Type.endswith("batch"):
+        return _of_run(name, job, evidence, reports)
     working = sum(report.working for report in reports)
     wanted = sum(report.wanted for report in reports)
     details = f"Working allocations: {working} of {wanted}.{_deployment(evidence)}"
     worst = reports[0]
     if worst.is_failing or worst.working < worst.wanted:
         state = f"{name} {_in_trouble(evidence, reports)}. {details}"
-        is_down = worst.is_failing and not job.Type.endswith("batch") and _word(reports) == _DOWN
+        is_down = worst.is_failing and _word(reports) == _DOWN
         return Answer(state=state, is_well=False, since=worst.since, is_down=is_down)
-    if overdue := _overdue(name, job, evidence):
-        return overdue
     return Answer(state=f"{name} {_well(job, evidence, reports)}. {details}", is_well=True)
 
 
@@ -68,6 +64,45 @@ def main_tasks(evidence: JobEvidence) -> set[str]:
     return {task for group in (evidence.job and evidence.job.TaskGroups) or () for task in group.main_tasks}
 
 
+def _after_failed_run(name: str, job: Job, evidence: JobEvidence) -> str:
+    runs = (
+        f'The last failed run was "{evidence.run}". Number of successful runs after the failure: {evidence.later_runs}.'
+    )
+    if job.Periodic and not job.ParameterizedJob:
+        return f"{name} is healthy. {runs}"
+    return f"{name} has successful runs again. {runs} They may have done other work than the failed run."
+
+
+def _of_run(name: str, job: Job, evidence: JobEvidence, reports: Sequence[GroupReport]) -> Answer:
+    """Return the answer about a batch job's last run."""
+    subject = name if evidence.run else f"The last run of j{name[1:]}"
+    present = [each for each in evidence.allocations if each.is_wanted and each.ID not in evidence.collected]
+    done = sum(report.working for report in reports)
+    wanted = sum(report.wanted for report in reports)
+    details = f"Running or complete allocations: {done} of {wanted}."
+    worst = reports[0]
+    if worst.is_failing or worst.working < worst.wanted:
+        state = f"{subject} {_run_in_trouble(evidence, worst, is_active=bool(present))}. {details}"
+        return Answer(state=state, is_well=False, since=worst.since)
+    if overdue := _overdue(name, job, evidence):
+        return overdue
+    since = moment(max(report.working_since for report in reports), evidence.now)
+    outcome = f"has been running since {since}" if present else f"succeeded at {since}"
+    return Answer(state=f"{subject} {outcome}. {details}", is_well=True)
+
+
+def _run_in_trouble(evidence: JobEvidence, worst: GroupReport, *, is_active: bool) -> str:
+    if not worst.is_failing and (starting := starting_allocations(evidence)):
+        return f"has been starting since {moment(starting[0].CreateTime / NANOSECONDS, evidence.now)}"
+    if any(evidence.queued.values()):
+        return "is waiting for a client"
+    if not worst.is_failing or worst.fault is None:
+        return "is not complete"
+    if is_active:
+        return "has a failing task, and has not ended"
+    return f"failed at {moment(worst.fault.at, evidence.now)}" if worst.fault.at else "has failed"
+
+
 def _stopped(name: str, job: Job, evidence: JobEvidence) -> Answer:
     if versions_as_intended(evidence.versions)[-1].is_stopped_by_revert:
         return Answer(state=f"{name} is stopped.", is_well=False, kind=Kind.STOPPED.value, cause=_REVERTED)
@@ -81,7 +116,7 @@ def _overdue(name: str, job: Job, evidence: JobEvidence) -> Answer | None:
     allowed = owner_of(job.Namespace, job.ID, job.Meta or {}).max_runtime_seconds
     placed = (allocation.CreateTime / NANOSECONDS for allocation in evidence.allocations if allocation.is_wanted)
     placed_at = min(placed, default=evidence.now)
-    if not job.Type.endswith("batch") or not 0 < allowed < evidence.now - placed_at:
+    if not 0 < allowed < evidence.now - placed_at:
         return None
     cause = f"The run has exceeded the job's `outrider_max_runtime` of {duration_in_words(allowed)}. None of its tasks has failed."
     state = f"{name} has been running since {moment(placed_at, evidence.now)}."
@@ -93,10 +128,9 @@ def _well(job: Job, evidence: JobEvidence, reports: Sequence[GroupReport]) -> st
         return "is paused"
     if any(report.reason is Reason.CHECKS_UNREADABLE for report in reports):
         return "is running, but its health checks were not read"
-    word = "healthy" if any(allocation.is_wanted for allocation in evidence.allocations) else "complete"
     if any(group.checked_services for group in job.TaskGroups or ()):
-        return f"is {word}"  # Checks have no history, so the start of the tasks says nothing about their health.
-    return f"has been {word} since {moment(max(report.working_since for report in reports), evidence.now)}"
+        return "is healthy"  # Checks have no history, so the start of the tasks says nothing about their health.
+    return f"has been healthy since {moment(max(report.working_since for report in reports), evidence.now)}"
 
 
 def _in_trouble(evidence: JobEvidence, reports: Sequence[GroupReport]) -> str:

@@ -20,10 +20,10 @@ from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
 from telemetry.jobs.policies.shortfall import pending_seconds
 from telemetry.jobs.statements import Sentence, Statement, failure_statement, in_full
-from telemetry.jobs.timeline.model import Timeline
+from telemetry.jobs.timeline.model import ObservedAllocation, Timeline
 from telemetry.jobs.wording import miss_of, task_failure, unplaced
 from telemetry.nomad.capacity import PlacementSurvey
-from telemetry.nomad.diagnosis import ABOUT_IMAGE, missing_variable
+from telemetry.nomad.diagnosis import ABOUT_IMAGE, PREEMPTED, missing_variable
 from telemetry.nomad.task_errors import NO_ERROR
 
 
@@ -43,6 +43,8 @@ class Moment:
     last_ended: Callable[[AlertDefinition, Subject], AlertRecord | None] = lambda _alert, _subject: None
     is_over: Callable[[Cause, Group], bool] = lambda _cause, _group: False
     """Whether a message must no longer name the cause of a group's failure. A first message always does."""
+    job_of: Callable[[str, str], str] = lambda _namespace, _allocation: ""
+    """Returns the job of an allocation if it is in that namespace, or else ""."""
 
 
 class GroupCause(NamedTuple):
@@ -106,7 +108,7 @@ class JobCase:
         *step* says what to do, and *since* when the trouble began. *shares* is False for a fault that must not join
         the incident of a shared cause.
         """
-        sentences = tuple(self.with_stderr(each) if isinstance(each, Statement) else each for each in sentences)
+        sentences = tuple(self._in_detail(each) if isinstance(each, Statement) else each for each in sentences)
         text, cause, version = self.cause() if shares else GroupCause()
         figures = self.host_figures(cause) if shares else HostFigures()
         sentences = (*sentences, figures.text)
@@ -128,6 +130,25 @@ class JobCase:
             brief=replace(
                 brief, step=step or figures.step or brief.step, since=since, is_only_group=len(self.job.groups) <= 1
             ),
+        )
+
+    def _in_detail(self, statement: Statement) -> Statement:
+        if statement.full == PREEMPTED:
+            return self.with_preemptor(statement, self._last_preemptor())
+        return self.with_stderr(statement)
+
+    def _last_preemptor(self) -> str:
+        allocations = (each for group in self.job.groups.values() for each in group.observed.allocations.values())
+        return _last_preemptor_of(allocations)
+
+    def with_preemptor(self, statement: Statement, allocation: str) -> Statement:
+        """Name the job of the *allocation* that took the room. Its readers may not see the jobs of other namespaces."""
+        job = self.moment.job_of(self.key[0], allocation) if allocation else ""
+        if not job:
+            return statement
+        text = f"Job {job:.100} took its room."
+        return statement._replace(
+            full=f"{statement.full} {text}", short=f"{text} {statement.short}", label=statement.label or statement.full
         )
 
     def with_stderr(self, statement: Statement) -> Statement:
@@ -187,6 +208,9 @@ class GroupCase(JobCase):
     def failing_since(self) -> float:
         """When the first failure that still counts happened, or 0."""
         return min((streak.first_at for streak in self.failures.streaks.values()), default=0.0)
+
+    def _last_preemptor(self) -> str:
+        return _last_preemptor_of(self.group.observed.allocations.values())
 
     def failure(self, *, names_group: bool = False) -> Sentence:
         """Return the last failure, or "". *names_group* is for an alert about a job with several groups."""
@@ -262,6 +286,12 @@ class GroupCase(JobCase):
         if version:
             texts.append(never_worked(version))
         return GroupCause(" ".join(texts), cause, version)
+
+
+def _last_preemptor_of(allocations: Iterable[ObservedAllocation]) -> str:
+    preempted = (each for each in allocations if each.faults.preempted_by)
+    last = max(preempted, key=lambda each: each.changed_at, default=None)
+    return last.faults.preempted_by if last else ""
 
 
 def _rank(cause: GroupCause) -> tuple[bool, bool]:

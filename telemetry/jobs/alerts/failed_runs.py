@@ -274,6 +274,7 @@ def _failure(case: JobCase, intro: str, run: FailedRun, at: float, *, before: st
         group=run.group if len(specs) > 1 else "",
         log=TaskLog(error.allocation, error.task),
     )
+    statement = case.with_preemptor(statement, runs.preemptor_of(run.job))
     evidence = AlertEvidence(at=at, expires_at=_expiry(case, at), run=run.job, cause=case.with_stderr(statement).short)
     return case.found(
         before, statement, after, since=error.first_at or at, argument=run.job, evidence=evidence, shares=False

@@ -57,6 +57,8 @@ class Faults(NamedTuple):
     """What Nomad says about its last failure."""
     error: TaskError = NO_ERROR
     """The details of the last of *failures*."""
+    preempted_by: str = ""
+    """The ID of the allocation that has taken its room."""
 
     def error_of(self, failure: Failure) -> TaskError:
         """Return the details of *failure*. Only those of the last failure are kept."""
@@ -103,6 +105,7 @@ def faults_after(known: Faults, allocation: Allocation, roles: Mapping[str, Role
         cause=cause,
         symptom=symptom_in(last) if last else known.symptom,
         error=error,
+        preempted_by=allocation.preempted_by,
     )
 
 

@@ -219,6 +219,39 @@ def test_the_failures_of_a_purged_job_do_not_explain_its_successor():
     assert "unknown" == answer.kind
 
 
+def test_the_runs_of_earlier_versions_do_not_count_and_a_failed_run_is_called_that():
+    versions = [version(number, 400 - 100 * number, kind="batch") for number in (2, 1, 0)]
+    complete = [allocation(399 - 100 * number, status="complete", JobVersion=number) for number in (0, 1)]
+
+    state = why(versions, *complete, allocation(199, crash(198, 190), JobVersion=2)).state
+    assert state.startswith('The last run of job "web" in namespace "prod" failed at ')
+    assert state.endswith("Running or complete allocations: 0 of 1.")
+    assert " succeeded at " in why(versions[1:], *complete).state
+
+
+def test_the_exits_of_a_worker_are_shown_although_it_is_healthy():
+    events = [*crash(300, 200, ExitCode=0), *crash(195, 100, ExitCode=0), event("Started", 95)]
+    answer = why([OLD], allocation(301, events, "running"))
+
+    assert answer.is_well
+    assert any("exited with code 0 at least 2 times" in note for note in answer.notes)
+
+
+@pytest.mark.parametrize(
+    ("preemptors", "words"),
+    [
+        ({"other": ("prod", "trino")}, 'Job "trino" has a higher priority'),
+        ({"other": ("data", "trino")}, 'Job "trino" in namespace "data" has'),
+        ({}, "A job with a higher priority"),
+    ],
+)
+def test_a_preemption_names_the_job_that_the_reader_may_see(preemptors, words):
+    evicted = {"DesiredStatus": "evict", "DesiredDescription": "Preempted by alloc ID other"}
+    preempted = allocation(900, [event("Started", 899)], "complete", changed=20, **evicted)
+
+    assert words in why([OLD], preempted, preemptors=preemptors).cause
+
+
 def test_a_long_value_is_cut_around_its_first_difference():
     """A template differs in one line of many."""
     [change] = changes_of(diff("EmbeddedTmpl", "x" * 500 + "port=1" + "y" * 500, "x" * 500 + "port=2" + "y" * 500))

@@ -375,6 +375,22 @@ def test_a_run_whose_end_nomad_has_dropped_does_not_show_that_a_job_has_worked()
 # Preemption.
 
 
+@pytest.mark.parametrize(("taker", "is_named"), [("of-trino", True), ("in-another-namespace", False)])
+def test_a_page_names_the_job_of_its_namespace_that_took_the_room(taker, is_named):
+    life = Life()
+    life.job()
+    life.allocation(1, "running")
+    life.workload.evaluate(START + 99)
+    life.job(100, name="trino")
+    life.allocation(100, "running", name="of-trino", job="trino", created=100)
+    life.allocation(100, "complete", desired="evict", DesiredDescription=f"Preempted by alloc ID {taker}")
+    for at in range(100, 140):
+        life.workload.evaluate(START + at)
+
+    [record] = life.workload.alert_store.records()
+    assert is_named == record.brief.cause.startswith("Job trino took its room. Nomad preempted it")
+
+
 @pytest.mark.parametrize(
     ("job", "severity"),
     [
