@@ -47,7 +47,7 @@ FAILED = decided(
             default=alerts.RUN_FAILED.numbers["stray"],
             unit=Unit.COUNT,
             most=1.0,
-            why="With 1, the first stray failure of a day warns. With 0, only a streak or a jump in the failure rate does.",
+            why="With 1, stray failures warn, at most once an hour. With 0, only a streak or a jump in the failure rate does.",
         ),
     ),
     summary=job_summary("A run of {job} failed"),
