@@ -13,7 +13,7 @@ from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_memory import FamilyMemory
 from telemetry.jobs.jobs import PROBLEM_LETTERS_MAX, JobKey, JobState, settings_in
 from telemetry.jobs.owner import Owner, problems
-from telemetry.jobs.runs import Runs, StoredRuns
+from telemetry.jobs.runs import Runs, StoredFamily, StoredRuns
 from telemetry.jobs.skipped import size_of
 from telemetry.nomad.job_bodies import Job
 
@@ -41,22 +41,36 @@ class FamilyMembers:
         self._jobs = jobs
         self._members: dict[JobKey, _Member] = {}
         self._memories = {
-            runs.key: FamilyMemory(FailureLog(runs.log), dict(runs.created), runs.submitted_at)
+            runs.key: FamilyMemory(FailureLog(runs.log), dict(runs.family.created), runs.family.submitted_at)
             for runs in stored
-            if runs.created
+            if runs.family
         }
 
     def with_memories(self, stored: Iterable[StoredRuns]) -> list[StoredRuns]:
         """Return the *stored* batch jobs, and what is remembered of each family."""
         by_key = {runs.key: runs for runs in stored}
         for key, memory in self._memories.items():
-            by_key[key] = replace(
-                by_key.get(key) or StoredRuns(key, 0),
-                log=memory.failures.stored(),
-                created=dict(memory.created),
-                submitted_at=memory.submitted_at,
-            )
+            runs = by_key.get(key) or StoredRuns(key, 0)
+            family = StoredFamily(created=dict(memory.created), submitted_at=memory.submitted_at)
+            if (known := self._jobs.get(key)) and known.is_family:
+                family = replace(family, last_member=known.last_member, kind=known.kind, meta=known.meta)
+            by_key[key] = replace(runs, log=memory.failures.stored(), family=runs.family or family)
         return list(by_key.values())
+
+    def revive(self, stored: StoredRuns, now: float) -> JobState | None:
+        """Return a *stored* family of which Nomad has no job left. It may still have failed runs to report."""
+        family, memory = stored.family, self._memories.get(stored.key)
+        if family is None or memory is None or not family.last_member or stored.key in self._jobs:
+            return None
+        runs = Runs(name=stored.key[1], is_family=True, log=memory.failures)
+        runs.restore(stored, now)
+        if _is_spent(runs, now):
+            return None
+        known = JobState(
+            stored.index, Owner(), family.kind, runs=runs, meta=family.meta, last_member=family.last_member
+        )
+        self._jobs[stored.key] = known
+        return known
 
     def place(self, job: Job) -> JobKey | None:
         """Remember a version of *job*, and return its family. An ID that is submitted again is a job of its own."""

@@ -277,6 +277,7 @@ class JobTable:
                     present_jobs.append(subject)
             self._collect(is_listed, present_jobs, present_ids, now)
             news.update(deployment.ID for deployment in ordered if self._deployed(deployment, now))
+            self._revive_families(is_listed, now)
             self._drop_unclaimed_state(is_listed)
             self._vanished.confirm_rolled_back()
             self._listed_at = now
@@ -318,6 +319,12 @@ class JobTable:
             return True
         known = self._jobs.get((stub.Namespace, stub.ID))
         return known is not None and known.modified >= stub.JobModifyIndex
+
+    def _revive_families(self, is_listed: Callable[[str], bool], now: float) -> None:
+        for key, stored in self._stored_runs.items():
+            if is_listed(key[0]) and (family := self._members.revive(stored, now)):
+                family.choose(key, self._defaults)
+                self._touch(key)
 
     def _drop_unclaimed_state(self, is_listed: Callable[[str], bool]) -> None:
         """Drop the saved state of the jobs that the lists would have shown."""

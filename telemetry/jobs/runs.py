@@ -60,6 +60,16 @@ _RESTORED = ""
 """The job ID under which stored results are kept."""
 
 
+class StoredFamily(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
+    """A `FamilyMemory`, and the job whose settings the family has. That job is "" if the family is no longer watched."""
+
+    created: dict[str, int]
+    submitted_at: float
+    last_member: str = ""
+    kind: str = ""
+    meta: dict[str, str] = {}
+
+
 class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
     """A batch job's saved state. *index* is the Raft index of its version, and *owner* has team, severity and runbook."""
 
@@ -72,9 +82,7 @@ class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
     """Set for a periodic job with alerts, whose loss is reported."""
     vanished_at: float = 0.0
     log: StoredFailures | None = None
-    created: dict[str, int] = {}
-    submitted_at: float = 0.0
-    """The last two are those of a `FamilyMemory`."""
+    family: StoredFamily | None = None
 
 
 class Timing(NamedTuple):
@@ -195,7 +203,9 @@ class Runs:
     def restore(self, stored: StoredRuns, now: float) -> None:
         """Restore the saved state. Call it before the children are applied."""
         self._results[_RESTORED], self._children = list(stored.results), stored.children
-        if not self.is_family:
+        if self.is_family:
+            self._modified = max(self._modified, stored.index)
+        else:
             self.log = FailureLog(stored.log)
         self.begun(stored.started_at)
         self._digest(now)

@@ -126,10 +126,13 @@ def test_a_collected_job_recovers_when_its_id_succeeds():
 # Summaries.
 
 
+@pytest.mark.parametrize("collects", [False, True])
 @pytest.mark.parametrize("restarts", [False, True])
-def test_the_failures_without_a_message_are_named_once_an_hour(restarts):
-    cluster = Batches()
+def test_the_failures_without_a_message_are_named_once_an_hour(restarts, collects):
+    cluster = Batches((Default(job="build-0*", settings={"team": "ci"}),))
     cluster.runs("ssssssF" + "ssssF" * 2 + "ssssss")
+    if collects:
+        cluster.collect()
     if restarts:
         cluster.restart()
     wait(cluster, 50 * 60)
@@ -137,7 +140,7 @@ def test_the_failures_without_a_message_are_named_once_an_hour(restarts):
 
     wait(cluster, 3 * HOUR)
     first, summary = cluster.opened
-    assert "ci/build-* has 2 failed runs" == summary.title
+    assert ("ci/build-* (ci) has 2 failed runs", "ci") == (summary.title, summary.owner[0])
     assert "Exit code 1. Failed runs: build-00000011, build-0000000c." == summary.evidence.cause
     assert HOUR <= summary.opened_at - first.opened_at < HOUR + 60
     assert not cluster.open
