@@ -30,6 +30,7 @@ from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.alerting.thresholds import INFO, Thresholds
 from telemetry.history.availability import SERVING_TYPES, AvailabilityState, JobAvailability
 from telemetry.jobs.families import WILDCARD, pattern_of
+from telemetry.jobs.jobs import JobState
 from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.scrape.duration import format_duration
 
@@ -120,8 +121,8 @@ class NoiseEvidence:
     """When each failed run was launched."""
     launches: Callable[[str, str], Sequence[float]] = lambda _namespace, _job: ()
     """Returns when the last runs of a job were launched."""
-    shared_trait: Callable[[JobKey], str] = lambda _job: ""
-    """Returns what the last failed runs of a job have in common, if anything."""
+    with_shared_trait: Collection[JobKey] = ()
+    """The jobs whose last failed runs share a part of their ID or a `meta` value."""
     thresholds: Thresholds = field(default_factory=Thresholds)
     defaults: tuple[Default, ...] = ()
     elastic_pools: Collection[str] = ()
@@ -138,6 +139,11 @@ class NoiseEvidence:
 
 Verdict = Quieting | str
 """The settings for a source, or the reason why there are none."""
+
+
+def with_shared_trait(key: JobKey, job: JobState) -> list[JobKey]:
+    """Return *key* if the job belongs in `NoiseEvidence.with_shared_trait`."""
+    return [key] if job.runs is not None and job.runs.log.shared_trait() else []
 
 
 def noise_of(evidence: NoiseEvidence) -> Noise:
@@ -390,7 +396,8 @@ def _of_runs(
     thresholds = evidence.thresholds.with_rules(owner.rules)
     # Earlier releases have stored each job of a family by itself.
     members = jobs.members[source.namespace, source.name] if source.kind is SourceKind.FAMILY else []
-    if evidence.shared_trait((source.namespace, source.name)) or any(each.evidence.shared_trait for each in records):
+    has_shared_trait = (source.namespace, source.name) in evidence.with_shared_trait
+    if has_shared_trait or any(record.evidence.shared_trait for record in records):
         return "No advice: its failed runs share a part of their ID or a meta value, so the same work may keep failing."
     if own := _failed_on_its_own(source, members, evidence, jobs):
         return f"No advice: the pattern also matches the job {own}, which is submitted again and has failed."

@@ -57,20 +57,20 @@ class FamilyMembers:
             by_key[key] = replace(runs, log=memory.failures.stored(), family=runs.family or family)
         return list(by_key.values())
 
-    def revive(self, stored: StoredRuns, now: float) -> JobState | None:
-        """Return a *stored* family of which Nomad has no job left. It may still have failed runs to report."""
-        family, memory = stored.family, self._memories.get(stored.key)
-        if family is None or memory is None or not family.last_member or stored.key in self._jobs:
-            return None
-        runs = Runs(name=stored.key[1], is_family=True, log=memory.failures)
-        runs.restore(stored, now)
-        if _is_spent(runs, now):
-            return None
-        known = JobState(
-            stored.index, Owner(), family.kind, runs=runs, meta=family.meta, last_member=family.last_member
-        )
-        self._jobs[stored.key] = known
-        return known
+    def revive(self, stored: Iterable[StoredRuns], is_listed: Callable[[str], bool], now: float) -> list[JobKey]:
+        """Watch the *stored* families of which Nomad has no job left. They may still have failed runs to report."""
+        revived = []
+        for saved in stored:
+            key, family = saved.key, saved.family
+            if family and family.last_member and is_listed(key[0]) and key in self._memories and key not in self._jobs:
+                runs = Runs(name=key[1], is_family=True, log=self._memories[key].failures)
+                runs.restore(saved, now)
+                if not _is_spent(runs, now):
+                    known = self._jobs[key] = JobState(saved.index, Owner(), family.kind, runs=runs, meta=family.meta)
+                    known.last_member = family.last_member
+                    known.choose(key, self.settings.defaults)
+                    revived.append(key)
+        return revived
 
     def place(self, job: Job) -> JobKey | None:
         """Remember a version of *job*, and return its family. An ID that is submitted again is a job of its own."""
@@ -110,8 +110,8 @@ class FamilyMembers:
         """Return the Raft index of a member's version."""
         return self._members[key].modified if self.runs_of(key) else None
 
-    def enrol(self, job: Job, family_key: JobKey) -> JobState:
-        """Apply a version of *job*, and return its family."""
+    def enrol(self, job: Job, family_key: JobKey, saved: StoredRuns | None, now: float) -> None:
+        """Apply a version of *job*. *saved* is what an earlier process has stored of its family."""
         key = job.Namespace, job.ID
         if key in self._members and self._members[key].family != family_key:
             self.remove(key)
@@ -125,8 +125,10 @@ class FamilyMembers:
         if job.JobModifyIndex >= family.modified:
             family.modified, family.last_member, family.meta = job.JobModifyIndex, job.ID, settings_in(job)
             family.problems = "; ".join(problems(family.meta))[:PROBLEM_LETTERS_MAX]
+        family.choose(family_key, self.settings.defaults)
+        if saved is not None:
+            runs.restore(saved, now)
         self._jobs[family_key] = family
-        return family
 
     def remove(self, key: JobKey) -> Run | None:
         """Take a job out of its family, if it has one. Return its run there."""

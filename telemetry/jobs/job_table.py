@@ -11,10 +11,10 @@ from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs import auto_reverts, skipped
+from telemetry.jobs.allocation_owners import AllocationOwners
 from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
 from telemetry.jobs.events import stop_of, subjects_of
-from telemetry.jobs.failed_tasks import FailedTask, LiveTask, failed_tasks, live_tasks
 from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
@@ -67,6 +67,7 @@ class JobTable:
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, JobState] = {}
         self._members = FamilyMembers(self._jobs, FamilySettings(defaults), self._stored_runs.values())
+        self._owners = AllocationOwners(self._jobs)
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
         self._registering: set[JobKey] = set()
@@ -113,15 +114,11 @@ class JobTable:
         with self._lock:
             return list(self._vanished)
 
-    def failed_tasks(self) -> list[FailedTask]:
-        """Return the tasks whose stderr a message may soon quote."""
+    def of_jobs[T](self, read: Callable[[JobKey, JobState], Iterable[T]], *, only_restless: bool = False) -> list[T]:
+        """Return all that *read* yields for each job, or only for those that are changing, unhealthy or batch jobs."""
         with self._lock:
-            return [task for key in self._restless for task in failed_tasks(key, self._jobs[key])]
-
-    def live_tasks(self) -> list[LiveTask]:
-        """Return the tasks whose stderr a message would quote if they failed."""
-        with self._lock:
-            return [task for key, known in self._jobs.items() for task in live_tasks(key, known)]
+            keys = self._restless if only_restless else self._jobs
+            return [item for key in keys for item in read(key, self._jobs[key])]
 
     def stored(self) -> list[StoredGroup]:
         """Return the state to keep across a restart."""
@@ -144,13 +141,6 @@ class JobTable:
             jobs = ((key, self._jobs[key]) for key in self._restless)
             watched = (job.runs.stored(key, job.owner) for key, job in jobs if job.runs)
             return self._members.with_memories([*self._stored_runs.values(), *watched])
-
-    def shared_trait(self, key: JobKey) -> str:
-        """Return what the failed runs of a job or family have in common, or ""."""
-        with self._lock:
-            known = self._jobs.get(key)
-            trait = known.runs.log.shared_trait() if known and known.runs else None
-            return trait.text if trait else ""
 
     # Updates from Nomad.
 
@@ -277,7 +267,8 @@ class JobTable:
                     present_jobs.append(subject)
             self._collect(is_listed, present_jobs, present_ids, now)
             news.update(deployment.ID for deployment in ordered if self._deployed(deployment, now))
-            self._revive_families(is_listed, now)
+            for key in self._members.revive(self._stored_runs.values(), is_listed, now):
+                self._touch(key)
             self._drop_unclaimed_state(is_listed)
             self._vanished.confirm_rolled_back()
             self._listed_at = now
@@ -319,12 +310,6 @@ class JobTable:
             return True
         known = self._jobs.get((stub.Namespace, stub.ID))
         return known is not None and known.modified >= stub.JobModifyIndex
-
-    def _revive_families(self, is_listed: Callable[[str], bool], now: float) -> None:
-        for key, stored in self._stored_runs.items():
-            if is_listed(key[0]) and (family := self._members.revive(stored, now)):
-                family.choose(key, self._defaults)
-                self._touch(key)
 
     def _drop_unclaimed_state(self, is_listed: Callable[[str], bool]) -> None:
         """Drop the saved state of the jobs that the lists would have shown."""
@@ -474,10 +459,7 @@ class JobTable:
             return False
         if key in self._jobs:
             self._forget(key)
-        family = self._members.enrol(job, family_key)
-        family.choose(family_key, self._defaults)
-        if (saved := self._stored_runs.pop(family_key, None)) and family.runs:
-            family.runs.restore(saved, now)
+        self._members.enrol(job, family_key, self._stored_runs.pop(family_key, None), now)
         self._touch(family_key)
         return True
 
@@ -562,18 +544,8 @@ class JobTable:
         for namespace, job in jobs:
             children.setdefault(namespace, set()).add(job)
         for key, known in self._jobs.items():
-            if not is_listed(key[0]):
-                continue
-            if known.runs is not None:
-                known.runs.keep_only(children.get(key[0], ()), present)
-            if known.progress is not None and known.progress.deployment.ID not in present:
-                known.deployment_collected(now)
+            if is_listed(key[0]) and known.keep_only(children.get(key[0], ()), present, now):
                 self._touch(key)
-            for group in known.groups.values():
-                for name in group.observed.allocations:
-                    if name not in present:
-                        group.observed.record_collection(name, now)
-                        self._touch(key)
 
     def _allocated(self, allocation: Allocation, now: float, *, is_forced: bool = False) -> bool:
         """Return whether the allocation of a service or system job is newer than what was known."""

@@ -160,6 +160,20 @@ class JobState:
             group.observed.record_rollout(rollout_of(self.progress, name))
         return True
 
+    def keep_only(self, child_ids: Container[str], present: Container[str], now: float) -> bool:
+        """Note the children, allocations and deployments that Nomad has collected. Return whether a group has changed."""
+        if self.runs is not None:
+            self.runs.keep_only(child_ids, present)
+        has_changed = self.progress is not None and self.progress.deployment.ID not in present
+        if has_changed:
+            self.deployment_collected(now)
+        for group in self.groups.values():
+            for name in group.observed.allocations:
+                if name not in present:
+                    group.observed.record_collection(name, now)
+                    has_changed = True
+        return has_changed
+
     def deployment_collected(self, now: float) -> None:
         """Forget the newest deployment after Nomad has garbage-collected it, unless its failure still counts.
 

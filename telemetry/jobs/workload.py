@@ -33,7 +33,6 @@ from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
 from telemetry.jobs.alerts.warnings import evaluate_warnings, follow_crash_loops
-from telemetry.jobs.allocation_owners import AllocationOwners
 from telemetry.jobs.consul_coverage import CONSUL, ConsulCoverage, coverage_of, is_read
 from telemetry.jobs.consul_results import ByAllocation
 from telemetry.jobs.deployments import Progress
@@ -103,7 +102,6 @@ class Workload(JobTable):
         """The series of the last evaluation."""
         self._last: Moment | None = None
         self._stray_services: set[Offer] = set()
-        self._owners = AllocationOwners(self._jobs)
 
     # Check results.
 

@@ -169,7 +169,8 @@ REAL = {
     "two dead clients": {"past_alerts": lost("database", times=2)},
     "a nightly job": runs("backup", "periodic", DAY, [3, 9, 15]),
     "a streak": runs("thumbnail", "parameterized", 10, range(30, 60)),
-    "failures of one customer": runs("export-*", "family", 12, [3, 20, 41]) | {"shared_trait": lambda _: "1043"},
+    "failures of one customer": runs("export-*", "family", 12, [3, 20, 41])
+    | {"with_shared_trait": [("ci", "export-*")]},
     "an ID that is submitted again, and fails": resubmitted(),
 }
 

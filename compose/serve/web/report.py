@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.inspection.noise import NoiseEvidence, PastAlert, noise_of
+from compose.inspection.noise import NoiseEvidence, PastAlert, noise_of, with_shared_trait
 from compose.inspection.report import (
     AlertCount,
     Noise,
@@ -280,7 +280,7 @@ def _noise(
         jobs=jobs,
         failures=job_history.failed_launches(since),
         launches=lambda namespace, job: [run.launched_at for run in job_history.runs(namespace, job).runs],
-        shared_trait=workload.shared_trait if workload else lambda _job: "",
+        with_shared_trait=workload.of_jobs(with_shared_trait, only_restless=True) if workload else (),
         thresholds=settings.thresholds,
         defaults=settings.job_defaults,
         elastic_pools=settings.elastic_pools,

@@ -60,6 +60,11 @@ class Faults(NamedTuple):
     preempted_by: str = ""
     """The ID of the allocation that has taken its room."""
 
+    @property
+    def may_lack_restarts(self) -> bool:
+        """Whether older restarts may have been dropped."""
+        return len(self.restarts) >= HISTORY_MAX
+
     def error_of(self, failure: Failure) -> TaskError:
         """Return the details of *failure*. Only those of the last failure are kept."""
         return self.error if self.failures[-1] == failure else NO_ERROR

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from telemetry.jobs.intervals import OPEN, Interval
-from telemetry.jobs.observations.tasks import HISTORY_MAX
 from telemetry.jobs.policies.durations import SKEW_SECONDS
 from telemetry.jobs.timeline.model import ObservedAllocation
 
@@ -21,7 +20,7 @@ def exits_since_change(allocations: Sequence[ObservedAllocation], task: str) -> 
     The run before the change must have been longer than each run after it. Otherwise its exit may not have been due.
     """
     exits = [each for allocation in allocations for each in _exits(allocation, task)]
-    if not exits or any(len(allocation.faults.restarts) >= HISTORY_MAX for allocation in allocations):
+    if not exits or any(allocation.faults.may_lack_restarts for allocation in allocations):
         return False
     first = min(exits)
     longest = max(each.ran_seconds for each in exits)

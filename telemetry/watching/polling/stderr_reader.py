@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from telemetry.alerting.evidence import Stderr, TaskLog
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
-from telemetry.jobs.failed_tasks import FailedTask, LiveTask
+from telemetry.jobs.failed_tasks import FailedTask, LiveTask, failed_tasks, live_tasks
 from telemetry.nomad.log_marks import MARK_SECONDS_MAX, LogMark, mark_of, recent_from
 from telemetry.nomad.reader import stderr_of
 from telemetry.nomad.refusals import is_refusal
@@ -71,7 +71,7 @@ class StderrReader(Asking):
         """Read the logs that have a new failure. Those that were never read come first, and of these the newest."""
         workload = self._reading.region_state.workload
         is_on = any(default.quotes_stderr for default in self._settings.job_defaults)
-        tasks = workload.failed_tasks() if workload and is_on else []
+        tasks = workload.of_jobs(failed_tasks, only_restless=True) if workload and is_on else []
         self._read = {task.log: self._read[task.log] for task in tasks if task.log in self._read}
         self._publish()
         now = self._reading.clock.monotonic()
@@ -81,7 +81,7 @@ class StderrReader(Asking):
             self._publish()
         if workload and is_on and not self._unmarked and now - self._listed_at >= AGAIN_SECONDS:
             self._listed_at = now
-            self._plan_marks(workload.live_tasks())
+            self._plan_marks(workload.of_jobs(live_tasks))
         self._mark(MARKS_MAX - len(due))
         return ROUND_SECONDS
 
