@@ -20,6 +20,7 @@ These times hold with `outrider serve`, three or more servers and the default se
 | NomadZoneDown | All servers and clients of a datacenter are gone. | {{NomadZoneDown:g}} s | One is back. |
 | NomadManyClientsDown | One outage took down at least two clients, and at least 20 % of all clients. Drained and replaced clients do not count. | {AFTER_MARKED_SECONDS:g} s after Nomad marks them | Enough are back, replaced or made ineligible. |
 | NomadKeyringBroken | A server is missing a root key. | {{NomadKeyringBroken:g}} s | It has the key. |
+| NomadClusterReplaced | The servers deny Outrider's token, and have only new signing keys. | {{NomadClusterReplaced:g}} s | A known key is back, or Outrider can read the jobs. |
 | NomadJobDown | A service or system group had served for 10 s, and has now been down for 30 s. | {{NomadJobDown:g}} s, plus a failing check's interval | It has served for 30 s (5 minutes more if it is flapping), or is stopped, removed or scaled to zero. |
 | NomadCertificateAlmostExpired | A certificate is about to expire. | {{NomadCertificateAlmostExpired:g}} s | It is renewed, or its agent has been down for a day. |
 | OutriderBlind | Outrider cannot read the jobs, or cannot send their alerts. | {{OutriderBlind:g}} s. OutriderJobsUnwatched warns within {{OutriderJobsUnwatched:g}} s. | It can do both. |
@@ -62,6 +63,8 @@ every 45 s through Alertmanager, and can take five minutes with `--notify`.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall. While a disconnected client answers `serve`, its allocations neither open nor end a page.
+   A page ends only when the client confirms that the tasks run. The servers are believed if it has no statistics of them, after six
+   minutes without a clear answer, and beyond 32 recovering allocations. Machines with one node ID look like one if they share a name or an address.
    A follower that accepts connections but cannot open any counts as healthy.
 4. **Checks and catalogs have no history.** A change counts from the next read, which for Nomad's catalog can be 40 s later. OutriderJobsSkipped
    warns if checks are read too late, or if a job is past a [limit](../operate/size.md#limits).

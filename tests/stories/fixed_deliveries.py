@@ -129,4 +129,12 @@ STORIES = {
         Event(140, Kind.ALERTMANAGER_STOPS, "", 138.6),
         seed=40040,
     ),
+    "reload_drops_the_ends_that_wait_for_a_slow_group": story(
+        Event(83.5, Kind.CRASH, "billing", 28.6),
+        Event(92.4, Kind.UPDATE, "proxy", 400),
+        Event(154.2, Kind.CLIENTS_DIE, " ".join(f"spot-{number}" for number in range(1, 13)), 230),
+        Event(614.4, Kind.ALERTMANAGER_RELOADS, "", 52.7),
+        routes=Routes.OWN,
+        seed=61033,
+    ),
 }

@@ -4,9 +4,6 @@ Each function recognises the findings of one fault, so that new seeds fail only 
 has a short story for each. When that story passes, delete the function.
 """
 
-from tests.drill.judge.violations import Breach
-from tests.stories.observer import Fact
-
 
 class Case:
     """A finding, and its circumstances."""
@@ -14,7 +11,6 @@ class Case:
     def __init__(self, verdict, finding):
         self._record, self._finding = verdict.record, finding
         self.breach, self.subject, self.notification = finding.breach, finding.subject, finding.notification
-        self.texts, self.has_alertmanager = verdict.texts, verdict.record.has_alertmanager
 
     @property
     def name(self):
@@ -26,14 +22,7 @@ class Case:
         return bool(self._record.when(fact, name).within(0.0, self._finding.at))
 
 
-def end_waits_for_a_flapping_job(case):
-    """With `--notify`, a shared incident calls a recovered job over only when its last, flapping job has ended."""
-    has_flapping_page = any("(flapping)" in text.partition("\n")[0] for _, text in case.texts)
-    is_late_end = case.breach is Breach.NO_END and not case.has_alertmanager
-    return is_late_end and has_flapping_page and case.had_before(Fact.ON_CUT_CLIENT, case.name)
-
-
-KNOWN_FAULTS = (end_waits_for_a_flapping_job,)
+KNOWN_FAULTS = ()
 """The first one that fits explains a finding."""
 
 

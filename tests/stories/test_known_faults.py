@@ -2,16 +2,11 @@
 
 import pytest
 
-from tests.stories import fixed_faults, known_faults
 from tests.stories.known_faults import KNOWN_FAULTS, known_fault, new_findings
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
 
-STORIES = {
-    known_faults.end_waits_for_a_flapping_job: fixed_faults.STORIES[
-        "end_leaves_out_a_relapse_that_its_incident_has_named"
-    ],
-}
+STORIES = {}
 
 
 class KnownFault(Exception):

@@ -120,7 +120,7 @@ def _of_risk(record, troubles):
     obstacles = _with_silences(troubles.of_jobs(), record, silences, terms.GROUP_INTERVAL)
     # The page about the quorum inhibits this warning.
     inhibited = (record.when(Fact.NO_QUORUM) | record.when(Kind.CUT_FROM_NOMAD)).moved(0, STEADY + STEADY)
-    # Limit 1: a start of `serve` begins the wait of this warning again.
+    # A stop of `serve` that is longer than the wait of this warning begins that wait again.
     restarted = (troubles.restarts & obstacles.blind).moved(-_within(AT_RISK.topic), 0)
     return SubjectTruth(
         subject=AT_RISK,

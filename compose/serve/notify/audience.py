@@ -52,7 +52,7 @@ class ServiceAudience:
         return rule is None or not rule.is_judged or good_seconds >= rule.keep_firing_seconds
 
     def has_later_page(self, incident: Incident, member: Member) -> bool:
-        """Return whether each service that lacks the end of *member* has heard of its next outage only by another page."""
+        """Return whether each service that lacks the end of *member* has last heard of its next outage from another page."""
         later = self._table.incident_of(member.record) if member.has_left and incident.shared else None
         name = member_id(member.record)
         if later is None or later is incident or not later.members[name].is_page:
@@ -60,7 +60,9 @@ class ServiceAudience:
         lacking = {service: told for service, told in incident.told.items() if name in told.down}
         is_paged = all(service in later.told and name in later.told[service].down for service in lacking)
         since = began_at(later.members[name].record)
-        return is_paged and all(told.last_called_down(name) < since for told in lacking.values())
+        return is_paged and all(
+            told.last_called_down(name) < max(since, later.told[service].sent_at) for service, told in lacking.items()
+        )
 
     def mute(self, incident: Incident, silences: Sequence[LocalSilence], present: Present) -> None:
         """Note which members are silenced, inhibited or only `info`. One that has ended stays as it was then."""
