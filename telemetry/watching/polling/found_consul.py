@@ -58,17 +58,25 @@ class FoundConsulReader:
         if workload is None or not region_state.visibility.is_confirmed(clock.wall()):
             return TICK_SECONDS
         coverage = workload.consul_coverage(clock.wall())
-        problem = self._read(workload) if coverage.jobs else ""
-        is_listing = not problem and not coverage.allocations.isdisjoint(workload.consul_results() or ())
-        if coverage.allocations and not is_listing and clock.monotonic() >= self._search_at:
-            self._search_at = clock.monotonic() + SEARCH_SECONDS
-            self._find(coverage.allocations)
-            problem = self._read(workload)
+        problem = ""
+        if coverage.jobs:
+            problem = self._read_or_find(workload, coverage.allocations)
+            coverage = workload.consul_coverage(clock.wall())
         if not self._reading.is_over:
             region_state.visibility.consul_problem = problem
-            results = evaluate_consul(workload.consul_coverage(clock.wall()), problem)
+            results = evaluate_consul(coverage, problem)
             region_state.report(CONSUL_UNWATCHED, results, clock.monotonic() + REPORT_SECONDS)
         return CONSUL_SECONDS
+
+    def _read_or_find(self, workload: Workload, allocations: set[str]) -> str:
+        problem = self._read(workload)
+        is_listing = not problem and not allocations.isdisjoint(workload.consul_results() or ())
+        now = self._reading.clock.monotonic()
+        if is_listing or not allocations or now < self._search_at:
+            return problem
+        self._search_at = now + SEARCH_SECONDS
+        self._find(allocations)
+        return self._read(workload)
 
     def _read(self, workload: Workload) -> str:
         """Return why nothing was read, or ""."""
