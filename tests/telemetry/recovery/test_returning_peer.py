@@ -55,14 +55,13 @@ def test_a_returning_serve_accepts_the_recovery_that_ended_the_page(seconds):
 @pytest.mark.parametrize("source", ["namespace", "consul"])
 def test_a_serve_hands_over_if_only_its_peer_can_read_a_job(source):
     with living(1) as world:
-        world.run(20)
-        world.second.start()
+        world.network.deny_to(world.first.address, source)
         job = Job(world.region, "web", provider="consul").submit()
         world.run(60)
         assert world.first.region_state.peers.decides
 
-        world.network.deny_to(world.first.address, source)
-        world.run(60)
+        world.second.start()
+        world.run(90)
         job.passes = never
         world.run(55)
 
