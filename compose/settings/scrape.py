@@ -196,7 +196,9 @@ def _lookup(discovery: DiscoveryMode, section: Section, endpoints: tuple[str, ..
                 lookup = HttpLookup(
                     url=url,
                     other_urls=tuple(others),
-                    is_scraped=section.boolean("scrape", default=url.endswith(":4651/targets")),
+                    is_scraped=section.boolean(
+                        "scrape", default=url.endswith(":4651/targets") and url not in endpoints
+                    ),
                     access=_access(section, is_https=url.startswith("https:")),
                     refresh_seconds=section.seconds("refresh", 15.0),
                 )

@@ -16,8 +16,8 @@ from telemetry.alerting.store import AlertStore
 CHECK_SECONDS = 30.0
 """The end of a page about the leader waits at most this long for the keys or the jobs. Both are read within 10 s."""
 
-_CAUSE = "The servers have only new signing keys, and deny Outrider's token."
-_MEANING = "They are another cluster, without the jobs, policies and tokens of the old one."
+_CAUSE = "The servers are another cluster, without the old jobs, policies and tokens."
+_EVIDENCE = "They have only new signing keys, and deny Outrider's token."
 
 
 class JobAccess(NamedTuple):
@@ -79,7 +79,9 @@ class ClusterIdentity:
             return Clear()
         if access.is_denied:
             evidence = AlertEvidence(names=tuple(sorted(self.keys)))
-            return Finding((), f"{_CAUSE} {_MEANING}", evidence=evidence, brief=Brief(cause=_CAUSE, evidence=_MEANING))
+            return Finding(
+                (), f"{_CAUSE} {_EVIDENCE}", evidence=evidence, brief=Brief(cause=_CAUSE, evidence=_EVIDENCE)
+            )
         # A restore brings back the token and the keys together, so the keys must be read once more.
         if self._read_at > self._accepted_since:
             return Clear(ending=Ending.REPLACED)  # Each job that is missing now gets its own page.

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
-from telemetry.jobs import auto_reverts, skipped
+from telemetry.jobs import auto_reverts, dispatched, skipped
 from telemetry.jobs.allocation_owners import AllocationOwners
 from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
@@ -198,7 +198,7 @@ class JobTable:
         with self._lock:
             self._skip(key, Skip(skipped.UNREADABLE, 0, now))
 
-    def changed(self, stubs: Iterable[JobStub], now: float = 0.0) -> list[JobStub]:
+    def changed(self, stubs: Sequence[JobStub], now: float = 0.0) -> list[JobStub]:
         """Return the jobs that must be read, because their present version is not known.
 
         A stopped service job is read once, because only its versions tell whether a person stopped it.
@@ -209,7 +209,8 @@ class JobTable:
                 for stub in stubs
                 if not stub.ParentID and (not stub.Stop or (stub.Type == "service" and stub not in self._stopped))
             )
-            return [stub for stub in wanted if self._needs_read(stub, now)]
+            to_read = [stub for stub in wanted if self._needs_read(stub, now)]
+            return to_read + dispatched.with_unknown_input(stubs, to_read, self._runs_of)
 
     def _needs_read(self, stub: JobStub, now: float) -> bool:
         key = (stub.Namespace, stub.ID)
@@ -288,7 +289,7 @@ class JobTable:
         for job in jobs:
             with self._lock:
                 self._register(job, now, is_followed=False)
-            if not job.Stop:
+            if not (job.Stop or job.ParentID):
                 changed.add((job.Namespace, job.ID))
         with self._lock:
             self._stopped.note_list(listed, self._jobs)

@@ -257,6 +257,11 @@ class Runs:
             run.attempts = earlier.attempts | run.attempts
             run.was_placed |= earlier.was_placed
 
+    def lacks_work_of(self, job: str) -> bool:
+        """Return whether the input of a dispatched job is not known."""
+        run = self._runs.get(job)
+        return self._is_parameterized and (run is None or not run.work.key)
+
     def specs_of(self, job: str) -> Mapping[str, TaskGroup]:
         """Return the groups of a run, by name."""
         run = self._runs.get(job)

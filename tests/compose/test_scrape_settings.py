@@ -328,3 +328,9 @@ def test_without_a_list_the_expected_size_is_asked_for():
 def test_every_example_of_the_page_is_accepted(example):
     """What docs/operate/scraping.md shows can be pasted below a cluster and its servers."""
     assert parse_settings(example if "cluster:" in example else LISTED + example)
+
+
+def test_serve_on_the_port_of_the_discovery_is_not_scraped_as_one():
+    text = 'cluster: c\nservers: [{name: a, address: "a:1"}]\ndiscovery: http\nserve: {address: "127.0.0.1:4651"}\n'
+
+    assert not parse_settings(text).description.lookup.is_scraped

@@ -54,7 +54,10 @@ def of_credentials(credentials: Mapping[str, Validity | None], alert_store: Aler
 def _of_error(error: str | None) -> list[Result]:
     if error is None:
         return []
-    return [Finding(text=f"{error.rstrip('.'):.{TEXT_LETTERS_MAX}}.") if error else Clear()]
+    if not error:
+        return [Clear()]
+    text = error[:TEXT_LETTERS_MAX]
+    return [Finding(text=text if text.endswith((".", "?")) else f"{text}.")]
 
 
 def _of_regions(troubles: OwnTroubles, alert_store: AlertStore) -> list[Result]:

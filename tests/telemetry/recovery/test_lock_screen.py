@@ -21,7 +21,7 @@ SHOWN = {
     "NomadServerBlocked": ("WARNING: Server server-3 accepts no new", "out of file descriptors"),
     "NomadKeyringBroken": ("CRITICAL: Server server-3 is missing a root", "no such key"),
     "NomadEvalBrokerPaused": ("WARNING: Nomad schedules nothing", "PauseEvalBroker"),
-    "NomadClusterReplaced": ("CRITICAL: Nomad has lost its data", "The servers have only new signing keys"),
+    "NomadClusterReplaced": ("CRITICAL: Nomad has lost its data", "The servers are another cluster"),
     "NomadZoneDown": ("CRITICAL: Zone c is down", "Servers that do not answer: server-3"),
     "NomadManyClientsDown": ("CRITICAL: Many clients are down", "Clients web-0, web-1 and web-2 are lost"),
     "NomadClientDown": ("WARNING: Client web is down", "it times out"),

@@ -5,6 +5,7 @@ import pytest
 from compose.serve.messages.fields import end_of
 from telemetry.alerting.records import Ending
 from telemetry.jobs.owner import Default
+from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import Parameters, Schedule
 from tests.telemetry.watching.busy_batches import Batches
 from tests.telemetry.watching.test_families import HOUR, rules
@@ -111,6 +112,21 @@ def test_only_a_dispatch_with_the_same_input_is_a_recovery(later, ending):
     cluster.wait(HOUR + 60)
 
     assert (["resize"], {"resize": ending}) == (cluster.reported, cluster.endings)
+
+
+def test_a_first_start_reads_the_input_of_earlier_dispatches_once():
+    cluster = with_parent()
+    cluster.runs("F", Meta={"file": "a"}, **DISPATCHED)
+    cluster.workload = Workload()
+    cluster.configure()
+    cluster.list()
+    reads = cluster.reads
+    cluster.list()
+    assert reads == cluster.reads
+
+    cluster.runs("s", Meta={"file": "a"}, **DISPATCHED)
+
+    assert {"resize": Ending.RECOVERED} == cluster.endings
 
 
 def test_a_collected_job_recovers_when_its_id_succeeds():
