@@ -75,7 +75,7 @@ every 45 s through Alertmanager, and can take five minutes with `--notify`.
    If service discovery drops dead clients, their page resolves. A restart of Prometheus begins each wait again.
    On other stacks, a quorum loss of less than a minute can go unreported.
    All this also applies while `serve` runs but reaches no Alertmanager.
-6. **NomadConnectionsBlocked and NomadServerBlocked need a connection from before the fault.** A `serve` that starts
+6. **NomadConnectionsBlocked and NomadServerBlocked need a connection from before the fault.** A `serve` that starts or gets a new token
    during the fault sees only timeouts, as it does when it is cut off behind a proxy or a tunnel. It keeps these alerts open, but
    cannot open them. If clients report a leader, OutriderJobsUnwatched warns, and the page comes after 15 minutes.
    If no client answers, `serve --notify` pages with NomadQuorumLost within about two minutes, even if the first page is open.

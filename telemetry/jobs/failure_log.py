@@ -40,6 +40,20 @@ class StoredFailures(msgspec.Struct, frozen=True, omit_defaults=True):
     since: float = 0.0
     failures: tuple[LoggedFailure, ...] = ()
 
+    def joined(self, other: StoredFailures) -> StoredFailures:
+        """Return the failures of both logs. A process that began later can lack some, or their work."""
+        by_run = {(failure.run.job, failure.started_at): failure for failure in self.failures}
+        for failure in other.failures:
+            run = failure.run.job, failure.started_at
+            known = by_run.get(run, failure)
+            by_run[run] = replace(
+                failure if failure.work else known, is_repaired=known.is_repaired or failure.is_repaired
+            )
+        failures = sorted(by_run.values(), key=lambda failure: failure.logged_at)
+        return StoredFailures(
+            min(self.since or other.since, other.since or self.since), tuple(failures[-FAILURES_MAX:])
+        )
+
 
 class SharedTrait(NamedTuple):
     """*matching* of the last *failures* have a trait that is rare among the successful runs."""

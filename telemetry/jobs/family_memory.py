@@ -1,5 +1,6 @@
 """What is remembered of a family after Nomad has collected its jobs. Pure."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from telemetry.jobs.failure_log import FailureLog
@@ -9,6 +10,14 @@ IDS_MAX = 1_000
 KEPT_SECONDS = 8 * 86_400.0
 """A job that is submitted each week is recognised."""
 _RESUBMITTED = -1
+
+
+def joined_ids(mine: Mapping[str, int], theirs: Mapping[str, int]) -> dict[str, int]:
+    """Return `FamilyMemory.created` of two processes together. An ID with two Raft indexes was submitted again."""
+    joined = dict(mine)
+    for job, index in theirs.items():
+        joined[job] = index if joined.get(job, index) == index else _RESUBMITTED
+    return dict(list(joined.items())[-IDS_MAX:])
 
 
 @dataclass(slots=True)

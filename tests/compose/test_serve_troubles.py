@@ -65,7 +65,7 @@ def test_a_probe_keeps_its_session_unless_the_address_changes():
     sessions = KeptSessions(SystemClock())
     session = sessions.of(server, settings)
 
-    reloaded = replace(settings, api=ApiSettings(token="new"), elastic_pools=("spot",))
+    reloaded = replace(settings, elastic_pools=("spot",))
     sessions.keep_only(reloaded)
     assert session is sessions.of(server, reloaded)
 

@@ -26,13 +26,15 @@ class DueMessage:
 
     @property
     def is_only_for_programs(self) -> bool:
-        """Whether it only ends warnings about stray failures, or about jobs that are gone. That is no news to a person."""
+        """Whether it only ends warnings about stray failures, or about jobs and clients that are gone. That is no news to a person."""
         return not self.news.down and all(not each.is_page and _ends_quietly(each.record) for each in self.news.over)
 
 
 def _ends_quietly(record: AlertRecord) -> bool:
     if record.evidence.is_stray or record.definition.is_notice:
         return True
+    if record.has_newcomer and record.ending is Ending.REPLACED:
+        return True  # Its warning has named the new client.
     is_outage = record.evidence.usual_share is not None
     is_collected = record.ending is Ending.EXPIRED and record.is_of_one_off_job and not is_outage
     return bool(record.job) and (record.ending in {Ending.STOPPED, Ending.PURGED} or is_collected)

@@ -4,7 +4,6 @@ Only a connection from before the fault can tell a server that accepts no new on
 """
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.scrape.description import Target
@@ -40,5 +39,4 @@ class KeptSessions:
 
 
 def _api_of(server: Target, settings: ExporterSettings) -> ApiSettings:
-    """Nomad names its leader to anybody, so a new token needs no new connection."""
-    return replace(settings.api_of(server, settings.timeout_seconds), token="")
+    return settings.api_of(server, settings.timeout_seconds)

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster.known_clients import KnownClient
+from telemetry.jobs.family_memory import joined_ids
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup
@@ -61,7 +62,11 @@ def _runs(mine: StoredRuns | None, theirs: StoredRuns) -> StoredRuns:
     if mine is None or mine.vanished_at:
         return theirs
     results = {each.started_at: each for each in (*mine.results, *theirs.results)}
-    return replace(theirs, results=tuple(sorted(results.values())))
+    log = mine.log.joined(theirs.log) if mine.log and theirs.log else theirs.log or mine.log
+    family = theirs.family or mine.family
+    if mine.family and theirs.family:
+        family = replace(theirs.family, created=joined_ids(mine.family.created, theirs.family.created))
+    return replace(theirs, results=tuple(sorted(results.values())), log=log, family=family)
 
 
 def _client(mine: KnownClient | None, theirs: KnownClient) -> KnownClient:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from telemetry.alerting.alerts import CRASH_LOOPING, JOB_DOWN, RUN_FAILED
+from telemetry.alerting.alerts import CLIENT_DOWN, CRASH_LOOPING, JOB_DOWN, RUN_FAILED
 from telemetry.alerting.records import AlertEvidence, Brief, Ending
 from telemetry.alerting.results import Finding
 from tests.compose.delivery import world as with_alertmanager
@@ -109,6 +109,19 @@ def test_a_person_gets_the_end_of_a_failing_family_although_no_run_was_repeated(
     [_, last] = world.phone.got
     assert "other runs of build-* succeed" in last.subject
     assert "The failed runs were not repeated" in last.lines[0]
+
+
+@pytest.mark.parametrize(
+    ("newcomers", "ending", "messages"),
+    [(("c2",), Ending.REPLACED, 1), (("c2",), Ending.RECOVERED, 2), ((), Ending.REPLACED, 2)],
+)
+def test_a_person_gets_one_message_about_a_client_that_a_new_one_has_followed(newcomers, ending, messages):
+    world = with_notify.World()
+    world.phone.needs_every_end = False
+    world.findings[CLIENT_DOWN][""] = Finding(("c1",), "It is down.", evidence=AlertEvidence(names=newcomers))
+    end(world.wait(100), CLIENT_DOWN, ("c1",), ending).wait(200)
+
+    assert (messages, 2) == (len(world.phone.got), len(world.chat.got))
 
 
 def test_only_programs_get_the_end_of_a_stray_failure():
