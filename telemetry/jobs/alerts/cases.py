@@ -42,7 +42,7 @@ class Moment:
     """The causes that only a look at other jobs shows: dependencies, and shared symptoms."""
     last_ended: Callable[[AlertDefinition, Subject], AlertRecord | None] = lambda _alert, _subject: None
     is_over: Callable[[Cause, Group], bool] = lambda _cause, _group: False
-    """Whether a message must no longer name the cause of a group's failure. A first message always does."""
+    """Whether the cause of a group's failure has passed. Updates then omit it, but a first message names it."""
     job_of: Callable[[str, str], str] = lambda _namespace, _allocation: ""
     """Returns the job of an allocation if it is in that namespace, or else ""."""
 

@@ -30,7 +30,7 @@ class Abilities(NamedTuple):
 
 
 class Coverage(NamedTuple):
-    """Which jobs a process watches. Only the one that decides pages, so it must be the one with the fewest gaps."""
+    """Which jobs a process watches. Only the deciding process sends pages, so it must have the fewest gaps."""
 
     reads_all_namespaces: bool = True
     namespaces: int = 0
