@@ -135,7 +135,7 @@ def _of_risk(record, troubles):
 def _of_many_clients(record, troubles):
     """Limit 8: without its state, `serve` only warns of clients that are already down."""
     marked = record.when(Fact.DOZEN_MARKED)
-    unproven = Spans((start, end) for start, end in marked if troubles.emptied.within(start, end))
+    unproven = Spans((start, end + MARGIN) for start, end in marked if troubles.emptied.within(start, end))
     return SubjectTruth(
         subject=MANY_CLIENTS,
         terms=Terms(within=AFTER_MARKED_SECONDS, is_page=True),
