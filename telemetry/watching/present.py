@@ -12,6 +12,7 @@ from telemetry.alerting.opening import restated
 from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.present import health_of
+from telemetry.jobs.alerts.warnings import GENERAL
 from telemetry.jobs.groups import Group
 from telemetry.jobs.policies.page import GroupState
 from telemetry.shared.clock import Clock
@@ -109,6 +110,14 @@ class Present:
     def has_page(self, job: Subject) -> bool:
         """Return whether a group of *job* has an open NomadJobDown record."""
         return job in self._alerts.down_jobs
+
+    def is_under_page(self, record: AlertRecord) -> bool:
+        """Return whether *record* is a warning that an earlier page about its group covers.
+
+        A process without state can open one before it has found that page in Alertmanager.
+        """
+        page = self.open_record(RecordKey(JOB_DOWN.name, record.subject))
+        return page is not None and page.opened_at < record.opened_at and record.definition in GENERAL
 
     def is_seen(self, job: Subject) -> bool:
         """Return whether the view of *job* is current."""

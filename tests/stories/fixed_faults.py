@@ -523,5 +523,32 @@ STORIES = {
         for setup in (Setup.NOTIFY, Setup.ONE_SERVE)
         for at in (60, 100)
     },
+    "returned_client_is_blamed_for_a_job_that_needs_a_crashing_one": story(
+        Setup.TWO_SERVES,
+        Event(30, Kind.CLIENTS_CUT, "store-1", 120.5),
+        Event(170.2, Kind.CRASH, "db", 150.4),
+        Event(294, Kind.CHECKS_FAIL, "admin", 69.9),
+        until=600,
+    ),
+    "returned_client_is_blamed_for_failing_checks": story(
+        Setup.TWO_SERVES,
+        Event(70.9, Kind.CHECKS_FAIL, "gate", 127.4),
+        Event(117.7, Kind.CLIENTS_DIE, "edge-1", 143.7),
+        Event(139.4, Kind.CHECKS_FAIL, "gate", 385.6),
+        Event(178.6, Kind.STOP, "gate", 273.4),
+        Event(313.3, Kind.SERVE_STOPS, "second", 171.2),
+        Event(315, Kind.SERVE_STOPS, "first", 169.6),
+        until=600,
+    ),
+    "warning_opens_under_a_page_after_a_lost_state": story(
+        Setup.ONE_SERVE,
+        Event(30, Kind.CRASH, "db", 199.5),
+        Event(36.2, Kind.CRASH, "api", 285.5),
+        Event(77, Kind.CRASH, "billing", 260.3),
+        Event(361.8, Kind.CRASH, "worker", 75.1),
+        Event(532, Kind.STATE_LOST, "first", 48.4),
+        Event(892.7, Kind.SERVE_STOPS, "first", 78.2),
+        until=1300,
+    ),
     **dict(_long_stories()),
 }

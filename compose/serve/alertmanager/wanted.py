@@ -130,6 +130,8 @@ class Wanted:
     def _is_held_back(self, incident: Incident, member: Member, post: Post) -> bool:
         """Nothing holds back a page about a lost quorum or leader. The end of a mute must not page for a job that works."""
         record, present = member.record, self.present
+        if present.is_under_page(record):
+            return True
         if (member.is_muted or post.is_unheard) and present.seems_to_work(record):
             return True
         if member.is_muted and (present.is_unseen(record) or present.may_have_recovered_unseen(record)):

@@ -110,20 +110,24 @@ def _drain(timeline: Timeline, evidence: ClusterEvidence) -> Cause | None:
 
 
 def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -> Cause | None:
-    """A loss that only the allocation shows explains nothing once the client is back, and a later task has failed."""
+    """A loss explains nothing once the client is back, and a later allocation has failed by itself."""
     lost = next((allocation for allocation in broken.allocations if allocation.is_lost), None)
     if lost is None:
         return None
     lost_at = max(lost.changed_at, broken.at)
     if lost.node in evidence.with_new_id:
         return Cause(CauseKind.NEW_ID, named_clients([lost.client]), lost_at)
-    if lost.node in evidence.lost:
-        return evidence.lost[lost.node]
     is_back = lost.node in evidence.names and lost.node not in evidence.gone
-    replacements = (each for each in timeline.allocations if each.created_at > broken.at)
-    if is_back and any(each.faults.failures for each in replacements):
+    if is_back and _has_failed_since(timeline, broken.at):
         return None
-    return Cause(CauseKind.CLIENTS, named_clients([lost.client]), lost_at)
+    return evidence.lost.get(lost.node) or Cause(CauseKind.CLIENTS, named_clients([lost.client]), lost_at)
+
+
+def _has_failed_since(timeline: Timeline, since: float) -> bool:
+    """Return whether the tasks or the checks of an allocation have failed that is newer than *since*."""
+    later = [allocation for allocation in timeline.allocations if allocation.created_at > since]
+    fails_checks = bool(timeline.services.broken) and any(allocation.serves for allocation in later)
+    return fails_checks or any(allocation.faults.failures for allocation in later)
 
 
 def _failing_clients(timeline: Timeline, broken: Break) -> set[str]:
