@@ -122,7 +122,7 @@ services:
 
   exporter:
     <<: *agent
-    command: [serve, -f, /etc/outrider/outrider.yaml, -state-dir, /var/lib/outrider]
+    command: [serve, -f, /etc/outrider/outrider.yaml, -state-dir, /var/lib/outrider, "--listen=0.0.0.0:4650"]
     ports: ["127.0.0.1:4650:4650"]
     volumes: ["agents:/etc/outrider:ro", "exporter:/var/lib/outrider"]
     healthcheck:

@@ -109,6 +109,7 @@ STEPS = (
     Step("others", "busy", 12, "busy SEED={seed}", beside="random"),
     Step("installs", "existing", 10, "install-existing ARGS='--source wheel'", beside="random busy"),
     Step("installs", "clusters", 15, "install-clusters", beside="random busy"),
+    Step("installs", "exposure", 10, "install-exposure", beside="random busy"),
     Step("installs", "from-last-release", 15, "install-upgrade", beside="random busy"),
     Step(
         "installs",

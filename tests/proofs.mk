@@ -154,6 +154,10 @@ install-upgrade: $(TESTS) tools needs-root nomad-version ## The changelog's upgr
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
 		$(BIN)/python -m tests.install.upgraded "$$program"
 
+install-exposure: $(TESTS) tools needs-root nomad-version ## After each of the four installations, no port is open beyond its address, and no other user reads a secret. ONLY=merge
+	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' exposure \
+		$(BIN)/python -m tests.install.exposure "$$program" $(ONLY)
+
 compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves, and the commands of docs/start/try.md work.
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
 

@@ -271,6 +271,22 @@ SETTINGS_REFUSED = decided(
     no_fault="Needs no cluster, so a test of the process covers it.",
 )
 
+NOT_LISTENING = decided(
+    alerts.NOT_LISTENING,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=15.0),
+    promise=Promise(90),
+    hold_why="After a boot, the machine may get its address late.",
+    summary=f"{_SERVE} cannot listen at `serve.address`.",
+    description=f"""
+    Correct `serve.address`. Behind NAT or in a container, start `outrider serve` with --listen HOST:PORT. {CAUSE} Alerts
+    still arrive, but their links do not open, and no other machine can scrape this process.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT,),
+    no_fault="Needs no cluster, so a test of the process covers it.",
+)
+
 RENEWAL_LEFT = Number(
     name="left",
     default=WARNING_SECONDS,
@@ -392,6 +408,7 @@ ALERTS = (
     REGION_UNWATCHED,
     STATE_UNSAVED,
     SETTINGS_REFUSED,
+    NOT_LISTENING,
     CREDENTIAL_EXPIRING,
     DISCOVERY_STALE,
     HISTORY_FAILING,

@@ -59,7 +59,7 @@ every 45 s through Alertmanager, and can take five minutes with `--notify`.
    Alertmanager does not say which alerts it has delivered. It drops one that ends while its receiver is failing, and
    OutriderNotificationsFailing warns. After a restart, a reload or a silence, an update can call the same job over again.
 2. **The alerts of Prometheus are less reliable than those of `serve`.** They can resolve after 3 minutes without Prometheus, or in
-   the minute after a restart of Alertmanager. An end during a silence is lost. They are slower on [other stacks](../operate/back-ends.md).
+   the minute after a restart of Alertmanager. An end is lost during a silence, and if Alertmanager crashes before it has sent that end. They are slower on [other stacks](../operate/back-ends.md).
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. `serve` then checks up to 500 clients itself within 30 s, or 100 s
    behind a firewall. While a disconnected client answers `serve`, its allocations neither open nor end a page.

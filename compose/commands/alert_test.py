@@ -3,11 +3,10 @@
 import threading
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from http import HTTPStatus
 
 import msgspec
-import requests
-from requests.auth import HTTPBasicAuth
 
 from compose.alertmanager_api.alert_test import Requests, requests_of
 from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers
@@ -15,10 +14,9 @@ from compose.alertmanager_api.notified import TEST_ALERT
 from compose.commands.shared import note
 from compose.serve.alertmanager.alert_test import PATH, AlertTestRequest
 from compose.settings.file import Settings
-from telemetry.apis.answer_time import cause_of, new_session
 from telemetry.apis.job_login import own_login
-from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable
-from telemetry.apis.serve_api import NotOutrider, require_outrider
+from telemetry.apis.nomad_api import ApiError, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi
+from telemetry.apis.serve_api import require_outrider
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import printable
 
@@ -36,51 +34,45 @@ def send_through_serve(settings: Settings, trial: AlertTestRequest) -> list[str]
     """Return the Alertmanagers that got the alert; none if `serve` may not be asked. Raises NotDelivered."""
     assert settings.serve is not None
     try:
-        user, _, password = own_login(settings.deploy.password_file or settings.serve.password_file).partition(":")
+        login = own_login(settings.deploy.password_file or settings.serve.password_file)
     except ValueError as error:
         raise NotDelivered(str(error)) from None
     failures = []
     for address in settings.serve.addresses:
         try:
-            if user:
-                require_outrider(ApiSettings(address=f"http://{address}", timeout_seconds=CONNECT_SECONDS))
-            with new_session() as session:
-                answer = session.post(
-                    f"http://{address}{PATH}",
-                    data=msgspec.json.encode(trial),
-                    auth=HTTPBasicAuth(user.encode(), password.encode()) if user else None,
-                    timeout=(CONNECT_SECONDS, SERVE_SECONDS),
-                    allow_redirects=False,
-                )
-        except NotOutrider as error:
+            reached = _send(settings.serve.api_at(address, login), trial, address)
+        except ApiUnreachable as error:
             failures.append(str(error))
             continue
-        except (requests.RequestException, ApiUnreachable) as error:
-            failures.append(f"{address}: {cause_of(error)}")
-            continue
         for failure in failures:
-            note(f"`outrider serve` does not answer at {failure}")
-        return _reached(answer, address)
+            note(f"one `outrider serve` does not answer: {failure}")
+        return reached
     raise NotDelivered(
         f"`outrider serve` does not answer ({'; '.join(failures)}), so no job can page. Start it, or add"
         " --alertmanager URL to test only the receivers"
     )
 
 
-def _reached(answer: requests.Response, address: str) -> list[str]:
-    text = printable(answer.text.strip()[:300])
-    if answer.status_code == HTTPStatus.FORBIDDEN:
+def _send(connection: ApiSettings, trial: AlertTestRequest, address: str) -> list[str]:
+    """Return the Alertmanagers that got the alert from one process. Raises NotDelivered or ApiUnreachable."""
+    # Ask who is there first, so that a dead machine does not cost the whole time of the request.
+    require_outrider(replace(connection, timeout_seconds=CONNECT_SECONDS))
+    try:
+        with NomadApi(replace(connection, timeout_seconds=SERVE_SECONDS)) as api:
+            errors = msgspec.convert(api.post(PATH, msgspec.to_builtins(trial)).value, dict[str, str])
+    except ApiError as error:
+        text = printable(error.body.strip()[:300])
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise NotDelivered(f"`outrider serve` at {address} refused with {error.status}: {text}") from None
         note(f"this test leaves out the way from `outrider serve` to Alertmanager: {text}")
         return []
-    try:
-        errors = msgspec.json.decode(answer.content, type=dict[str, str])
-    except msgspec.MsgspecError:
-        raise NotDelivered(f"`outrider serve` at {address} refused with {answer.status_code}: {text}") from None
+    except (ApiMalformed, msgspec.ValidationError) as error:
+        raise NotDelivered(f"`outrider serve` at {address} sent an invalid answer: {error}") from None
     if all(errors.values()):
         raise NotDelivered(f"`outrider serve` at {address} cannot send alerts: {'; '.join(errors.values())}")
-    for error in filter(None, errors.values()):
-        note(f"`outrider serve` at {address} cannot send to one Alertmanager: {error}")
-    return [url for url, error in errors.items() if not error]
+    for reason in filter(None, errors.values()):
+        note(f"`outrider serve` at {address} cannot send to one Alertmanager: {reason}")
+    return [url for url, reason in errors.items() if not reason]
 
 
 class Confirmation:

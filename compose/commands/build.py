@@ -27,7 +27,8 @@ from compose.install.builder.installed import foreign_installation, replacement_
 from compose.install.builder.leftovers import open_alerts
 from compose.install.builder.merge_prometheus import merged_prometheus, with_their_labels
 from compose.install.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged, faithful
-from compose.install.builder.serve_files import build_warnings, password_warnings
+from compose.install.builder.scrape_password import write_beside_password
+from compose.install.builder.serve_files import build_warnings
 from compose.install.builder.their_texts import preview
 from compose.lab.local.settings import LOOPBACK
 from compose.settings.file import Settings, load_settings
@@ -153,6 +154,8 @@ def build_command(
     say(*(f"wrote {path}" for path in paths if verbose))
     alerts = len(rule_set(settings.rules).alerts)
     say(f"wrote {len(paths)} files to {out}: {alerts} alerts with runbooks, and {len(DASHBOARDS)} dashboards")
+    if not prometheus:
+        say(*write_beside_password(settings))
     is_valid = _report(_checks(settings, out, merges))
     say(*_advice(settings, out, merges, applies=applies), *_notifications(routed, files, out))
     if not is_valid:
@@ -164,6 +167,7 @@ def build_command(
             say("next: run this command again without --dry-run")
             return
         _apply(settings, merges, verifies=not no_verify)
+    say(*(_exposure(merged, settings) for merged in merges if merged.had_password))
     say(f"next: {_next_step(file, out, merges, settings.rules.backend.kind, applies=applies)}")
 
 
@@ -187,6 +191,14 @@ def _alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool, a
     ask = partial(open_alerts, settings) if applies else lambda: None
     return faithful(
         existing, partial(generate.alertmanager_merge, settings, existing, to_teams=to_teams, open_alerts=ask)
+    )
+
+
+def _exposure(merged: Merged, settings: Settings) -> str:
+    file = settings.serve.password_file if settings.serve and settings.serve.password_file else "serve.password_file"
+    return (
+        f"WARNING: an earlier merge wrote the password of `serve` into {merged.theirs}, and the new file does not have"
+        f" it. That password can silence every alert, so change it: save a new one in {file}, restart `serve`, and run this command again"
     )
 
 
@@ -265,7 +277,6 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         *discovery_warnings(settings),
         *receiver_warnings(settings.rules),
         *build_warnings(settings),
-        *(() if any(merged.program == PROMETHEUS for merged in merges) else password_warnings(settings)),
     ):
         yield f"WARNING: {warning}"
     for merged in merges:
@@ -276,6 +287,11 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
                 f" {merged.theirs}. Make sure that the user that runs {merged.program} can read the new file"
             )
         yield from (f"note: {note}" for note in merged.notes)
+        if merged.password_file and not applies:
+            yield (
+                f"note: Prometheus needs {merged.password_file} beside {merged.theirs.name}. --apply writes it. Without"
+                f" --apply, copy {settings.description.scrape_password_file}, which a plain `outrider build` writes"
+            )
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
         yield (
             "note: alertmanager.yml was not written, because the settings refer to receivers in your existing"

@@ -212,7 +212,8 @@ def _with_access(found: Found, before: Settings | None, file: Path, *, is_new: b
     if before is None:
         return found
     has_signed_links = before.serve is not None and bool(before.serve.signed_links)
-    return replace(found, password_file=before.description.serve_password_file, has_signed_links=has_signed_links)
+    password_file = before.serve.password_file if before.serve else ""
+    return replace(found, password_file=password_file, has_signed_links=has_signed_links)
 
 
 def _old(file: Path) -> str:

@@ -95,7 +95,7 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--gossip-tls/--no-gossip-tls",
     default=None,
-    help="Whether the Alertmanagers of two copies use mutual TLS. [default: gossip-tls, for a new pair]",
+    help="Whether the Alertmanagers of two copies use mutual TLS. [default: gossip-tls]",
 )
 @click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
 @click.option(

@@ -17,7 +17,7 @@ from click.core import ParameterSource
 from compose.commands.notify_options import with_notify
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.install.standalone.moving import carry_state, report_open_notifications
-from compose.install.standalone.planning import StandalonePlans, listen_address
+from compose.install.standalone.planning import StandalonePlans, loopback_address
 from compose.serve.http.server import ServePort
 from compose.serve.notify import heartbeat
 from compose.serve.notify.region import Standalone
@@ -55,8 +55,8 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on. The default is 127.0.0.1:4650. With the setting `serve.address`, it is that port on"
-    " all interfaces, unless the setting has a loopback address.",
+    help="The only address to listen on, such as 0.0.0.0:4650 in a container or behind NAT. The default is the setting"
+    " `serve.address` and loopback, or 127.0.0.1:4650.",
 )
 @click.option(
     "--state-dir",
@@ -134,6 +134,9 @@ class _Given:
         api = given_api(self.token_file, self.credentials)
         return Options(file=self.file, api=api, token_file=self.token_file, checks_per_second=self.checks_per_second)
 
+    def port(self, loopback: str) -> ServePort:
+        return listening(self.listen or loopback, partial(ServePort, follows_settings=not self.listen))
+
     def folder(self, server: ServePort) -> Path:
         return self.state_dir or default_folder(os.environ, server.server_address[1])
 
@@ -142,7 +145,7 @@ def _serve_with_prometheus(given: _Given) -> None:
     changes = Changes(given.file)
     plan = read_plan(given.options())
     serve = plan.settings.serve
-    server = listening(given.listen or (serve.listen if serve else DEFAULT_ADDRESS), ServePort)
+    server = given.port(serve.loopback_address if serve else DEFAULT_ADDRESS)
 
     def reload() -> str:
         changes.note_reload()
@@ -167,7 +170,7 @@ def _serve_standalone(given: _Given) -> None:
     file = given.file if given.has_file else None
     switch = "" if given.dead_mans_switch is None else heartbeat.checked_url(given.dead_mans_switch)
     changes = Changes(given.file)
-    server = listening(given.listen or listen_address(file), ServePort)
+    server = given.port(loopback_address(file))
     folder = given.folder(server)
     host, port = server.server_address[:2]
     plans = StandalonePlans(file, folder, str(host), port, SystemClock())
@@ -229,7 +232,7 @@ def _run(
         for chore in chores:
             chore()
         server.service.tend()
-        server.service.note_troubles(process.refusal, unwatched())
+        server.service.note_troubles(process.refusal, unwatched(), server.own_address.problem)
 
     try:
         process.serve(server, tend, TOKEN_SECONDS)

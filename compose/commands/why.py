@@ -179,7 +179,7 @@ def history_source(url: str, settings: Settings | None, *, is_named: bool) -> Hi
         url=serve.home,
         other_urls=() if serve.url else serve.direct_urls[1:],
         is_named=is_named,
-        ca_file=settings.deploy.ca_file if settings and serve.tls else "",
+        ca_file=serve.access.ca_file,
     )
 
 

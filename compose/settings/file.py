@@ -24,6 +24,7 @@ from compose.settings.short_file import completed, is_short, parse_mapping
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
 from telemetry.watching.state.settings import ConsulSource
@@ -157,7 +158,8 @@ def settings_of(top: Section, text: str) -> Settings:
         discovery=lookups.discovery,
         lookup=lookups.lookup,
         access=scrape.access,
-        serve_password_file=serve.password_file if serve else "",
+        scrape_password_file=f"{serve.password_file}.scrape" if serve and serve.password_file else "",
+        serve_access=serve.access if serve else Access(),
         sample_limits=scrape.sample_limits,
         drops_unused_metrics=scrape.drops_unused_metrics,
     )
@@ -268,9 +270,11 @@ def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
 
 def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> ServeSettings | None:
     """Return *serve* with the certificate from *deploy*, unless *serve* already has a certificate or a URL."""
-    if serve and deploy.cert_file and not (serve.tls or serve.url):
-        return replace(serve, tls=(deploy.cert_file, deploy.key_file))
-    return serve
+    if serve is None or not deploy.cert_file:
+        return serve
+    if not (serve.tls or serve.url):
+        serve = replace(serve, tls=(deploy.cert_file, deploy.key_file))
+    return replace(serve, ca_file=serve.ca_file or deploy.ca_file)
 
 
 def _links(section: Section, serve: ServeSettings | None, deploy: DeploySettings) -> Links:

@@ -3,10 +3,13 @@
 import ipaddress
 import re
 from dataclasses import dataclass, replace
+from urllib.parse import urlsplit
 
 from compose.settings.yaml_reader import Section
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region, Target
-from telemetry.shared.address import is_host_port, remedy, watcher
+from telemetry.shared.address import is_host_port, remedy, split_address, watcher
 from telemetry.watching.state.settings import SyntheticJob
 
 DEFAULT_PORT = 4650
@@ -47,7 +50,9 @@ class ServeSettings:
     quotes_stderr: bool = False
     """Whether `jobs` lets the messages about any job quote its stderr."""
     tls: tuple[str, str] | None = None
-    """The files of the certificate and its key, for visitors. Prometheus uses plain HTTP on the same port."""
+    """The files of the certificate and its key. The same port still answers plain HTTP."""
+    ca_file: str = ""
+    """The CA of that certificate, unless the system trusts it."""
     signed_links: bool | None = None
     """Whether the link in a message lets its reader see and answer that incident. If unset, only that of `--notify` does."""
 
@@ -64,7 +69,7 @@ class ServeSettings:
     @property
     def direct_urls(self) -> tuple[str, ...]:
         """The URL of each process, without a proxy."""
-        return tuple(f"{'https' if self.tls else 'http'}://{address}" for address in self.addresses)
+        return tuple(f"{self.access.scheme}://{address}" for address in self.addresses)
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -86,15 +91,35 @@ class ServeSettings:
         return self.home + RUNBOOKS_PATH
 
     @property
-    def listen(self) -> str:
-        """The default of --listen: all interfaces, unless the configured host is loopback.
+    def loopback_address(self) -> str:
+        """Without --listen, `serve` listens here, and at the `outer_addresses` that are this machine's."""
+        first = self.addresses[0]
+        return first if is_loopback(split_address(first)[0]) else f"127.0.0.1:{self.port}"
 
-        Binding to any other host could fail, because it may be a DNS name or an address behind NAT.
-        """
-        host, _, port = self.addresses[0].rpartition(":")
-        if is_loopback(host):
-            return self.addresses[0]
-        return f"[::]:{port}" if host.startswith("[") else f"0.0.0.0:{port}"
+    @property
+    def outer_addresses(self) -> tuple[str, ...]:
+        """The addresses at which other machines may reach this process. Another port is another process's."""
+        if self.loopback_address == self.addresses[0]:
+            return ()
+        places = {address: split_address(address) for address in self.addresses}
+        return tuple(address for address, (host, port) in places.items() if port == self.port and not is_loopback(host))
+
+    @property
+    def access(self) -> Access:
+        """How Prometheus, a second process and the commands connect. The certificate is for the host of *url*."""
+        if not self.tls:
+            return Access()
+        return Access(is_https=True, ca_file=self.ca_file, server_name=urlsplit(self.url).hostname or "")
+
+    def api_at(self, address: str, login: str = "") -> ApiSettings:
+        """Return how to connect to the process at *address*."""
+        access = self.access
+        return ApiSettings(
+            address=f"{access.scheme}://{address}",
+            ca_cert=access.ca_file,
+            tls_server_name=access.server_name,
+            http_auth=login,
+        )
 
 
 def is_loopback(host: str) -> bool:
@@ -129,9 +154,9 @@ def read_serve(top: Section) -> ServeSettings | None:
         history=_history(section),
         test_job=_test_job(section),
         elastic_node_pools=section.texts("elastic_node_pools", ()),
-        tls=_tls(section),
         signed_links=section.optional_boolean("signed_links"),
     )
+    serve = _with_tls(serve, section)
     if serve.tls and not serve.home.lower().startswith("https:"):
         raise section.error("url", f"is {serve.url!r}, but `serve.tls` is set; begin the URL with https://")
     section.refuse_secrets("token", "password")
@@ -139,12 +164,13 @@ def read_serve(top: Section) -> ServeSettings | None:
     return serve
 
 
-def _tls(serve: Section) -> tuple[str, str] | None:
-    if (section := serve.section("tls")) is None:
-        return None
+def _with_tls(serve: ServeSettings, outer: Section) -> ServeSettings:
+    if (section := outer.section("tls")) is None:
+        return serve
     files = section.text("cert_file"), section.text("key_file")
+    ca_file = section.optional_text("ca_file") or ""
     section.finish()
-    return files
+    return replace(serve, tls=files, ca_file=ca_file)
 
 
 def _history(serve: Section) -> HistorySettings:

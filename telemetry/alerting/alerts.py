@@ -453,6 +453,11 @@ SETTINGS_REFUSED = _own(
     titles=Titles("Outrider refused its new settings", "Outrider accepted its settings"),
     is_of_every_region=True,
 )
+NOT_LISTENING = _own(
+    "OutriderNotListening",
+    titles=Titles("Outrider listens only on loopback", "Outrider listens at its address"),
+    is_of_every_region=True,
+)
 PROMETHEUS_UNAVAILABLE = AlertDefinition(
     "OutriderPrometheusUnavailable",
     titles=Titles("Prometheus is down or stores nothing", "Prometheus works again"),

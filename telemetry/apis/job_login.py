@@ -1,4 +1,7 @@
-"""The login that `outrider serve` requires, and sends to its peer: that of `outrider deploy`, or `serve.password_file`."""
+"""The login that `outrider serve` requires, and sends to its peer: that of `outrider deploy`, or `serve.password_file`.
+
+Prometheus gets a scrape password, which is derived from that one, and opens only /metrics.
+"""
 
 import base64
 import hmac
@@ -40,7 +43,19 @@ def own_login(password_file: str = "") -> str:
     return password_file and f"{USER}:{password_in(password_file)}"
 
 
+def scrape_password(password: str) -> str:
+    """Return the password that can only scrape. It changes with *password*, and does not reveal a random one."""
+    return hmac.new(password.encode(), b"outrider scrape", "sha256").hexdigest()
+
+
 def admits(path: str, authorization: str, password_file: str = "") -> bool:
     """Return whether a request for *path* with this header may be answered. Raises ValueError."""
     login = own_login(password_file) if path in (_GUARDED_IN_JOB if os.environ.get(FILE_VARIABLE) else _GUARDED) else ""
-    return not login or hmac.compare_digest(authorization.encode(), b"Basic " + base64.b64encode(login.encode()))
+    if not login or _is_login(authorization, login):
+        return True
+    password = login.removeprefix(f"{USER}:")
+    return path == "/metrics" and _is_login(authorization, f"{USER}:{scrape_password(password)}")
+
+
+def _is_login(authorization: str, login: str) -> bool:
+    return hmac.compare_digest(authorization.encode(), b"Basic " + base64.b64encode(login.encode()))

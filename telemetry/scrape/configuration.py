@@ -161,8 +161,8 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         config["metric_relabel_configs"] = [
             {"source_labels": ["__name__"], "regex": names, "action": "drop"} for names in dropped
         ]
-    elif description.serve_password_file:
-        config["basic_auth"] = {"username": USER, "password_file": description.serve_password_file}
+    else:
+        config |= _to_serve(description)
     relabelling: list[dict[str, Any]] = []
     if job.name != _JOBS[job.role]:
         # Job names must be unique, but rules and dashboards expect one `job` label per role.
@@ -188,6 +188,15 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
         config["static_configs"] = listed
     if relabelling:
         config["relabel_configs"] = relabelling
+    return config
+
+
+def _to_serve(description: ClusterDescription) -> dict[str, Any]:
+    config = description.serve_access.client()
+    if description.serve_access.is_https:
+        config["scheme"] = "https"
+    if description.scrape_password_file:
+        config["basic_auth"] = {"username": USER, "password_file": description.scrape_password_file}
     return config
 
 

@@ -158,7 +158,9 @@ class ClusterDescription:
     """Prometheus' `external_labels`, such as the replica name in an HA pair."""
     replica_label: str = ""
     """The external label that distinguishes HA replicas. It is dropped from alerts, so that they deduplicate."""
-    serve_password_file: str = ""
+    scrape_password_file: str = ""
+    """Has the password with which Prometheus scrapes `serve`."""
+    serve_access: Access = field(default_factory=Access)
     scrape_interval_seconds: float = 5.0
     evaluation_interval_seconds: float = 5.0
     scrape_timeout_seconds: float | None = None

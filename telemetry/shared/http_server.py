@@ -11,10 +11,11 @@ import ssl
 import sys
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from http import HTTPStatus
 from typing import Any, NamedTuple, Self
 from urllib.parse import parse_qsl
@@ -30,6 +31,9 @@ HEADER_FIELDS_MAX = 100
 UNSENT_BYTES_MAX = 48 * 1_024**2
 """For all responses that their clients have not read yet."""
 PLAIN = "text/plain; charset=utf-8"
+
+Accept = Callable[[socket.socket], Coroutine[None, None, None]]
+"""Accepts the connections of a listening socket until it is cancelled."""
 
 _TLS_HANDSHAKE = b"\x16"
 
@@ -85,7 +89,7 @@ class HttpServer(ABC):
     """A client has this long to send its request, and as long to read the response."""
 
     def __init__(self, address: tuple[str, int], *, threads: int = 8) -> None:
-        self.socket = _listening(address)
+        self.socket = listening_socket(address)
         self.server_address = self.socket.getsockname()
         self._lane = Lane(threads, 120)
         self._stop: Future[None] = Future()
@@ -115,12 +119,16 @@ class HttpServer(ABC):
         """Return the context with this server's certificate. With one, the port speaks both TLS and plain HTTP."""
         return None
 
+    async def listen(self, accept: Accept) -> None:
+        """Pass each listening socket to *accept*."""
+        await accept(self.socket)
+
     def serve_forever(self, poll_interval: float = 0.5) -> None:
         """Answer requests until `shutdown`. *poll_interval* is the pause after a connection could not be accepted."""
 
         async def serve() -> None:
             port = _Port(self)
-            accepting = asyncio.create_task(port.accept(poll_interval))
+            accepting = asyncio.create_task(self.listen(partial(port.accept, pause_seconds=poll_interval)))
             await asyncio.wrap_future(self._stop)
             accepting.cancel()
             await port.close_all_connections()
@@ -193,12 +201,12 @@ class _Port(httpserver.HTTPServer):
         self._waits: dict[asyncio.Task[None], _Wait] = {}
         """The connections that wait for their client, oldest first."""
 
-    async def accept(self, pause_seconds: float) -> None:
+    async def accept(self, listener: socket.socket, pause_seconds: float) -> None:
         """Accept connections. Tornado's own listener speaks either TLS or plain HTTP, and this port speaks both."""
         while True:
-            await _readable(self.server.socket)
+            await _readable(listener)
             try:
-                self._admit(*self.server.socket.accept())
+                self._admit(*listener.accept())
             except BlockingIOError, ConnectionAbortedError:
                 continue
             except OSError as error:
@@ -332,7 +340,8 @@ class _Handler(web.RequestHandler):
         self.finish(response.body or None)
 
 
-def _listening(address: tuple[str, int]) -> socket.socket:
+def listening_socket(address: tuple[str, int]) -> socket.socket:
+    """Return a socket that listens at *address*, and does not block. Raises OSError."""
     sock = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -141,7 +141,7 @@ class Poller:
             ("bad versions", VersionReader(settings, reading)),
             ("judge of the cluster", ClusterEvaluation(reading)),
             ("judge of the jobs", JobsEvaluation(reading)),
-            *(("peer", PeerReader(url, reading, settings.password_file)) for url in settings.peers),
+            *(("peer", PeerReader(url, reading, settings.password_file, settings.peer_api)) for url in settings.peers),
         ]
         if isinstance(settings.consul, ConsulSettings):
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))

@@ -45,7 +45,7 @@ def ask_build(settings, _):
 
 def ask_peer(settings, _):
     with suppress(ValueError):
-        peers._read(f"{settings.serve.home}/state", settings.serve.password_file)
+        peers._read(f"{settings.serve.home}/state", settings.serve.password_file, ApiSettings())
 
 
 @pytest.mark.parametrize("ask", [ask_why, ask_report, ask_report_with_password, ask_alert_test, ask_build, ask_peer])

@@ -2,6 +2,7 @@
 
 import socket
 import ssl
+import stat
 import subprocess
 import sys
 import threading
@@ -13,15 +14,14 @@ from pathlib import Path
 import pytest
 import requests
 import yaml
+from click.testing import CliRunner
 
-from compose.install.builder.generate import artefacts
-from compose.install.builder.merge_prometheus import merged_prometheus
+from compose.commands.build import build_command
 from compose.lab.local.settings import LocalSettings
 from compose.lab.local.tls import files_of, make_certificates
 from compose.serve.http.server import ServePort
 from compose.serve.running.plan import Options, read_plan
 from compose.serve.running.service import WatchedRegions
-from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import FILE_VARIABLE
 from telemetry.apis.nomad_api import ApiSettings
@@ -80,21 +80,42 @@ def url(file):
     server.service.stop()
 
 
-def test_only_prometheus_and_the_peer_get_the_metrics_and_the_state(file, url):
-    theirs, settings = file.with_name("prometheus.yml"), load_settings(file)
-    theirs.write_text("scrape_configs: []\n")
-    merged = merged_prometheus(settings, theirs, artefacts(settings))
-    jobs = yaml.safe_load(merged.text)["scrape_configs"]
-    [login] = (tuple(each["basic_auth"].values()) for each in jobs if "basic_auth" in each)
+def test_the_scrape_password_opens_only_the_metrics(file, url):
+    done = CliRunner().invoke(build_command, f"-f {file} -o {file.parent}/out")
+    jobs = yaml.safe_load((file.parent / "out/prometheus.yml").read_text())["scrape_configs"]
+    [named] = (Path(each["basic_auth"]["password_file"]) for each in jobs if "basic_auth" in each)
+    scraping = "outrider", named.read_text()
 
-    for path in ("/metrics", "/state"):
-        answers = (requests.get(url + path, auth=each) for each in (None, ("outrider", ""), login))
-        assert [401, 401, 200] == [each.status_code for each in answers]
+    def statuses(path, method="GET"):
+        logins = None, ("outrider", ""), scraping, LOGIN
+        return [requests.request(method, url + path, auth=each).status_code for each in logins]
+
+    assert [401, 401, 200, 200] == statuses("/metrics")
+    assert [401, 401, 401, 200] == statuses("/state")
+    assert [401, 401, 401, 400] == statuses("/test-alert", "POST")
+    assert [401, 401, 401, 200] == statuses("/?login=1")
+    assert not named.stat().st_mode & stat.S_IRWXO
+    assert f"Prometheus needs {named}" in done.output
     [region] = read_plan(Options(file=file, api=ApiSettings())).regions.values()
-    assert _read(f"{url}/state", region.exporter.password_file, only="records").started_at
+    assert _read(f"{url}/state", region.exporter.password_file, ApiSettings(), only="records").started_at
     assert requests.get(url).ok
-    assert "writes the password" in merged.notes[-1]
-    assert LOGIN[1] not in "".join(artefacts(settings).values())
+
+
+def test_a_merge_needs_no_password_and_removes_that_of_an_earlier_merge(file):
+    theirs, out = file.with_name("prometheus.yml"), file.with_name("out")
+    job = "{job_name: outrider/c/outrider-exporter, basic_auth: {username: outrider, password: s3cret}}"
+    theirs.write_text(f"scrape_configs:\n- {job}\n")
+    file.with_name("password").unlink()
+    words = f"-f {file} -o {out} --merge-prometheus {theirs}"
+
+    first = CliRunner().invoke(build_command, words)
+    theirs.write_text((out / "merged/prometheus.yml").read_text())
+    second = CliRunner().invoke(build_command, words)
+
+    assert (0, True) == (first.exit_code, "so change it" in first.output), first.output
+    assert (0, False) == (second.exit_code, "so change it" in second.output)
+    assert "password_file: outrider/c/scrape-password" in theirs.read_text()
+    assert [] == [path for path in out.rglob("*") if path.is_file() and "s3cret" in path.read_text()]
 
 
 def test_an_emptied_password_file_admits_nobody(file, url):

@@ -174,7 +174,7 @@ def installed(opt):
         (opt / f"outrider-{release}").write_text(script)
         (opt / f"outrider-{release}").chmod(0o755)
     shell = [Path("/bin", name) for name in ("sh", "cat", "sleep", "grep", "rm", "dirname", "basename", "readlink")]
-    library, seen = Path(sysconfig.get_path("stdlib")), {}
+    library, seen = Path(sysconfig.get_path("stdlib")).resolve(), {}
     for name in ("prometheus", "alertmanager"):
         program = tools.find(name)[-1].path.resolve()
         with program.open("rb") as file:

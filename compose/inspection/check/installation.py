@@ -142,7 +142,7 @@ INSTALLATION_CHECKS = (
         name="gossip-tls",
         what="The Alertmanagers of two copies should use mutual TLS, unless `deploy.gossip_tls` is `false`.",
         why="Anyone who can reach the port can silence all alerts.",
-        remedy="Run `outrider deploy --gossip-tls`.",
+        remedy="Run `outrider deploy`.",
         subjects=_job,
         look=_gossip,
     ),

@@ -12,18 +12,20 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import requests
 
 from compose.alertmanager_api.addresses import alertmanagers_of
+from compose.install.builder.file_access import usual_umask
 from compose.install.builder.merged import ALERTMANAGER, BACKUP, PROMETHEUS, Merged
 from compose.install.builder.their_jobs import TheirJob
 from compose.settings.login_advice import login_remedy, tls_remedy
-from compose.settings.yaml_lists import items_at
+from compose.settings.yaml_lists import items_at, text_at
 from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.answer_time import cause_of
 from telemetry.apis.prometheus_api import Credentials, Prometheus
-from telemetry.scrape.configuration import JOB_SERVERS
+from telemetry.scrape.configuration import JOB_EXPORTERS, JOB_SERVERS
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import File, write_files
 
@@ -70,12 +72,8 @@ def apply(
     if merged.original not in {None, old.get(merged.theirs)}:
         raise NotApplied(f"{merged.theirs} was edited while this command ran; the edit is kept")
     kept = list(_backups(merged, old))
-    # Make new files readable by all, because the program runs as another user. They hold no secrets.
-    mask = os.umask(0o022)
-    try:
+    with usual_umask():  # The new files hold no secrets.
         changed = write_files([*kept, *(File(path, text) for path, text in new.items())])
-    finally:
-        os.umask(mask)
 
     def restored() -> str:
         if merged.theirs.read_bytes() != merged.text.encode():
@@ -107,7 +105,7 @@ def apply(
                 f" Then reload {merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
-    if merged.program == ALERTMANAGER and _needed(merged) and not _readers(merged):
+    if merged.program == ALERTMANAGER and _needed(merged) and not readers(merged):
         yield (
             "WARNING: cannot verify that Alertmanager sees the templates, because its process is not visible to this"
             f" user. In a container, it needs a mount of {', '.join(merged.beside)}. Run `outrider alert test`"
@@ -134,13 +132,18 @@ def wait_for_scrapes(
 
     def is_scraped() -> bool:
         targets = ours()
-        # Prometheus lists the targets of a new job some seconds after the reload.
-        if listing_jobs - {each["scrapePool"] for each in targets}:
+        # Prometheus lists the targets of a new job, or with a new scheme, some seconds after the reload.
+        if listing_jobs - {(each["scrapePool"], urlsplit(each["scrapeUrl"]).scheme) for each in targets}:
             return False
         return bool(targets) and all(each["health"] != "unknown" and each["lastScrape"] not in old for each in targets)
 
     jobs = map(TheirJob, items_at(load_nodes(merged.text), "scrape_configs"))
-    listing_jobs = {job.name for job in jobs if job.name.startswith(prefix + JOB_SERVERS) and job.targets}
+    listing = (prefix + JOB_SERVERS, prefix + JOB_EXPORTERS)
+    listing_jobs = {
+        (job.name, text_at(job.node, "scheme") or "http")
+        for job in jobs
+        if job.name.startswith(listing) and job.targets
+    }
     old = {each["lastScrape"] for each in ours()}
     if f"job_name: {prefix}" in merged.text:
         _wait(is_scraped, seconds)
@@ -164,7 +167,7 @@ def _needed(merged: Merged) -> Mapping[str, str]:
 
 def _missing_mount(merged: Merged) -> str:
     """Return the mount that a local process needs to see our files. Both programs silently ignore a missing file."""
-    for inside, seen in _readers(merged).values():
+    for inside, seen in readers(merged).values():
         for name, text in _needed(merged).items():
             if not (seen.parent / name).is_file() or (seen.parent / name).read_bytes() != text.encode():
                 top = Path(name).parts[0]
@@ -194,8 +197,8 @@ def _reload(merged: Merged, url: str, login: Credentials) -> None:
     if answer.status_code == requests.codes.ok:
         return
     # Without --web.enable-lifecycle, which is off by default, only a signal reloads Prometheus.
-    readers = list(_readers(merged)) if merged.program == PROMETHEUS else []
-    if not readers:
+    processes = list(readers(merged)) if merged.program == PROMETHEUS else []
+    if not processes:
         _refuse_wrong_login(merged, url, answer)
         raise NotApplied(
             f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({excerpt}); "
@@ -206,7 +209,7 @@ def _reload(merged: Merged, url: str, login: Credentials) -> None:
         return dict(_RELOADED.findall(_ask(merged, "GET", url, "/metrics", login).text))
 
     before = state()
-    for pid in readers:
+    for pid in processes:
         with suppress(ProcessLookupError, PermissionError):
             os.kill(pid, signal.SIGHUP)
     if before:
@@ -215,7 +218,7 @@ def _reload(merged: Merged, url: str, login: Credentials) -> None:
         raise _Refused("see Prometheus's log for the reason")
 
 
-def _readers(merged: Merged) -> dict[int, tuple[Path, Path]]:
+def readers(merged: Merged) -> dict[int, tuple[Path, Path]]:
     """Return the processes, including containers, that use the operator's file and that this user may inspect.
 
     Each has two paths: the file's path inside that process, and the path at which we can see the same file.

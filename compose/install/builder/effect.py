@@ -1,5 +1,6 @@
 """Loads a merge into the running programs, and verifies that it works there."""
 
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
@@ -10,18 +11,31 @@ from alert_rules.queries.dialect import CLUSTER
 from alert_rules.queries.promql import canonical
 from alert_rules.rule_set import NOMAD_FILE
 from compose.alertmanager_api.addresses import alertmanager_urls
-from compose.install.builder.apply import SCRAPED_SECONDS, NotApplied, apply, wait_for_alertmanagers, wait_for_scrapes
+from compose.install.builder.apply import (
+    SCRAPED_SECONDS,
+    NotApplied,
+    apply,
+    readers,
+    wait_for_alertmanagers,
+    wait_for_scrapes,
+)
 from compose.install.builder.handover import Handover
 from compose.install.builder.installed import installed
 from compose.install.builder.leftovers import end_silences, silence_leftovers
 from compose.install.builder.merge_prometheus import folder_of
 from compose.install.builder.merged import PROMETHEUS, Merged
+from compose.install.builder.scrape_password import (
+    MERGED_FILE,
+    scrape_password_of,
+    serve_connections,
+    write_for_prometheus,
+)
 from compose.install.builder.switch import await_takeover, is_switch
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_loader import load_values
 from telemetry.apis.prometheus_api import Prometheus
-from telemetry.scrape.configuration import JOB_SERVERS
+from telemetry.scrape.configuration import JOB_EXPORTERS, JOB_SERVERS
 from telemetry.shared.address import watcher
 
 _NO_RULES = "groups: []\n"
@@ -42,6 +56,8 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
             yield from apply(merged, urls, on_wait, settings.alertmanager_login.credentials())
         end_silences(settings, merged, urls)
         return
+    if merged.password_file:
+        _give_password(settings, merged, on_wait)
     original, rules = merged.original or b"", merged.theirs.parent / merged.sign
     has_rules = merged.sign.encode() in original and rules.exists() and rules.read_bytes() != _NO_RULES.encode()
     former_rules = [folder_of(prefix) + NOMAD_FILE for prefix in merged.former_prefixes]
@@ -54,13 +70,63 @@ def load(settings: Settings, merged: Merged, on_wait: Callable[[str], object], *
         if verifies and is_switch(settings, read_text(rules)):
             await_takeover(settings)
             yield "verified: `outrider serve` sends its alerts to Alertmanager"
-        if verifies and (added := _added_clusters(settings, merged)):
+        added = _added_clusters(settings, merged)
+        if verifies and (added or _connects_differently(settings, merged)):
             yield from _load_targets(settings, merged, read_text(rules), added, on_wait)
             merged = replace(merged, original=merged.text.encode())
         with _handing_over(settings, merged, former_rules, on_wait):
             yield from apply(merged, urls, on_wait, login)
         yield from _scraped(settings, merged, urls) if verifies else ()
     yield from (_rules_loaded(Prometheus(url, credentials=login), merged) for url in urls if verifies)
+
+
+def _give_password(settings: Settings, merged: Merged, on_wait: Callable[[str], object]) -> None:
+    """Write the scrape password. Raises NotApplied, NotWritten."""
+    path = merged.theirs.parent / merged.password_file
+    try:
+        password = scrape_password_of(settings)
+    except ValueError as error:
+        if path.exists():
+            return
+        raise NotApplied(f"Prometheus needs a password to scrape `outrider serve`: {error}") from None
+    original = merged.original or b""
+    if (
+        write_for_prometheus(path, password, merged.theirs, readers(merged))
+        and merged.password_file.encode() in original
+    ):
+        # Prometheus 3.5 keeps sending the old password until the configuration of its scrape job changes.
+        changed = original.replace(merged.password_file.encode(), f"{merged.password_file}.old".encode())
+        _load_text(settings, merged, changed, original, on_wait)
+        _load_text(settings, merged, original, changed, on_wait)
+
+
+def _load_text(
+    settings: Settings, merged: Merged, text: bytes, present: bytes, on_wait: Callable[[str], object]
+) -> None:
+    """Replace the *present* prometheus.yml with *text*, and leave the files beside it alone."""
+    alone = replace(merged, text=text.decode(), original=present, beside={}, sign="")
+    list(apply(alone, urls_of(settings, PROMETHEUS), on_wait, settings.login.credentials()))
+
+
+def _connects_differently(settings: Settings, merged: Merged) -> bool:
+    prefixes = [prefix_of(settings.rules)]
+    return serve_connections(merged.text, prefixes) != serve_connections(read_text(merged.theirs), prefixes)
+
+
+def _refuse_lockout(merged: Merged, target: Mapping[str, Any]) -> None:
+    """Raise NotApplied if the new password file or TLS keeps Prometheus from scraping this *target* of `serve`."""
+    error = target["lastError"]
+    if MERGED_FILE in error:
+        path = merged.theirs.absolute().parent / merged.password_file
+        raise NotApplied(
+            f"Prometheus cannot read {path}, which it needs to scrape `outrider serve` ({error}). Give that file to"
+            f" Prometheus's user, for example with `{shlex.join(['chown', 'prometheus', str(path)])}`"
+        )
+    if "x509" in error:
+        raise NotApplied(
+            f"Prometheus does not accept the certificate of `outrider serve` ({error}). Write its CA in"
+            " serve.tls.ca_file, and a name that it has in serve.url"
+        )
 
 
 @contextmanager
@@ -96,10 +162,9 @@ def _load_targets(
     yield from apply(replace(merged, beside={**merged.beside, merged.sign: rules}), urls, on_wait, login)
     try:
         yield from _scraped(settings, merged, urls, added)
-    except NotApplied:
-        old = replace(merged, text=(merged.original or b"").decode(), original=merged.text.encode(), beside={}, sign="")
-        list(apply(old, urls, on_wait, login))
-        raise
+    except NotApplied as error:
+        _load_text(settings, merged, merged.original or b"", merged.text.encode(), on_wait)
+        raise NotApplied(f"{error}. Your old {merged.theirs.name} was restored") from None
 
 
 def _unscraped_cluster(settings: Settings, servers: Sequence[Mapping[str, Any]], clusters: Sequence[str]) -> str:
@@ -117,6 +182,8 @@ def _scraped(settings: Settings, merged: Merged, urls: list[str], added: Sequenc
         targets = wait_for_scrapes(url, prefix, merged, settings.login.credentials(), seconds)
         down = [each for each in targets if each["health"] != "up"]
         for each in down:
+            if each["scrapePool"].startswith(prefix + JOB_EXPORTERS):
+                _refuse_lockout(merged, each)
             yield f"WARNING: Prometheus cannot scrape {each['scrapeUrl']}: {each['lastError'] or 'not tried yet'}"
         servers = [each for each in targets if each["scrapePool"].startswith(prefix + JOB_SERVERS)]
         missing = _unscraped_cluster(settings, servers, added)

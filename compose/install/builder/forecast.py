@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
@@ -19,7 +20,7 @@ from compose.settings.file import Settings
 from compose.settings.yaml_lists import items_at
 from compose.settings.yaml_loader import load_nodes
 from telemetry.apis.job_login import own_login
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings
+from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.apis.serve_api import connect_to_serve
 from telemetry.catalogue.verdicts import ALERT_FIRING, SUBJECTS
@@ -34,11 +35,10 @@ _TARGET_LABELS = ("job", "instance", "cluster", "region", "role")
 
 def scrape_of(settings: Settings, region: Region, target: Target) -> Scrape:
     """Return the series of one `serve`. Raises ApiFailure, NotAnExposition or ValueError."""
-    login = own_login(settings.description.serve_password_file)
+    assert settings.serve is not None
+    connection = settings.serve.api_at(target.address, own_login(settings.serve.password_file))
     place = {"cluster": region.cluster or settings.cluster, "region": region.name}
-    with connect_to_serve(
-        ApiSettings(address=f"http://{target.address}", timeout_seconds=_ANSWER_SECONDS, http_auth=login)
-    ) as api:
+    with connect_to_serve(replace(connection, timeout_seconds=_ANSWER_SECONDS)) as api:
         return read_exposition(api.get_text("/metrics", place))
 
 

@@ -464,6 +464,7 @@ def _pair_comment(settings: Settings) -> str:
             + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)
             for number, address in enumerate(addresses)
         ),
+        "Anybody who reaches port 9094 can silence alerts, unless you add --cluster.tls-config.",
         "Prometheus sends every alert to every Alertmanager (see prometheus.yml). Never put a load balancer in between.",
     ]
     return "".join(f"# {line}\n" for line in lines)

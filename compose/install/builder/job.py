@@ -98,13 +98,12 @@ def serve_job(settings: Settings) -> str:
     """Return the job with `serve` alone, which listens where outrider.yaml says."""
     assert settings.serve is not None
     own = next(each for each in settings.deploy.programs if each.name == SERVE.name)
-    host, _, port = settings.serve.listen.rpartition(":")
     # Two jobs on one volume would delete each other's secrets.
-    deploy = replace(settings.deploy, programs=(replace(own, port=int(port)),), volume="", addresses=())
+    deploy = replace(settings.deploy, programs=(replace(own, port=settings.serve.port),), volume="", addresses=())
     client = _variable("client", deploy.client or None, f"Name of the client at {settings.serve.addresses[0]}.")
-    listen = _variable("listen", host, "The address that `outrider serve` listens on.")
+    listen = _variable("listen", "", "The only host to listen on. If empty, `serve.address` and loopback apply.")
     inside = carried.for_serve(settings.source, deploy)
-    task = _serve(inside, deploy, interpolated("--listen=${var.listen}:${var.serve_port}"))
+    task = _serve(inside, deploy, Code('var.listen == "" ? "--listen=" : "--listen=${var.listen}:${var.serve_port}"'))
     return _file(SERVE_JOB, inside, deploy, (client, listen), (task,))
 
 

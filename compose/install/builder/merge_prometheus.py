@@ -5,7 +5,6 @@ again replaces them. A job is omitted if the operator's jobs already supply its 
 """
 
 import glob
-import stat
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -24,12 +23,12 @@ from compose.install.builder.alertmanager_login import alerting_of, with_login
 from compose.install.builder.merged import PROMETHEUS, Merged
 from compose.install.builder.records import former_prefixes, records_of
 from compose.install.builder.scrape_labels import relabelled, renamed, roles_of_jobs, unmet
+from compose.install.builder.scrape_password import MERGED_FILE, serve_connections
 from compose.install.builder.their_jobs import TheirJob, selected
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
-from telemetry.apis.job_login import USER, password_in
 from telemetry.scrape.configuration import fragment_scrape_configs, target_files
 from telemetry.scrape.description import DiscoveryMode
 from telemetry.scrape.duration import format_duration, parse_duration
@@ -65,12 +64,15 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         role: selected(jobs, role, settings) for role in dict.fromkeys((SERVER_ROLE, CLIENT_ROLE, *roles.values()))
     }
     description = settings.description
+    password_file = folders[0] + MERGED_FILE if description.scrape_password_file else ""
+    description = replace(description, scrape_password_file=password_file)
     ours = relabelled(fragment_scrape_configs(description), description, settings.rules.dialect)
     covered = {role for role, found in taken.items() if found}
     covered |= {SERVER_ROLE, CLIENT_ROLE} if backend.remote_write else set()
-    missing = [_with_password(job) for job in ours if roles[job["job_name"]] not in covered]
+    missing = [job for job in ours if roles[job["job_name"]] not in covered]
     added = [_job(with_login(job, settings), prefixes[0]) for job in missing]
     rules = folders[0] + NOMAD_FILE
+    had_password = any("password" in each.get("basic_auth", ()) for each in serve_connections(text, prefixes))
 
     text = _put(text, ("rule_files",), [rules], lambda node: text_at(node).startswith(folders))
     text = _put(text, ("scrape_configs",), added, lambda node: text_at(node, "job_name").startswith(prefixes))
@@ -83,9 +85,10 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
         text=with_head(text, HEAD),
         beside=beside,
         sign=rules,
+        password_file=password_file if any("basic_auth" in job for job in missing) else "",
+        had_password=had_password,
         notes=(
             *_notes(jobs, agents, prefixes, settings, theirs),
-            *_password_notes(missing, theirs),
             *_login_notes(text, settings),
         ),
         warnings=(*_warnings(unseen, settings, theirs), *_unmerged_labels(top, settings, theirs)),
@@ -113,26 +116,8 @@ def unmerged_prometheus(settings: Settings, theirs: Path) -> tuple[str, list[Pat
     text = _put(text, ("scrape_configs",), [], lambda node: text_at(node, "job_name").startswith(prefix))
     if not any(text_at(node).startswith(PREFIX) for node in items_at(read_nodes(text, str(theirs)), "rule_files")):
         text = _put(text, ("alerting", "alertmanagers"), [], _is_our_alertmanager)
-    return text, [theirs.parent / rules, *(theirs.parent / folder_of(prefix)).glob("targets/**/*.json")]
-
-
-def _with_password(job: dict[str, Any]) -> dict[str, Any]:
-    """Put the password of `serve` into *job*, because Prometheus's user or container may not see the file."""
-    if "basic_auth" not in job:
-        return job
-    try:
-        return job | {"basic_auth": {"username": USER, "password": password_in(job["basic_auth"]["password_file"])}}
-    except ValueError as error:
-        raise SettingsError(str(error)) from None
-
-
-def _password_notes(added: Sequence[Mapping[str, Any]], theirs: Path) -> Iterator[str]:
-    if any("basic_auth" in each for each in added):
-        is_open = bool(theirs.stat().st_mode & stat.S_IROTH)
-        yield (
-            f"the merge writes the password of `serve` into {theirs} and its copy in merged/. Keep both out of version"
-            " control" + ". Every user of this machine can read them; restrict the file to Prometheus's group" * is_open
-        )
+    folder = theirs.parent / folder_of(prefix)
+    return text, [theirs.parent / rules, folder / MERGED_FILE, *folder.glob("targets/**/*.json")]
 
 
 def _login_notes(text: str, settings: Settings) -> Iterator[str]:

@@ -24,6 +24,10 @@ class Merged:
     """The files that *text* names, by their paths relative to it."""
     sign: str
     """A marker string that appears in a configuration only after our parts are merged in."""
+    password_file: str = ""
+    """Where *text* expects the scrape password, relative to it. Only `--apply` writes that file."""
+    had_password: bool = False
+    """Whether *theirs* has the password of `serve` itself, as 0.7.0 wrote it."""
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     dangers: tuple[str, ...] = ()

@@ -1,13 +1,12 @@
 """What `outrider build` writes for `outrider serve`: the ACL policy and the systemd unit."""
 
-import os
-import stat
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from alert_rules.choices.receivers import Webhook
 from compose.api_access import prometheus_token_files
+from compose.install.builder.file_access import closed_to_prometheus
 from compose.settings.file import Settings
 from compose.settings.serve import ServeSettings, is_loopback
 from compose.settings.topology import credential_name, read_consuls
@@ -144,7 +143,7 @@ def _units(serve: ServeSettings, settings: Settings) -> dict[str, str]:
     consuls = read_consuls(read_sections(settings.source, "outrider.yaml")).values() if settings.source else ()
     named = (consul for consul in consuls if isinstance(consul, ConsulSettings))
     given |= {credential_name(path): path for consul in named for path in consul.access.files.values()}
-    given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.password_file) if path}
+    given |= {credential_name(path): path for path in (*(serve.tls or ()), serve.ca_file, serve.password_file) if path}
     logins = (settings.alertmanager_login, settings.login)
     given |= {credential_name(path): path for login in logins for path in login.files.values()}
     lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
@@ -187,7 +186,7 @@ def build_warnings(settings: Settings) -> Iterator[str]:
                 f"Prometheus cannot use {path}: {problem}; save only the token in the file, as UTF-8 without a byte "
                 "order mark"
             )
-        elif closed := _closed_to_prometheus(Path(path)):
+        elif closed := closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
                 " group. Alternatively, name the token file only in serve.token_file, because Prometheus does not need"
@@ -201,35 +200,3 @@ def build_warnings(settings: Settings) -> Iterator[str]:
                 f"the runbook links point to {links.runbook_base_url}, an address that works only on this"
                 " machine. Set serve.address or serve.url to an address that people can reach"
             )
-
-
-def password_warnings(settings: Settings) -> Iterator[str]:
-    """Yield a sentence if a Prometheus with the generated scrape jobs probably cannot read the password of `serve`."""
-    if not (name := settings.description.serve_password_file):
-        return
-    if not (path := Path(name)).is_absolute():
-        yield f"Prometheus looks for {name} beside its prometheus.yml. Write an absolute path in serve.password_file"
-    elif os.access(path, os.F_OK) and (closed := _closed_to_prometheus(path)):
-        yield (
-            f"Prometheus needs the password in {name} to scrape `outrider serve`, but {closed}. Let Prometheus's user"
-            " read the file, or use --merge-prometheus"
-        )
-
-
-def _closed_to_prometheus(path: Path) -> str:
-    """Return why a service with its own user cannot read *path*; empty if it probably can.
-
-    An owner or group other than ours and root's is assumed to be Prometheus's.
-    """
-    real = path.resolve()
-    for each in (real, *real.parents):
-        found = each.stat()
-        of_group, of_others = (stat.S_IRGRP, stat.S_IROTH) if each == real else (stat.S_IXGRP, stat.S_IXOTH)
-        is_open = (
-            found.st_mode & of_others
-            or found.st_uid not in {0, os.getuid()}
-            or (found.st_mode & of_group and found.st_gid not in {0, os.getgid()})
-        )
-        if not is_open:
-            return f"{'it' if each == real else each} has mode {stat.S_IMODE(found.st_mode):04o}"
-    return ""

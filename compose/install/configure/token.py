@@ -52,7 +52,7 @@ def create_password(file: Path) -> str:
     if file.exists():
         return f"kept the password in {file}"
     write_files([File(file, secrets.token_hex(24) + "\n", mode=0o600)])
-    return f"created the password that Prometheus sends to `outrider serve`; keep {file} out of version control"
+    return f"created the password of `outrider serve`; keep {file} out of version control"
 
 
 def _check_token(session: NomadApi, file: Path, *, is_own: bool) -> None:

@@ -20,7 +20,7 @@ from compose.install.deploy.cluster import Body, Cluster, Deployed
 from compose.install.deploy.errors import DeployError
 from compose.install.deploy.guard import PASSWORD_BYTES_MAX, try_certificate
 from compose.install.deploy.risks import losses, risks
-from compose.install.deploy.steps import Planner, Step, Wish, gossips_in_clear, misfit, task_of, uploads
+from compose.install.deploy.steps import Planner, Step, Wish, misfit, task_of, uploads
 from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.nomad.bodies import Node
@@ -189,7 +189,7 @@ def _settled(
     for node in reversed(nodes):
         choices.settle(document, node, driver, has_acl=deployed.has_acl, regions=len(settings.description.regions))
     choices.settle_copies(document, nodes, settings.deploy.host_network)
-    if nodes[1:] and settings.deploy.wants_gossip_tls is None and not gossips_in_clear(deployed.job):
+    if nodes[1:] and settings.deploy.wants_gossip_tls is None:
         document.put("deploy", "gossip_tls", value=True)
     choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers], telegram_chat)
     return document.edited()

@@ -16,6 +16,7 @@ from compose.install.builder.carried import SECRETS
 from compose.install.deploy.errors import DeployError
 from compose.settings.deploy import PROMETHEUS, DeploySettings
 from compose.settings.file import Settings
+from compose.settings.serve import ServeSettings
 from compose.settings.yaml_loader import load_values
 from telemetry.apis.job_login import USER
 from telemetry.apis.tls import client_context
@@ -65,18 +66,33 @@ def web_file(deploy: DeploySettings, password: str) -> str:
 def signed_in(text: str, settings: Settings) -> str:
     """Return the prometheus.yml in *text* with the login for each request to a program of the job."""
     deploy, config = settings.deploy, load_values(text)
-    jobs, lists = config["scrape_configs"], settings.serve.endpoints if settings.serve else ()
-    for client in (
-        *config["alerting"]["alertmanagers"],
-        *(job for job in jobs if job["job_name"].startswith((JOB_EXPORTERS, JOB_PROMETHEUS, JOB_ALERTMANAGER))),
-        *(each for job in jobs for each in job.get("http_sd_configs", ()) if each["url"].startswith(lists)),
-    ):
-        if deploy.password_file:
-            client.pop("authorization", None)  # Prometheus refuses a client with two logins.
-            client["basic_auth"] = {"username": USER, "password_file": deploy.password_file}
+    jobs = config["scrape_configs"]
+    watchers = (job for job in jobs if job["job_name"].startswith((JOB_PROMETHEUS, JOB_ALERTMANAGER)))
+    for client in (*config["alerting"]["alertmanagers"], *watchers):
+        _sign_in(client, deploy.password_file)
         if deploy.ca_file:
             client["tls_config"] = {"ca_file": deploy.ca_file}
+    if settings.serve:
+        _sign_in_to_serve(jobs, settings.serve, deploy.password_file)
     return to_yaml(config)
+
+
+def _sign_in_to_serve(jobs: list[dict[str, Any]], serve: ServeSettings, password_file: str) -> None:
+    """The programs of the job share their secrets, so a scrape password would protect nothing."""
+    for job in jobs:
+        if job["job_name"].startswith(JOB_EXPORTERS):
+            _sign_in(job, password_file or serve.password_file)
+        for lookup in job.get("http_sd_configs", ()):
+            if password_file and lookup["url"].startswith(serve.endpoints):
+                _sign_in(lookup, password_file)
+                lookup["url"] = serve.access.scheme + lookup["url"].removeprefix("http")
+                lookup.update(serve.access.client())
+
+
+def _sign_in(client: dict[str, Any], password_file: str) -> None:
+    if password_file:
+        client.pop("authorization", None)  # Prometheus refuses a client with two logins.
+        client["basic_auth"] = {"username": USER, "password_file": password_file}
 
 
 def versioned(text: str, values: Mapping[str, str], salt: str) -> tuple[str, dict[str, str]]:

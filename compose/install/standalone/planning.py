@@ -29,10 +29,10 @@ _OF_ONE_REGION = ("region", "clients")
 """A file with one of these settings is about the region of NOMAD_ADDR alone."""
 
 
-def listen_address(file: Path | None) -> str:
-    """Return the default of --listen. Raises SettingsError."""
+def loopback_address(file: Path | None) -> str:
+    """Return where to listen without --listen. Raises SettingsError."""
     serve = read_serve(_read(file)[1])
-    return serve.listen if serve else DEFAULT_ADDRESS
+    return serve.loopback_address if serve else DEFAULT_ADDRESS
 
 
 class StandalonePlans:

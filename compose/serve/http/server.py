@@ -1,5 +1,6 @@
 """The HTTP server of `outrider serve`. docs/reference/serve.md lists its paths."""
 
+import asyncio
 import ssl
 from contextlib import suppress
 from dataclasses import replace
@@ -9,6 +10,7 @@ from urllib.parse import urlencode
 from compose.inspection.silence_requests import PATH as SILENCES_PATH
 from compose.serve.alertmanager import alert_test
 from compose.serve.http import runbooks
+from compose.serve.http.own_address import OwnAddress
 from compose.serve.queries.history import HistoryEndpoint
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions
@@ -23,7 +25,7 @@ from telemetry.apis.serve_api import IDENTITY_PARAMETER, IDENTITY_PATH
 from telemetry.metrics import exposition
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.http_server import HttpServer, Lane, Request, Response
+from telemetry.shared.http_server import Accept, HttpServer, Lane, Request, Response
 
 VISITORS_MAX = 16
 """How many signed-in visitors are answered at a time, and how many others."""
@@ -37,12 +39,16 @@ _NEEDS_PASSWORD = b"other hosts can reach it, so it needs `serve.password_file`\
 
 
 class ServePort(HttpServer):
-    """Binds immediately, so that startup fails if the port is in use. Set `service` before serving."""
+    """Binds immediately, so that startup fails if the port is in use. Set `service` before serving.
+
+    With *follows_settings*, it also listens at `serve.address`.
+    """
 
     service: WatchedRegions
     methods = ("GET", "POST")
 
-    def __init__(self, address: tuple[str, int]) -> None:
+    def __init__(self, address: tuple[str, int], *, follows_settings: bool = False) -> None:
+        self.own_address = OwnAddress(self._outer_addresses if follows_settings else tuple)
         self.history = HistoryEndpoint()
         self.report = ReportEndpoint()
         self.site = Site(self.report)
@@ -50,6 +56,14 @@ class ServePort(HttpServer):
         self._signed_in, self._strangers = Lane(VISITORS_MAX, 32), Lane(VISITORS_MAX, 32)
         self._quick, self._discovery = Lane(2, 32), Lane(2, 64)
         super().__init__(address)
+
+    async def listen(self, accept: Accept) -> None:
+        """Accept connections at the first socket, and at those of the settings."""
+        await asyncio.gather(super().listen(accept), self.own_address.follow(accept))
+
+    def _outer_addresses(self) -> tuple[str, ...]:
+        serve = self.service.plan.settings.serve
+        return serve.outer_addresses if serve else ()
 
     def tls_context(self) -> ssl.SSLContext | None:
         """Return the context of `serve.tls`."""
@@ -123,7 +137,7 @@ class ServePort(HttpServer):
         """Return whether other hosts can reach the port, and no password is set."""
         plan = self.service.plan
         has_proxy = plan.settings.serve is not None and bool(plan.settings.serve.url)
-        is_private = is_loopback(str(self.server_address[0])) and not has_proxy
+        is_private = is_loopback(str(self.server_address[0])) and not (has_proxy or self.own_address.configured())
         return not (is_private or own_login(plan.password_file))
 
     def _history(self, request: Request, token: str) -> Response:

@@ -16,7 +16,7 @@ from compose.serve.running.prometheus_watch import prometheus_watch
 from compose.settings.delivery import refuse_templates
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
-from compose.settings.serve import HistorySettings
+from compose.settings.serve import HistorySettings, ServeSettings
 from compose.settings.thresholds import thresholds_of
 from compose.settings.topology import handed_over, handed_over_access, load_consuls
 from compose.settings.yaml_reader import SettingsError, read_sections
@@ -181,7 +181,8 @@ def _plans_of(
                 expected_servers=region.expected_servers,
                 clients=region.clients,
                 client_tls_name=access.server_name_of("client", region.name) or client_name(api),
-                peers=peers_of(region, cluster),
+                peers=peers_of(region, cluster, description.serve_access.scheme),
+                peer_api=_peer_api(serve),
                 thresholds=thresholds,
                 password_file=password_file,
                 checks_per_second=options.checks_per_second,
@@ -227,10 +228,17 @@ def chosen_by(query: Mapping[str, str], keys: Iterable[Key]) -> list[Key]:
     return [key for key in keys if query.get("cluster", "") in {"", key[0]} and query.get("region", "") in {"", key[1]}]
 
 
-def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
+def _peer_api(serve: ServeSettings | None) -> ApiSettings:
+    if serve is None:
+        return ApiSettings()
+    api = serve.api_at(serve.addresses[0])
+    return replace(api, ca_cert=api.ca_cert and handed_over(api.ca_cert))
+
+
+def peers_of(region: Region, cluster: str, scheme: str) -> tuple[str, ...]:
     """Return the /state URLs of the exporters of *region*; empty if there is only one exporter."""
     query = urlencode({"cluster": cluster, "region": region.name})
-    return tuple(f"http://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
+    return tuple(f"{scheme}://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
 
 
 def token_from(path: Path, settings: Settings | None = None) -> str:

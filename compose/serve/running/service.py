@@ -358,15 +358,16 @@ class WatchedRegions:
             if self.plan.history.enabled:
                 watched.month.renew()
 
-    def note_troubles(self, refusal: str, unwatched: Mapping[str, str] | None) -> None:
-        """Let the first region warn of refused settings, of the *unwatched* regions and of the state disk."""
+    def note_troubles(self, refusal: str, unwatched: Mapping[str, str] | None, listen_error: str | None) -> None:
+        """Let the first region warn of refused settings, of the *unwatched* regions, of the port and of the disk."""
         failures = sum(watched.exporter.failed_saves for watched in self.regions.values())
         write_error = self._disk.error(failures, self._clock.monotonic())
         for watched in self.regions.values():
             troubles = watched.exporter.region_state.troubles
             troubles.regions = {region for _, region in self.regions}
             troubles.refusal, troubles.write_error, troubles.unwatched = refusal, write_error, unwatched
-            refusal, write_error, unwatched = "", "", {}
+            troubles.listen_error = listen_error
+            refusal, write_error, unwatched, listen_error = "", "", {}, ""
 
     def note_shortage(self, shortage: str) -> None:
         """Let every region warn that this process cannot open sockets."""

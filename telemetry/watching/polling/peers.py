@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from urllib.parse import urlsplit
 
 import msgspec
@@ -48,7 +49,7 @@ def with_peers(settings: ExporterSettings) -> SavedState:
     saved_state = settings.saved_state or SavedState()
     for url in settings.peers:
         with suppress(ValueError):  # `PeerReader` reports it
-            saved_state = merged(saved_state, _read(url, settings.password_file))
+            saved_state = merged(saved_state, _read(url, settings.password_file, settings.peer_api))
     return saved_state
 
 
@@ -57,7 +58,8 @@ class PeerReader:
 
     task = "peers"
 
-    def __init__(self, url: str, reading: Reading, password_file: str = "") -> None:
+    def __init__(self, url: str, reading: Reading, password_file: str = "", tls: ApiSettings | None = None) -> None:
+        self._tls = tls or ApiSettings()
         self._password_file = password_file
         self._url = url
         self._reading = reading
@@ -69,7 +71,7 @@ class PeerReader:
     def step(self) -> float:
         """Read the peer's records once."""
         try:
-            theirs = _read(self._url, self._password_file, only="records")
+            theirs = _read(self._url, self._password_file, self._tls, only="records")
             if theirs.standing is None:
                 raise ValueError("it does not say who decides; upgrade it")  # noqa: TRY301 - a failed read like any other
         except ValueError as error:
@@ -97,11 +99,13 @@ class PeerReader:
         self._reading.region_state.show(self._url, [sample], until=self._reading.clock.monotonic() + _KEPT_SECONDS)
 
 
-def _read(url: str, password_file: str, **query: str) -> SavedState:
+def _read(url: str, password_file: str, tls: ApiSettings, **query: str) -> SavedState:
     """Fetch a peer's state. Raises ValueError."""
     parts, login = urlsplit(url), own_login(password_file)
     try:
-        peer = ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=login)
+        peer = replace(
+            tls, address=f"{parts.scheme}://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS, http_auth=login
+        )
         with connect_to_serve(peer) as api:
             return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
     except ApiFailure as error:

@@ -1,4 +1,4 @@
-"""Evaluates the warnings about the `serve` process itself: its disk, its settings, its credentials and its regions. Pure."""
+"""Evaluates the warnings about the `serve` process itself: its disk, port, settings, credentials and regions. Pure."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -20,6 +20,8 @@ class OwnTroubles:
     """Why the last reload was refused, or ""."""
     write_error: str | None = None
     """Why the state cannot be saved, or ""."""
+    listen_error: str | None = None
+    """Why the process does not listen at `serve.address`, or ""."""
     unwatched: Mapping[str, str] | None = None
     """Why each federated region is not watched."""
     regions: Collection[str] = ()
@@ -33,6 +35,7 @@ def of_process(troubles: OwnTroubles, alert_store: AlertStore) -> Results:
     return {
         alerts.SETTINGS_REFUSED: _of_error(troubles.refusal),
         alerts.STATE_UNSAVED: _of_error(troubles.write_error),
+        alerts.NOT_LISTENING: _of_error(troubles.listen_error),
         alerts.REGION_UNWATCHED: _of_regions(troubles, alert_store),
     }
 

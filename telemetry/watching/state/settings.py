@@ -126,6 +126,8 @@ class ExporterSettings:
     """What *state_file* held at the start."""
     password_file: str = ""
     """Has the password for the peers."""
+    peer_api: ApiSettings = field(default_factory=ApiSettings)
+    """Has the TLS options for the peers."""
     peers: tuple[str, ...] = ()
     """The URL of `/state` of each process that watches the region, if there are several. This process may be among them."""
     thresholds: Thresholds = field(default_factory=Thresholds)

@@ -240,7 +240,7 @@ class Serve:
             with patch.object(peers, "_read", self._read):
                 reader.step()
 
-    def _read(self, url, _, **query):
+    def _read(self, url, *_, **query):
         [peer] = (each for each in self.world.serves if url == f"http://{each.name}/state")
         if self.world.is_split or not peer.is_running:
             raise ValueError("no answer")

@@ -157,15 +157,17 @@ def test_a_new_pair_has_mutual_tls_and_keeps_its_certificate_in_a_move():
     assert items == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]
 
 
-def test_an_existing_pair_keeps_its_gossip_and_its_memory():
-    """The plan names the step. The memory also stays for data that outlives --destroy."""
+def test_an_existing_pair_gets_mutual_tls_and_keeps_its_memory():
+    """Only the settings can refuse TLS. The memory also stays for data that outlives --destroy."""
     nomad = three_clients()
     applied(nomad, PLAIN + "deploy: {gossip_tls: false, size: 1}")
 
-    plan = planned(nomad)
+    refusing = planned(nomad, PLAIN + "deploy: {gossip_tls: false}")
 
-    assert ([], True) == (plan.steps, "--gossip-tls" in str(plan.warnings))
-    assert "can arrive twice" in str(planned(nomad, PLAIN + "deploy: {gossip_tls: true}").warnings)
+    assert ([], True) == (refusing.steps, "--gossip-tls" in str(refusing.warnings))
+    assert "can arrive twice" in str(planned(nomad).warnings)
+    applied(nomad)
+    assert not gossips_in_clear(nomad.stored["/v1/job/outrider"])
     destroyed(nomad, "outrider", deletes_data=False)
     assert 1 == planned(nomad).settings.deploy.size
 

@@ -415,6 +415,11 @@ def settings_have_a_typo(region, network, name):
     return _trouble(network, "refusal", "outrider.yaml:3: `rule` is unknown; write `rules`")
 
 
+@case("OutriderNotListening", opens=85, ends=15)
+def address_is_behind_nat(region, network, name):
+    return _trouble(network, "listen_error", "203.0.113.7:4650 is no address of this machine")
+
+
 @case("OutriderStateUnsaved", opens=85, ends=15)
 def state_disk_fills(region, network, name):
     return _trouble(network, "write_error", "Folder /var/lib/outrider: No space left on device")

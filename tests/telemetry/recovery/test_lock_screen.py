@@ -60,6 +60,7 @@ SHOWN = {
     "OutriderConsulUnwatched": ("WARNING: Checks in Consul are not watched", "A failing check of shop/web"),
     "OutriderRegionUnwatched": ("WARNING: Region eu is not watched", "none of its servers answers"),
     "OutriderStateUnsaved": ("WARNING: Outrider cannot save its state", "No space left on device"),
+    "OutriderNotListening": ("WARNING: Outrider listens only on loopback", "203.0.113.7:4650"),
     "OutriderSettingsRefused": ("WARNING: Outrider refused its new settings", "outrider.yaml:3"),
     "OutriderCredentialExpiring": ("WARNING: Outrider's token will expire", "expires in 10 days"),
     "NomadLeaderFlapping": ("WARNING: The leader keeps changing", "leader elections within 10 minutes"),
