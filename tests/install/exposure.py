@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import uuid
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import psutil
@@ -19,14 +19,16 @@ import requests
 from compose.install.builder.document import Document
 from telemetry.apis.job_login import scrape_password
 from tests import tools
+from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.install.premises import HOOK, HOSTS, Premises
 
 OWN, OTHER = "10.9.0.1", "10.8.0.1"
 LOOPBACK = "127.0.0.1"
+PROMETHEUS = f"http://{LOOPBACK}:9090"
 PROMETHEUS_USER, STRANGER = 65534, 12345
 MERGE = "--merge-prometheus etc/prometheus.yml --merge-alertmanager etc/alertmanager.yml"
 THEIRS = {
-    "prometheus": f"alerting: {{alertmanagers: [static_configs: [targets: ['{OWN}:9093']]]}}\n",
+    "prometheus": f"alerting: {{alertmanagers: [static_configs: [targets: ['{LOOPBACK}:9093']]]}}\n",
     "alertmanager": f"route: {{receiver: ops}}\nreceivers: [{{name: ops, webhook_configs: [url: '{HOOK}']}}]\n",
 }
 
@@ -90,24 +92,28 @@ class Exposure:
         site.table.start("serve", ["env", "-C", str(site.folder), site.program, "serve", *options], variables)
         site.until(lambda: answers(f"http://{LOOPBACK}:4650/livez"), "serve runs")
 
-    def start_theirs(self):
-        """Prometheus has a user of its own, as in every distribution."""
+    @contextmanager
+    def theirs(self):
+        """Run a Prometheus and an Alertmanager. They have a user of their own, as in every distribution."""
         etc = self.site.folder / "etc"
-        etc.mkdir()
-        as_prometheus = ["setpriv", f"--reuid={PROMETHEUS_USER}", f"--regid={PROMETHEUS_USER}", "--clear-groups"]
-        for name, port, flags in (
-            ("prometheus", 9090, [f"--storage.tsdb.path={etc}/prometheus"]),
-            ("alertmanager", 9093, [f"--storage.path={etc}/alertmanager", "--cluster.listen-address="]),
-        ):
-            (etc / f"{name}.yml").write_text(THEIRS[name])
-            (etc / name).mkdir()
-            os.chown(etc / name, PROMETHEUS_USER, PROMETHEUS_USER)
-            program = str(tools.find(name)[-1].path)
-            flags += [f"--config.file={etc}/{name}.yml", f"--web.listen-address={OWN}:{port}"]
-            self.site.table.start(name, [*as_prometheus, program, *flags])
-            self.site.until(lambda port=port: answers(f"http://{OWN}:{port}/-/ready"), f"{name} runs")
+        setpriv = f"setpriv --reuid={PROMETHEUS_USER} --regid={PROMETHEUS_USER} --clear-groups"
         for name in ("NOMAD_CLIENT_CERT", "NOMAD_CLIENT_KEY"):
             os.chown(self.site.operator[name], PROMETHEUS_USER, -1)
+        with ExitStack() as stack:
+            for name, run, port in (("prometheus", run_prometheus, 9090), ("alertmanager", run_alertmanager, 9093)):
+                data, config, script = etc / name, etc / f"{name}.yml", etc / f"{name}.sh"
+                data.mkdir(parents=True)
+                os.chown(data, PROMETHEUS_USER, PROMETHEUS_USER)
+                config.write_text(THEIRS[name])
+                script.write_text(f'#!/bin/sh\nexec {setpriv} {tools.find(name)[-1].path} "$@"\n')
+                script.chmod(0o755)
+                stack.enter_context(run(script, config, data, port))
+            yield
+
+    def edit(self, *path, value):
+        document = Document(self.site.file.read_text())
+        document.put(*path, value=value)
+        self.site.file.write_text(document.edited())
 
     def one_command(self):
         with self.judged("one command", {LOOPBACK}, {4650}):
@@ -124,10 +130,10 @@ class Exposure:
     def merge(self):
         """Begins with the last release, which writes the password into prometheus.yml."""
         site = self.site
-        self.start_theirs()
-        with self.judged("your Prometheus", {LOOPBACK, OWN}, {4650}):
+        with self.theirs(), self.judged("your Prometheus", {LOOPBACK, OWN}, {4650}):
             site.release = "old"
-            site.run(f"configure --prometheus http://{OWN}:9090 --alertmanager http://{OWN}:9093 --create-token token")
+            site.run(f"configure --prometheus {PROMETHEUS} --alertmanager http://{LOOPBACK}:9093 --create-token token")
+            self.edit("serve", "address", value=f"{OWN}:4650")
             self.remember("token", "serve-password")
             site.release = "new"
             self.serve(NOMAD_TOKEN="")
@@ -142,20 +148,17 @@ class Exposure:
             assert "WARNING" not in site.run(f"build --apply {MERGE}").stdout
             self.assert_scraped()
         assert "serve-password" not in files_with(self.secrets, site.folder, PROMETHEUS_USER)
-        site.run(f"build --undo {MERGE}")
-        site.table.stop(["serve", "prometheus", "alertmanager"])
+        site.table.stop(["serve"])
         site.file.unlink()
 
     def assert_scraped(self):
-        targets = requests.get(f"http://{OWN}:9090/api/v1/targets", timeout=30).json()["data"]["activeTargets"]
+        targets = requests.get(f"{PROMETHEUS}/api/v1/targets", timeout=30).json()["data"]["activeTargets"]
         assert [""] == [each["lastError"] for each in targets if "exporter" in each["scrapePool"]]
 
     def job(self):
         site = self.site
         site.run("configure")
-        document = Document(site.file.read_text())
-        document.put("deploy", value={name: {"program": f"/opt/{name}/bin/{name}"} for name in THEIRS})
-        site.file.write_text(document.edited())
+        self.edit("deploy", value={name: {"program": f"/opt/{name}/bin/{name}"} for name in THEIRS})
         with self.judged("a Nomad job", {HOSTS["c1"], HOSTS["c2"]}, {4650, 9090, 9093, 9094}):
             site.run(f"deploy -y --no-grafana {site.release_option} --webhook {HOOK}{self.hook_secret}")
             self.remember("outrider-password")

@@ -191,7 +191,7 @@ def installed(opt):
     ]
     linked = subprocess.run(["ldd", *binaries], capture_output=True, text=True, check=False).stdout
     # Nomad would copy a symbolic link without its target.
-    for file in {python, *shell, "/etc/passwd", *re.findall(r"(/\S+) \(0x", linked)}:
+    for file in {python, *shell, "/etc/passwd", "/etc/ld.so.cache", *re.findall(r"(/\S+) \(0x", linked)}:
         seen[shutil.copy(file, opt / str(file).replace("/", "_"))] = file
     return seen | {opt: opt, library: library}
 
