@@ -8,8 +8,9 @@ import contextlib
 import itertools
 import os
 import pwd
+import threading
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
@@ -35,6 +36,8 @@ class AllocDir:
     """The directories of one allocation; created only by the `build` methods."""
 
     root: Path
+    lock: threading.Lock = field(default_factory=threading.Lock, compare=False, repr=False)
+    """Held while its folders are moved or removed."""
 
     @classmethod
     def of(cls, alloc_dir: Path, alloc_id: AllocID) -> AllocDir:
@@ -77,7 +80,7 @@ class AllocDir:
         A container's user is not known, so with *for_any_user* they are open inside and closed from the host.
         Raises ValueError if the task's name would lead out of the allocation's directory or into the shared one.
         """
-        if not _is_task_name(task):
+        if not is_task_name(task):
             raise ValueError(f"a task cannot be called {task!r}")
         # A container that runs as root can replace it, and the docker driver lets tasks mount what is in it.
         if (self.shared / "data").is_symlink():
@@ -96,7 +99,7 @@ class AllocDir:
         A directory that has files stays as it is, because the tmpfs would hide them.
         """
         path = self.secrets(task)
-        with _opened(path) as directory:
+        with opened(path) as directory:
             if self.has_tmpfs(task) or _first_names(directory):
                 return
             status = os.fstat(directory)
@@ -112,7 +115,7 @@ class AllocDir:
         """Return whether the secrets of *task* are in memory."""
         with contextlib.suppress(OSError):
             own = f"{self.root}/{task}"
-            return _is_task_name(task) and os.lstat(f"{own}/secrets").st_dev != os.lstat(own).st_dev
+            return is_task_name(task) and os.lstat(f"{own}/secrets").st_dev != os.lstat(own).st_dev
         return False
 
     def lost_tmpfs(self, task: str, *, forget: bool = False) -> bool:
@@ -120,7 +123,7 @@ class AllocDir:
 
         With *forget*, later calls return False.
         """
-        with contextlib.suppress(OSError), _opened(self.secrets(task)) as directory:
+        with contextlib.suppress(OSError), opened(self.secrets(task)) as directory:
             is_lost = _first_names(directory) == [_COVERED]
             if is_lost and forget:
                 os.unlink(_COVERED, dir_fd=directory)
@@ -129,7 +132,8 @@ class AllocDir:
 
     def destroy(self) -> None:
         """Remove everything; raises OSError."""
-        mounts.remove_tree(self.root)
+        with self.lock:
+            mounts.remove_tree(self.root)
 
 
 def owner_of(user: str) -> tuple[int, int]:
@@ -138,7 +142,8 @@ def owner_of(user: str) -> tuple[int, int]:
     return (entry.pw_uid, entry.pw_gid) if entry and entry.pw_uid != os.geteuid() else (-1, -1)
 
 
-def _is_task_name(name: str) -> bool:
+def is_task_name(name: str) -> bool:
+    """Return whether *name* can be a task's directory."""
     return name not in {"", ".", "..", SHARED_DIR} and "/" not in name and "\0" not in name
 
 
@@ -148,15 +153,15 @@ def _first_names(directory: int) -> list[str]:
 
 
 def _set_rights(path: Path, mode: int, owner: tuple[int, int]) -> None:
-    with _opened(path) as descriptor:
+    with opened(path) as descriptor:
         if owner != (-1, -1):
             os.fchown(descriptor, *owner)
         os.fchmod(descriptor, mode)
 
 
 @contextlib.contextmanager
-def _opened(path: Path) -> Iterator[int]:
-    # An earlier run of the task may have put a link in its place.
+def opened(path: Path) -> Iterator[int]:
+    """Open a directory, and refuse a link, which an earlier run of the task may have put in its place."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     try:
         yield descriptor

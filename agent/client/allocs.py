@@ -12,6 +12,7 @@ import msgspec
 
 from agent.client.context import RunnerContext
 from agent.client.heartbeat import after_failure
+from agent.client.predecessors import Predecessors
 from agent.client.runner import AllocRunner
 from agent.errors import OutriderError, Unreachable
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
@@ -60,10 +61,11 @@ class AllocSync:
 
     def restore(self) -> None:
         """Continue with the allocations of an earlier agent; raises OSError."""
-        for record in self._context.store.load():
-            runner = AllocRunner(self._context, record.alloc, record.tasks)
-            self._runners[record.alloc.id] = runner
-            runner.resume()
+        records = self._context.store.load()
+        for record in records:
+            self._runners[record.alloc.id] = AllocRunner(self._context, record.alloc, record.tasks)
+        for record in records:
+            self._runners[record.alloc.id].resume(Predecessors(self._replaced_by(record.alloc)))
 
     def begin_anew(self) -> None:
         """Fetch everything again, from the leader: the node has registered, and the cluster state may differ."""
@@ -205,10 +207,20 @@ class AllocSync:
         if self._is_leaving:
             return
         self._logger.info("allocation received: alloc=%s job=%s group=%s", alloc.id, alloc.job_id, alloc.task_group)
-        may_wait = alloc.ports or alloc.previous_allocation or alloc.preempted_allocations
+        may_wait = alloc.ports or alloc.preempted_allocations
         before = [other for other in self._runners.values() if other.is_in_the_way_of(alloc)] if may_wait else []
         self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
-        runner.start(before)
+        runner.start(Predecessors(self._replaced_by(alloc), before))
+
+    def _replaced_by(self, alloc: Allocation) -> list[AllocRunner]:
+        """Return the previous allocation, and the earlier ones that may have the data because it has never started."""
+        chain = []
+        while (previous := self._runners.get(AllocID(alloc.previous_allocation))) is not None:
+            chain.append(previous)
+            if any(state.started_at for state in previous.states.values()):
+                break
+            alloc = previous.alloc
+        return chain
 
     async def _settle(self, runner: AllocRunner, alloc: Allocation) -> None:
         """Run an interrupted allocation again if the servers still want it. Otherwise report how its tasks ended."""

@@ -4,11 +4,11 @@ import asyncio
 import base64
 import io
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from agent.client import bridge
+from agent.client import bridge, sticky_disk
 from agent.client.alloc_dir import AllocDir, Hook, owner_of
 from agent.client.artifacts import fetch
 from agent.client.context import RunnerContext
@@ -63,6 +63,20 @@ class Preparation:
         if driver is None:
             raise ValueError(f"this client has no driver {task.driver!r}")
         return driver
+
+    async def take_over(self, earlier: Sequence[AllocDir]) -> str:
+        """Take the data of a sticky disk from the *earlier* allocations. Return a task event's text if they have none."""
+        disk = self._group.ephemeral_disk
+        if disk is None or not disk.is_kept or not self._alloc.previous_allocation:
+            return ""
+        tasks = [task.name for task in self._group.tasks]
+        async with self._making_shared:
+            has_data = await asyncio.to_thread(sticky_disk.take_over, self.directory, earlier, tasks)
+        return (
+            ""
+            if has_data
+            else "The sticky disk starts empty, because this client has no data of the previous allocation"
+        )
 
     async def make_directories(self, task: Task) -> None:
         """Make the task's directories, and the shared resources on first use; also raises DriverError."""

@@ -14,6 +14,7 @@ from agent.client import alloc_runner, consul_services, task_runner
 from agent.client.artifacts import ArtifactError
 from agent.client.context import RunnerContext
 from agent.client.drivers.base import OWN_STOP_SIGNAL, Command, DriverError, TaskHandle, TaskSpec
+from agent.client.predecessors import Predecessors
 from agent.client.preparation import Preparation
 from agent.client.services import Checks, Offer, offers
 from agent.client.task_identities import TaskIdentities
@@ -68,7 +69,7 @@ class AllocRunner:
         self._tasks = {task.name: task for task in self._group.tasks}
         self._lives = {name: (lives or {}).get(name, TaskLife()) for name in self._tasks}
         self._preparation = Preparation(context, alloc, self._group)
-        self._dir = self._preparation.directory
+        self.directory = self._preparation.directory
         self._offers_problem = ""
         self._template_env: dict[str, dict[str, str]] = {}
         """By task: the variables of its templates, which its services may use."""
@@ -88,7 +89,7 @@ class AllocRunner:
         self._tokens: dict[str, tuple[TaskVault, asyncio.Task[None]]] = {}
         self._leaving: set[str] = set()
         """Tasks whose services are withdrawn while their shutdown delay runs."""
-        self._predecessors: Sequence[AllocRunner] = ()
+        self._predecessors = Predecessors()
         self._killed = alloc.terminal
         self._ended = asyncio.Event()
         self._cleanups: list[asyncio.Task[None]] = []
@@ -115,9 +116,9 @@ class AllocRunner:
             return self._checks.results
 
     def is_in_the_way_of(self, new: Allocation) -> bool:
-        """Return whether *new* replaces this allocation, or needs its ports or its resources."""
+        """Return whether *new* needs this allocation's ports or its resources."""
         shares_port = not held_by(new.ports).isdisjoint(held_by(self._alloc.ports))
-        return shares_port or self._alloc.id in {new.previous_allocation, *(new.preempted_allocations or ())}
+        return shares_port or self._alloc.id in (new.preempted_allocations or ())
 
     async def until_ended(self) -> None:
         """Return once all tasks are dead."""
@@ -159,13 +160,13 @@ class AllocRunner:
     @property
     def is_collectable(self) -> bool:
         """Whether the allocation has ended and still has its directory."""
-        return self.done and self._dir.root.exists()
+        return self.done and self.directory.root.exists()
 
     def handles(self) -> dict[str, TaskHandle]:
         """Return the handles of the running tasks, by name."""
         return {name: life.handle for name, life in self._lives.items() if life.handle is not None}
 
-    def start(self, after: Sequence[AllocRunner] = ()) -> None:
+    def start(self, after: Predecessors) -> None:
         """Start the tasks, once the allocations *after* have ended."""
         self._predecessors = after
         if not self._tasks:
@@ -173,23 +174,23 @@ class AllocRunner:
         self._watch_health()
         self._advance()
 
-    def resume(self) -> None:
+    def resume(self, after: Predecessors) -> None:
         """Continue after a restart of the agent: attach to running tasks, and start those that had not started."""
         for name, life in list(self._lives.items()):
             found = self._find(name, life)
             if found is not None:
                 self._context.logger.info("task found again: alloc=%s task=%s pid=%d", self._alloc.id, name, found.pid)
-            after, effects = task_runner.resume(
+            resumed, effects = task_runner.resume(
                 self._rules(name), life, found, self._context.clock.wall(), self._context.rng
             )
-            self._lives[name] = after
+            self._lives[name] = resumed
             self._save()
             self._perform(name, effects)
             # After a reboot the task is dead, and its secrets must not reach the disk before its next start.
-            if after.phase is Phase.RUNNING and not self._dir.lost_tmpfs(name):
+            if resumed.phase is Phase.RUNNING and not self.directory.lost_tmpfs(name):
                 self._spawn(name, "resume", partial(self._resume_inputs, self._tasks[name]))
         self._publish()
-        self.start()
+        self.start(after)
 
     def update(self, alloc: Allocation) -> None:
         """Apply a newer version from the servers; a stop or an eviction stops the tasks."""
@@ -309,7 +310,7 @@ class AllocRunner:
     def remove_files(self) -> None:
         """Remove the directory of an ended allocation; blocks. Its record stays, so that it never runs again."""
         try:
-            self._dir.destroy()
+            self.directory.destroy()
         except OSError as error:
             self._context.logger.warning("allocation data not removed: alloc=%s reason=%s", self._alloc.id, error)
 
@@ -436,9 +437,10 @@ class AllocRunner:
         self.post(name, event)
 
     async def _prepare(self, task: Task) -> TaskSpec:
-        for runner in self._predecessors:
-            await runner.until_ended()
-        self._predecessors = ()
+        await self._predecessors.until_ended()
+        if problem := await self._preparation.take_over(self._predecessors.directories):
+            self.post(task.name, Note("Task Setup", problem))
+        self._predecessors = Predecessors()
         if self._offers_problem:
             raise ValueError(self._offers_problem)
         info = self._lives[task.name].info

@@ -42,7 +42,7 @@ JOB_TYPES = {
     "CheckRestart": Names("Limit Grace IgnoreWarnings"),
     "Constraint": Names("LTarget RTarget Operand"),
     "DispatchPayloadConfig": Names("File"),
-    "EphemeralDisk": Names("SizeMB", checked={"Sticky": warned(), "Migrate": warned()}),
+    "EphemeralDisk": Names("SizeMB Sticky", checked={"Migrate": refused()}),
     "LogConfig": Names("MaxFiles MaxFileSizeMB Disabled", inert="Enabled"),
     "MigrateStrategy": Names(_HEALTH),
     "NetworkResource": Names(

@@ -74,7 +74,7 @@ class JobEndpoint:
     async def submitted(self, job: Job) -> Job:
         """Return a caller's *job* as it would be stored; raises as `checked`, and for an invalid update."""
         old = self._context.state.job(job.namespace or DEFAULT_NAMESPACE, job.id)
-        job = await self.checked(from_caller(job, old))
+        job = _submittable(await self.checked(from_caller(job, old)))
         require_same_child(job, old)
         require_same_kind(job, old)
         return job
@@ -220,7 +220,7 @@ class JobEndpoint:
     async def validate(self, request: m.JobValidateRequest) -> m.JobValidateResponse:
         """Validate a job; nothing is written."""
         try:
-            response = m.JobValidateResponse(warnings=limits.warnings(await self.checked(request.job)))
+            response = m.JobValidateResponse(warnings=limits.warnings(_submittable(await self.checked(request.job))))
         except RequestRefused as error:
             response = m.JobValidateResponse(problem=str(error))
         return self._context.fresh(response, self._context.state.index)
@@ -315,6 +315,12 @@ def _allocs_of(state: State, request: m.JobSpecificRequest) -> list[Allocation]:
     since = job.create_index if job is not None and not request.all else 0
     allocs = state.allocs_by_job(request.namespace, request.job_id)
     return [alloc for alloc in allocs if alloc.job is None or alloc.job.create_index >= since]
+
+
+def _submittable(job: Job) -> Job:
+    if problem := limits.refusal_of_submission(job):
+        raise RequestRefused(problem)
+    return job
 
 
 def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT, vault: VaultSettings | None = None) -> Job:

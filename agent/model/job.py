@@ -83,6 +83,11 @@ class EphemeralDisk(Model, frozen=True):
     size_mb: int = 300
     sticky: bool = False
 
+    @property
+    def is_kept(self) -> bool:
+        """Whether a replacement on the same client gets the data. As in Nomad, `migrate` implies `sticky`."""
+        return self.sticky or self.migrate
+
 
 class LogConfig(Model, frozen=True):
     """Rotation of a task's stdout and stderr."""

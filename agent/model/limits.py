@@ -11,7 +11,6 @@ from agent.model.groups import network_of, registered_services, services_of
 from agent.model.job import (
     RESCHEDULE_ATTEMPTS_MAX,
     RESCHEDULE_DELAY_MIN,
-    EphemeralDisk,
     Job,
     JobType,
     Resources,
@@ -32,6 +31,20 @@ def refusal(job: Job) -> str:
             if names := ", ".join(lacked):
                 return f'job "{job.id}": {who} asks for {names}: not supported by this version of Outrider'
     return ""
+
+
+def refusal_of_submission(job: Job) -> str:
+    """Return why a caller may not submit *job*, although a stored version of it may run; an empty text if they may."""
+    for group in filter(_migrates_data, job.task_groups):
+        return (
+            f'job "{job.id}": group "{group.name}" asks for ephemeral_disk.migrate: not supported by this version of'
+            " Outrider. Use sticky = true, which keeps the data only on the same client, or a host volume"
+        )
+    return ""
+
+
+def _migrates_data(group: TaskGroup) -> bool:
+    return group.ephemeral_disk is not None and group.ephemeral_disk.migrate
 
 
 def _lacked_by_group(group: TaskGroup) -> Iterator[str]:
@@ -97,8 +110,8 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
         yield f"count = {group.count} has no effect: a sysbatch job runs once on each node"
     if job.type != JobType.SERVICE and (update := group.update):
         idle += [f"update.{name}" for name in ("canary", "auto_revert", "auto_promote") if getattr(update, name)]
-    disk = group.ephemeral_disk or EphemeralDisk()
-    idle += [f"ephemeral_disk.{name}" for name in ("sticky", "migrate") if getattr(disk, name)]
+    if _migrates_data(group):
+        yield "ephemeral_disk.migrate acts as sticky: the data is lost if the allocation moves to another client"
     network = network_of(group)
     idle += [f"network.{name}" for name in ("hostname", "dns") if getattr(network, name)]
     idle += [f"{task.name}.{name}" for task in group.tasks for name in _idle_of_task(task)]

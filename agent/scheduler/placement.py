@@ -8,11 +8,12 @@ Source: Nomad, scheduler/stack.go.
 
 import math
 import random
+from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 import msgspec
 
@@ -210,6 +211,11 @@ class Placer:
         if found.node is None:
             self._hopeless[ask.shape] = found
         return found
+
+    def candidate(self, node_id: str) -> Node | None:
+        """Return the node if it is ready, and in the job's pool and datacenters."""
+        position = bisect_left(self.nodes, node_id, key=attrgetter("id"))
+        return next((node for node in self.nodes[position : position + 1] if node.id == node_id), None)
 
     def find_on(self, node: Node, ask: GroupAsk) -> Found:
         """Return *node* as a candidate if it has room for *ask*."""

@@ -37,7 +37,7 @@ from agent.model.job import SECOND_NS, JobType
 from agent.model.node import Node
 from agent.model.plan import Plan
 from agent.scheduler import reschedule, rollout, system
-from agent.scheduler.placement import GroupAsk, Placer
+from agent.scheduler.placement import Found, GroupAsk, Placer
 from agent.scheduler.reconcile import GroupChanges, Later, Missing, Place, Stop, reconcile
 from agent.state.store import State
 
@@ -251,8 +251,7 @@ class _Scheduling:
                 evicted = self._placer.evict_for(place.node, ask)
                 found = self._placer.find_on(place.node, ask)
         else:
-            penalty = reschedule.failed_nodes(previous) if previous is not None and place.attempt else frozenset[str]()
-            found = self._placer.find(ask, place.group.count, penalty)
+            found = self._on_any_node(place, ask)
         if found.node is None:
             if place.stop is not None and frees:
                 self._placer.restore(place.stop.alloc)
@@ -263,6 +262,18 @@ class _Scheduling:
         alloc = self._allocation(place, ask, found.node, found.metric)
         self._draft.add(self._evicting(alloc, evicted) if evicted else alloc)
         return True
+
+    def _on_any_node(self, place: Place, ask: GroupAsk) -> Found:
+        """Search all nodes. A sticky disk prefers the node that has its data, even after a failure there, as in Nomad."""
+        assert self._placer is not None
+        previous, disk = place.previous, place.group.ephemeral_disk
+        is_sticky = disk is not None and disk.is_kept
+        if previous is not None and is_sticky and (node := self._placer.candidate(previous.node_id)):
+            found = self._placer.find_on(node, ask)
+            if found.node is not None:
+                return found
+        penalty = reschedule.failed_nodes(previous) if previous is not None and place.attempt else frozenset[str]()
+        return self._placer.find(ask, place.group.count, penalty)
 
     def _evicting(self, alloc: Allocation, evicted: list[Allocation]) -> Allocation:
         """Add the evictions that make room for *alloc*, and return *alloc* with their ids."""

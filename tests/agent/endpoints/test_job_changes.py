@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from agent.errors import RequestRefused
-from agent.model.job import Resources
+from agent.model.job import EphemeralDisk, Resources
 from agent.rpc import job_changes as changes
 from agent.rpc import methods as m
 from agent.state.store import Table
@@ -86,6 +86,25 @@ async def test_a_job_is_scaled_and_reverted(start_server):
         found = server.replicated.state.job("default", "web")
 
     assert (2, 1) == (found.version, found.task_groups[0].count)
+
+
+async def test_a_job_that_migrates_data_is_refused_unless_it_is_stored(start_server, monkeypatch):
+    """An earlier release has accepted it, so it can still be scaled and reverted."""
+    wanted = job(count=1)
+    group = msgspec.structs.replace(wanted.task_groups[0], ephemeral_disk=EphemeralDisk(migrate=True))
+    wanted = msgspec.structs.replace(wanted, task_groups=[group])
+    async with start_server() as server:
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr("agent.model.limits.refusal_of_submission", lambda _: "")
+            await placed(server, wanted)
+
+        with pytest.raises(RequestRefused, match=r"ephemeral_disk\.migrate.*Use sticky = true"):
+            await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=wanted))
+        assert "Use sticky = true" in (await call(server, m.JOB_VALIDATE, m.JobValidateRequest(job=wanted))).problem
+        await call(server, changes.JOB_SCALE, changes.JobScaleRequest(group="g", count=3, **WEB))
+        await until(lambda: live(server) == 3)
+        await call(server, changes.JOB_REVERT, changes.JobRevertRequest(job_version=0, **WEB))
+        await until(lambda: live(server) == 1)
 
 
 def live(server):

@@ -64,7 +64,7 @@ def test_refused(place, text, wanted):
     [
         ("of_group", 'service {\n name = "x"\n }', "Consul services are not registered"),
         ("of_job", 'type = "system"\n update {\n canary = 1\n }', "update.canary"),
-        ("of_group", "ephemeral_disk {\n sticky = true\n }", "ephemeral_disk.sticky"),
+        ("of_group", "ephemeral_disk {\n migrate = true\n }", "ephemeral_disk.migrate acts as sticky"),
     ],
 )
 def test_told(place, text, wanted):
