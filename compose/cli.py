@@ -1,6 +1,7 @@
 """The `outrider` command: assembles the commands of all packages, loading each only when it is called."""
 
 import importlib
+import os
 import sys
 from collections.abc import Iterable, Mapping
 from importlib.metadata import version as distribution_version
@@ -10,6 +11,7 @@ import click
 from agent.cli import COMMANDS, SHORTHANDS, SUMMARIES
 from telemetry.cli.process_list import hide_secrets
 from telemetry.shared.go_patterns import InvalidPattern
+from telemetry.shared.invisible import invisible_in_command
 from telemetry.shared.whole_files import NotWritten
 
 _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
@@ -181,3 +183,8 @@ def main() -> None:
         outrider(standalone_mode=True)
     except KeyboardInterrupt:
         sys.exit(130)
+    except SystemExit as ending:
+        if ending.code:
+            for sentence in invisible_in_command(sys.argv[1:], os.environ):
+                click.echo(f"note: {sentence}", err=True)
+        raise

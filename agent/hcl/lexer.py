@@ -12,6 +12,7 @@ from enum import Enum
 import msgspec
 
 from agent.hcl.ast import HclError, Position
+from telemetry.shared.invisible import invisible_in
 
 MAX_SOURCE_CHARACTERS = 4 * 1024 * 1024
 MAX_TOKENS = 200_000  # with comments, escapes and each $ or % in a string; 1,000 groups have about 150,000
@@ -191,7 +192,7 @@ class _Lexer:
         if matched := _OPERATOR.match(self.source, self.at):
             self.at = matched.end()
             return Token(Kind.OPERATOR, matched[0], position)
-        raise self.fail(f"found {character!r}, which begins nothing in HCL")
+        raise self.fail(invisible_in(character, "this line") or f"found {character!r}, which begins nothing in HCL")
 
     def number(self, text: str, position: Position) -> Token:
         """Read a decimal or hexadecimal number; a leading 0 is decimal, as in HCL2."""

@@ -12,6 +12,7 @@ import yaml
 
 from compose.settings.yaml_loader import YamlError, load_nodes, pairs_of, value_of
 from telemetry.scrape.duration import parse_duration
+from telemetry.shared.invisible import numbered_lines, with_invisible
 
 _BOOLEANS = {"true": True, "false": False}
 
@@ -23,8 +24,14 @@ class SettingsError(ValueError):
 class Section:
     """One mapping of the file, at *path* within it ("" at the top)."""
 
-    def __init__(self, file: str, path: str, node: yaml.MappingNode | None, line: int = 1) -> None:
-        """Read the fields of *node*. If *node* is None, the section is empty and its errors point to *line*."""
+    def __init__(
+        self, file: str, path: str, node: yaml.MappingNode | None, line: int = 1, *, top: yaml.Node | None = None
+    ) -> None:
+        """Read the fields of *node*. If *node* is None, the section is empty and its errors point to *line*.
+
+        *top* is the whole document, if *node* is a part of it.
+        """
+        self._top = top or node
         self._file = file
         self._path = path
         self._line = line if node is None else node.start_mark.line + 1
@@ -43,7 +50,7 @@ class Section:
 
     def empty(self, name: str) -> Section:
         """Return an empty subsection called *name*. Its errors point to this section's line."""
-        return Section(self._file, self.field(name), None, self._line)
+        return Section(self._file, self.field(name), None, self._line, top=self._top)
 
     def field(self, name: str) -> str:
         """Return the full name of a field of this section, such as `links.runbooks`."""
@@ -51,7 +58,11 @@ class Section:
 
     def error(self, name: str, problem: str) -> SettingsError:
         """Return an error that reports *problem* for the field *name*."""
-        return SettingsError(f"{self._file}:{self._lines.get(name, self._line)}: {self.field(name)} {problem}")
+        return self._refusal(self._lines.get(name, self._line), f"{self.field(name)} {problem}")
+
+    def _refusal(self, line: int, problem: str) -> SettingsError:
+        """An invisible character changes how YAML is nested, so it can cause an error in any other line."""
+        return SettingsError(with_invisible(f"{self._file}:{line}: {problem}", _texts_in(self._top)))
 
     def refuse_none_or_repeated(self, name: str, values: Sequence[str], noun: str) -> None:
         """Raise unless the list *name* has at least one of *values*, and none twice. *noun* says what one value is."""
@@ -179,7 +190,7 @@ class Section:
         node = self._values[name]
         if not isinstance(node, yaml.MappingNode):
             raise self.error(name, "must be a mapping; indent its fields below it")
-        return Section(self._file, self.field(name), node)
+        return Section(self._file, self.field(name), node, top=self._top)
 
     def fields(self, name: str) -> Section:
         """Return the mapping under *name*, which is empty when it is not given."""
@@ -192,7 +203,7 @@ class Section:
         for number, item in enumerate(self._items(name)):
             if not isinstance(item, yaml.MappingNode):
                 raise self.error(name, f"entry {number + 1} must be a mapping; write `- name: ...`")
-            yield Section(self._file, f"{self.field(name)}[{number}]", item)
+            yield Section(self._file, f"{self.field(name)}[{number}]", item, top=self._top)
 
     def is_list(self, name: str) -> bool:
         """Return whether the field *name* is a list, and mark it as known."""
@@ -213,7 +224,7 @@ class Section:
             elif isinstance(node, yaml.MappingNode):
                 key, node = next((key, value) for key, value in pairs_of(node) if str(key.value) == step)
                 line, field = key.start_mark.line + 1, f"{field}.{step}"
-        return SettingsError(f"{self._file}:{line}: {field} {problem}")
+        return self._refusal(line, f"{field} {problem}")
 
     def refuse(self, name: str, problem: str) -> None:
         """Raise if the removed setting *name* is given. It does not count as known, so no hint suggests it."""
@@ -253,6 +264,20 @@ class Section:
             raise self.error(name, f"is {value!r}; write {wanted}") from None
 
 
+def _texts_in(node: yaml.Node | None) -> Iterator[tuple[str, str]]:
+    """Yield the place and the text of every key and value."""
+    match node:
+        case yaml.ScalarNode():
+            yield f"the text that begins in line {node.start_mark.line + 1}", str(node.value)
+        case yaml.SequenceNode():
+            for item in node.value:
+                yield from _texts_in(item)
+        case yaml.MappingNode():
+            for key, value in node.value:
+                yield from _texts_in(key)
+                yield from _texts_in(value)
+
+
 def _is_null(node: yaml.Node) -> bool:
     """Return whether *node* is an explicit null. An empty value counts as forgotten, not as null."""
     return isinstance(node, yaml.ScalarNode) and node.tag == "tag:yaml.org,2002:null" and node.value != ""
@@ -263,7 +288,7 @@ def read_nodes(text: str, file: str) -> yaml.Node | None:
     try:
         return load_nodes(text)
     except YamlError as error:
-        raise SettingsError(f"{file}:{error.line}: {error.problem}") from None
+        raise SettingsError(with_invisible(f"{file}:{error.line}: {error.problem}", numbered_lines(text))) from None
 
 
 def read_sections(text: str, file: str) -> Section:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from telemetry.shared.invisible import with_invisible
 from telemetry.shared.saved_text import NoText, read_saved
 
 NOMAD_NAMES = ("NOMAD_TOKEN", "X-Nomad-Token")
@@ -64,7 +65,8 @@ def token_in(text: str, place: str, names: tuple[str, ...] = NOMAD_NAMES) -> str
         raise TokenError(f"{place}: holds {len(found)} different tokens; keep one")
     token = found.pop()
     if found or not can_be_sent(token) or _NOT_A_TOKEN.match(token):
-        raise TokenError(f"{place}: holds text that is not a token; keep only the token")
+        refusal = f"{place}: holds text that is not a token; keep only the token"
+        raise TokenError(with_invisible(refusal, [("the text", token)]))
     return token
 
 

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from compose.serve.notify.service import NotifyService
 from compose.settings.yaml_reader import SettingsError
+from telemetry.shared.invisible import with_invisible
 from telemetry.shared.saved_text import NoText, read_saved
 
 VARIABLE = "OUTRIDER_NOTIFY"
@@ -51,7 +52,7 @@ def services_of(given: Sequence[GivenUrl], folder: Path | None = None) -> tuple[
         try:
             services.append(AppriseService(url, number, folder))
         except ValueError as error:
-            raise SettingsError(f"{place} {error}") from None
+            raise SettingsError(with_invisible(f"{place} {error}", [("the URL", url)])) from None
     return tuple(services)
 
 
