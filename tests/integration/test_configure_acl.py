@@ -1,12 +1,16 @@
 """`outrider configure` with ACLs in a federation: a local token, and the token that it creates."""
 
+import re
+import shlex
 import stat
 import uuid
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
+from compose.install.builder.serve_files import policy_text
 from compose.install.configure.renewal import parts_of
 from compose.lab.local.tls import api_of
 from compose.settings.file import load_settings
@@ -15,6 +19,8 @@ from tests.harness.cluster import local_settings, watched
 from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+
+POLICY = "/v1/acl/policy/outrider"
 
 
 @pytest.fixture(scope="module")
@@ -74,6 +80,30 @@ def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp
     assert (True, ["outrider"], 0o600) == (token["Global"], token["Policies"], stat.S_IMODE(file.stat().st_mode))
     assert str(file) == load_settings(tmp_path / "outrider.yaml").serve.token_file
     assert file.read_text().strip() not in created.output + (tmp_path / "outrider.yaml").read_text()
+
+
+@pytest.mark.parametrize("more", ["", '  capabilities = ["read-logs"]\n'])
+def test_the_policy_of_the_one_command_installation_is_kept(api, tmp_path, more):
+    manual = (Path(__file__).parents[2] / "docs/start/standalone.md").read_text("utf-8")
+    rules = re.search(r"<<'END'(.*?)END", manual, re.DOTALL)[1].replace("  variables", f"{more}  variables")
+    api.put(POLICY, {"Name": "outrider", "Rules": rules})
+
+    done = configure(api, tmp_path, api.settings.token, "--create-token", str(tmp_path / "token"))
+
+    assert (0, rules) == (done.exit_code, api.get(POLICY).value["Rules"]), done.output
+
+
+def test_the_advice_about_a_foreign_policy_works(api, tmp_path):
+    api.put(POLICY, {"Name": "outrider", "Rules": 'node { policy = "write" }'})
+    flags = ("--create-token", str(tmp_path / "token"))
+    refused = configure(api, tmp_path, api.settings.token, *flags)
+    advised = shlex.split(re.search(r"To replace that policy, run `(.*?)`", refused.output)[1])
+    assert (1, ["nomad", "acl", "policy", "delete"]) == (refused.exit_code, advised[:4])
+
+    api.delete(f"/v1/acl/policy/{advised[-1]}")
+    done = configure(api, tmp_path, api.settings.token, *flags)
+
+    assert (0, policy_text()) == (done.exit_code, api.get(POLICY).value["Rules"]), done.output
 
 
 def test_a_token_file_that_the_settings_do_not_name_is_checked_without_sending_it(api, tmp_path, monkeypatch):

@@ -1,5 +1,6 @@
 """Creates Outrider's ACL policy, its token and its password. The only part of `configure` that changes the cluster."""
 
+import re
 import secrets
 from collections.abc import Iterator
 from contextlib import suppress
@@ -19,6 +20,7 @@ from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 PASSWORD_FILE = "serve-password"  # noqa: S105, a name
 _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
 _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
+_POLICY_PART = re.compile(r'"[^"]*"|#.*|//.*|\w+|\S')
 
 
 def create_token(api: ApiSettings, place: Place, file: Path, serve: ServeSettings | None, *, is_own: bool) -> str:
@@ -92,18 +94,29 @@ def _issued_secrets(session: NomadApi) -> Iterator[str]:
 def _apply_policy(session: NomadApi, rules: str, place: Place) -> None:
     """Write the policy unless it is current. Never replace a policy that an operator wrote."""
     policy = session.find(_POLICY_PATH) or {"Name": POLICY_NAME, "Description": _DESCRIPTION}
-    with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
-    if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):
+    present = _without_layout(policy.get("Rules") or "")
+    usual = _without_layout(policy_text())
+    with_logs = _without_layout(policy_text(ServeSettings(history=HistorySettings(logs=True))))
+    wanted = _without_layout(rules)
+    if present == wanted or (wanted == usual and present == with_logs):
         return
-    if policy.get("Description") != _DESCRIPTION:
-        overwrite = command(place, "nomad acl policy apply", POLICY_NAME, "generated/policy.hcl")
+    # Every policy of ours includes the usual rules, which the manual also prints, so replacing those takes no right away.
+    if policy.get("Description") != _DESCRIPTION and present != usual:
+        show = command(place, "nomad acl policy info", POLICY_NAME)
+        delete = command(place, "nomad acl policy delete", POLICY_NAME)
         raise ConfigureError(
-            f"the cluster already has a different ACL policy named `{POLICY_NAME}`. To overwrite that policy, run "
-            f"`outrider build`, then `{overwrite}`. To keep that "
-            "policy, leave out --create-token"
+            f"the cluster already has a different ACL policy named `{POLICY_NAME}`, which `{show}` prints. To replace"
+            f" that policy, run `{delete}`, and then repeat this command; the policy's tokens have no rights in"
+            " between. To keep that policy, leave out --create-token, and delete that option wherever your settings"
+            " file records it"
         )
     kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
     session.put(_POLICY_PATH, kept | {"Rules": rules})
+
+
+def _without_layout(rules: str) -> list[str]:
+    """Return the strings, words and signs of a policy, without its comments and spaces."""
+    return [part for part in _POLICY_PART.findall(rules) if not part.startswith(("#", "//"))]
 
 
 def _save(session: NomadApi, token: dict[str, Any], file: Path) -> None:
