@@ -12,7 +12,7 @@ from uuid import UUID
 import click
 
 from compose.commands.destination import cluster_option, located
-from compose.commands.shared import Duration, errors_as_sentences, file_option, note
+from compose.commands.shared import Duration, file_option, note
 from compose.inspection.consul import consul_of
 from compose.inspection.servers.recovery import FILE, Refused, plan
 from compose.inspection.servers.stopping import Question, UnknownName, decide, unread
@@ -69,7 +69,14 @@ def _destination(options: dict[str, Any]) -> Destination:
 )
 @click.option("--wait", "seconds", type=Duration(), default="0s", help="Wait this long for a yes, such as 5m.")
 @click.option(
-    "--restart", is_flag=True, help="Ask about restarting only the Nomad agent, which leaves its tasks running."
+    "--restart",
+    is_flag=True,
+    help="Ask about restarting only the agent's process, as KillMode=process does in systemd.",
+)
+@click.option(
+    "--assume-tasks-survive",
+    is_flag=True,
+    help="With --restart, assume that the tasks outlive an agent whose configuration cannot be read.",
 )
 @click.option(
     "--accept",
@@ -100,6 +107,7 @@ def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], 
         names,
         datacenters,
         is_restart=options["restart"],
+        assumes_survival=options["assume_tasks_survive"],
         accepted=options["accepted"],
         consul=consul_of(destination),
         ignores_consul=options["ignore_consul"],
@@ -163,7 +171,7 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
     """Print the steps that give a region without a quorum a leader again, and write peers.json.
 
     Use it if most servers are gone for good, or if the servers have new addresses. It changes nothing on any server,
-    and overwrites no file.
+    and overwrites no file. In a read-only folder, the steps have the content of peers.json.
 
     The exit code is 0 with a plan, 1 if it refuses, and 2 if it cannot tell.
     """
@@ -179,9 +187,16 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
         sys.exit(error.code)
     if os.path.lexists(path) and not _has(path, steps.peers):
         fail(f"Error: this folder has another {FILE}. Move it away, or run the command in another folder.")
-    with errors_as_sentences(NotWritten):
-        write_files([] if os.path.lexists(path) else [File(path, steps.peers, Way.CREATE)])
-    say(*steps.lines(SystemClock().wall()))
+    say(*steps.lines(SystemClock().wall(), write_error=_save(path, steps.peers)))
+
+
+def _save(path: Path, text: str) -> str:
+    """Create the file unless it exists. Return why that failed, or ""."""
+    try:
+        write_files([] if os.path.lexists(path) else [File(path, text, Way.CREATE)])
+    except NotWritten as error:
+        return str(error.strerror)
+    return ""
 
 
 def _has(path: Path, text: str) -> bool:

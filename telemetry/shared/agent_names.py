@@ -52,6 +52,19 @@ def can_mean(word: str, agent: AgentNames) -> bool:
     return all(_begins_with(asked, host) for host in namesakes)
 
 
+def adds_domain(word: str, agent: AgentNames) -> bool:
+    """Return whether *word*, which can mean *agent*, ends in a domain that no known name of the agent has."""
+    if word.casefold() in map(str.casefold, agent.ids):
+        return False
+    asked = _parsed(word)
+    return not any(_begins_with(_parsed(host), asked) for host in agent.hosts if host)
+
+
+def host_in(word: str) -> str:
+    """Return *word* without its port."""
+    return split_address(word)[0] if is_host_port(word) else word
+
+
 def _begins_with(longer: _Host, shorter: _Host) -> bool:
     return longer.labels[: len(shorter.labels)] == shorter.labels
 

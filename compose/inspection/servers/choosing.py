@@ -1,26 +1,17 @@
 """Finds the servers and clients that the names in a question mean. An ambiguous name means all that match."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from difflib import get_close_matches
-from urllib.parse import quote
 
-import msgspec
-
-from compose.inspection.servers.leader import LIST_SECONDS
+from compose.inspection.servers.domains import about_unconfirmed, is_confirmed
+from compose.inspection.servers.leader import Leader
 from compose.inspection.servers.survey import Survey
 from telemetry.alerting.records import listed
-from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.nomad.bodies import Node
-from telemetry.nomad.reader import read
 from telemetry.shared.agent_names import AgentNames, can_mean, matching
 
 _ID_LETTERS_MIN = 8
-
-
-class _NodeDetails(msgspec.Struct, frozen=True):
-    HTTPAddr: str = ""
-    Attributes: dict[str, str] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,24 +32,23 @@ class Chosen:
     notes: list[str] = field(default_factory=list)
 
 
-def read_clients(api: ApiSettings, nodes: Sequence[Node], words: Sequence[str]) -> list[Client]:
+def read_clients(leader: Leader, nodes: Sequence[Node], words: Sequence[str]) -> list[Client]:
     """Return the clients with their names. Raises ApiFailure.
 
     Nomad's list has neither ports nor host names. They are read for the clients that a word matches inexactly.
     """
     clients = []
-    with NomadApi(replace(api, timeout_seconds=LIST_SECONDS)) as session:
-        for node in nodes:
-            names = AgentNames((node.Name, node.Address))
-            inexact_words = [word for word in words if word not in names.hosts]
-            if any(can_mean(word, names) for word in inexact_words):
-                names = names.joined(_read_host_names(session, node))
-            clients.append(Client(node, names))
+    for node in nodes:
+        names = AgentNames((node.Name, node.Address))
+        inexact_words = [word for word in words if word not in names.hosts]
+        if any(can_mean(word, names) for word in inexact_words):
+            names = names.joined(_read_host_names(leader, node))
+        clients.append(Client(node, names))
     return clients
 
 
-def _read_host_names(session: NomadApi, node: Node) -> AgentNames:
-    details = read(session, f"/v1/node/{quote(node.ID, safe='')}", _NodeDetails)
+def _read_host_names(leader: Leader, node: Node) -> AgentNames:
+    details = leader.details_of(node.ID)
     attributes = details.Attributes or {}
     return AgentNames((details.HTTPAddr, attributes.get("unique.hostname", "")))
 
@@ -70,9 +60,11 @@ def choose(words: Sequence[str], datacenters: Sequence[str], found: Survey, clie
     chosen = Chosen()
     names: set[str] = set()
     for word in words:
-        meant = _with_id(word, clients)
-        if not found.is_in_another_region(word):
-            meant.update(matching(word, agents))
+        matches = [] if found.is_in_another_region(word) else matching(word, agents)
+        if matches and not is_confirmed(word, [agents[name] for name in matches]):
+            chosen.unknown.append(about_unconfirmed(word, matches[0]))
+            continue
+        meant = _with_id(word, clients).union(matches)
         if not meant:
             chosen.unknown.append(_about_unknown(word, found, agents))
         elif meant != {word}:

@@ -5,15 +5,13 @@ from collections.abc import Collection, Iterable, Sequence
 from compose.inspection.servers.verdict import Code, Verdict
 from compose.inspection.servers.workloads import Outcome
 from telemetry.alerting.causes import JobKey
-from telemetry.jobs.policies.stopping import Effect
+from telemetry.jobs.policies.stopping import HARMLESS, UNCERTAIN, Effect
 from telemetry.nomad.job_bodies import parent_of
-
-_HARMLESS = frozenset({Effect.NONE, Effect.ALREADY_DOWN})
 
 
 def of_jobs(outcomes: Sequence[Outcome], accepted: Collection[str], *, keeps_tasks: bool) -> Verdict:
     """Return the answer. *accepted* names the jobs that may go down, as JOB or NAMESPACE/JOB."""
-    harmful = [outcome for outcome in outcomes if outcome.effect not in _HARMLESS]
+    harmful = [outcome for outcome in outcomes if outcome.effect not in HARMLESS]
     allowed = [outcome for outcome in harmful if _is_accepted(outcome, accepted)]
     blocking = [outcome for outcome in harmful if not _is_accepted(outcome, accepted)]
     notes = [f"Accepted: {sentence}" for sentence in _sentences(allowed)]
@@ -21,10 +19,10 @@ def of_jobs(outcomes: Sequence[Outcome], accepted: Collection[str], *, keeps_tas
     notes += sorted({note for outcome in harmful for note in outcome.notes})
     if blocking:
         notes += _about_unused(accepted, blocking, outcomes)
-        is_certain = any(outcome.effect is not Effect.UNKNOWN for outcome in blocking)
+        is_certain = any(outcome.effect not in UNCERTAIN for outcome in blocking)
         return Verdict(Code.NO if is_certain else Code.UNKNOWN, "; ".join(_sentences(blocking)), notes)
     if keeps_tasks and not allowed:
-        return Verdict(Code.YES, "the jobs keep running while the agent restarts", notes)
+        return Verdict(Code.YES, "the jobs keep serving if only the agent's process restarts", notes)
     if allowed:
         return Verdict(Code.YES, "only jobs named in --accept are affected", notes)
     return Verdict(Code.YES, "every working job keeps a serving allocation, and no batch run is killed", notes)

@@ -1,7 +1,10 @@
 """Consistent reads for `ok-to-stop`. A follower's stale answer could miss an allocation that has just failed."""
 
 from dataclasses import replace
+from datetime import datetime
 from urllib.parse import quote
+
+import msgspec
 
 from telemetry.alerting.causes import JobKey
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
@@ -9,6 +12,21 @@ from telemetry.nomad.reader import read
 from telemetry.nomad.refusals import is_refusal
 
 LIST_SECONDS = 10.0
+
+
+class NodeEvent(msgspec.Struct, frozen=True):
+    """One of the last ten events of a client."""
+
+    Message: str = ""
+    Timestamp: datetime | None = None
+
+
+class NodeDetails(msgspec.Struct, frozen=True):
+    """The fields of a client that Nomad's list lacks."""
+
+    HTTPAddr: str = ""
+    Attributes: dict[str, str] | None = None
+    Events: list[NodeEvent] | None = None
 
 
 class Leader:
@@ -27,6 +45,10 @@ class Leader:
         """Return a sub-resource of a job."""
         namespace, job = key
         return self.get(f"/v1/job/{quote(job, safe='')}/{part}", kind, namespace=namespace)
+
+    def details_of(self, node_id: str) -> NodeDetails:
+        """Return the details of a client."""
+        return self.get(f"/v1/node/{quote(node_id, safe='')}", NodeDetails)
 
     def reaches(self, node_id: str) -> bool:
         """Return whether a client answers. Nomad can list a dead client as ready for five minutes."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from urllib.parse import urlsplit
 
+from compose.inspection.servers.domains import about_unconfirmed, is_confirmed
 from compose.inspection.servers.recovery_steps import FILE, UNKNOWN_DATA_DIR, Machine, Plan, label_of
 from compose.inspection.servers.replies import Reply
 from compose.inspection.servers.stopping import unread
@@ -226,6 +227,8 @@ def _lost(found: Survey, quorum: Quorum, words: Collection[str]) -> list[Server]
 def _one_server_named(found: Survey, quorum: Quorum, word: str) -> str:
     names = found.named(word)
     if len(names) == 1:
+        if not is_confirmed(word, [found.found[names[0]].names]):
+            raise CannotTell(f"--lost {about_unconfirmed(word, names[0])}.")
         return names[0]
     known = ", ".join(label_of(name, server.address) for name, server in quorum.servers.items())
     if names:

@@ -100,29 +100,34 @@ class Plan:
         ]
         return json.dumps(entries, indent=2) + "\n"
 
-    def lines(self, now: float) -> Iterator[str]:
-        """Yield the text."""
-        yield from self._introduction()
+    def lines(self, now: float, write_error: str = "") -> Iterator[str]:
+        """Yield the text. *write_error* says why `peers.json` is not in the current folder."""
+        yield from self._introduction(write_error)
         stamp = f"{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
-        steps = [*self._preparation(stamp), *self._recovery(), *self._afterwards(stamp)]
+        saving = [self._saving()] if write_error else []
+        steps = [*saving, *self._preparation(stamp), *self._recovery(), *self._afterwards(stamp)]
         for number, step in enumerate(steps, 1):
             yield ""
             yield f"{number}. {step.text}"
             yield from step.commands
 
-    def _introduction(self) -> Iterator[str]:
+    def _introduction(self, write_error: str) -> Iterator[str]:
         yield "Recent writes can be lost: only what the surviving servers have in their logs is kept."
         if self.lost:
             yield "The lost hosts must never run Nomad with their old data, or they can form a second cluster. Keep them off:"
             yield from (f"   {machine.label}" for machine in self.lost)
         yield from self.warnings
         versions = listed({_program(machine) for machine in self.survivors})
+        where = f"cannot be written here ({write_error})" if write_error else "is in the current folder"
         yield ""
-        yield f"Recovery of {self.place} ({versions}). {FILE} is in the current folder. No server was changed."
+        yield f"Recovery of {self.place} ({versions}). {FILE} {where}. No server was changed."
         yield "Log in to each machine by its address, and run its commands in a root shell. Each command first prints the"
         yield "server's ID or address. If it does not, it has changed nothing: check the machine and the folder."
         if any(machine.folder == UNKNOWN_FOLDER for machine in (*self.survivors, *self.strangers, *self.lost)):
             yield "Replace DATA_DIR with `data_dir` from the server's configuration."
+
+    def _saving(self) -> _Step:
+        return _Step(f"Save this text as {FILE}.", [f"   {line}" for line in self.peers.splitlines()])
 
     def _preparation(self, stamp: str) -> Iterator[_Step]:
         survivors = self.survivors

@@ -45,29 +45,31 @@ def ask(api: ApiSettings) -> Reply:
 
 def ask_guessed(api: ApiSettings, region: str) -> Reply:
     """Ask a guessed address. It gets the token only after it has answered as an agent."""
-    # A server's certificate may lack its IP address, but it has the name of the servers of its region.
-    tls_names = dict.fromkeys((api.tls_server_name, f"server.{region}.nomad"))
-    reply = Reply(api, Answer.UNCLEAR)
-    for tls_name in tls_names:
-        named_api = replace(api, tls_server_name=tls_name)
-        error = _probe_without_token(named_api)
-        if error is None:
-            return ask(named_api)
-        reply = Reply(api, answer_of(error), error)
-        is_tls_error = isinstance(error, ApiUnreachable) and error.is_about_tls
-        if not is_tls_error:
-            break
-    return reply
-
-
-def _probe_without_token(api: ApiSettings) -> ApiFailure | BodyError | None:
-    """Return the error, or None if an agent answers."""
     try:
-        with NomadApi(replace(api, token="")) as session:
-            ask_for_leader(session)
+        return ask(answering_as_agent(api, [f"server.{region}.nomad"]))
     except (ApiFailure, BodyError) as error:
-        return error
-    return None
+        return Reply(api, answer_of(error), error)
+
+
+def answering_as_agent(api: ApiSettings, tls_names: Sequence[str]) -> ApiSettings:
+    """Return the settings with which the address answers as an agent. It sends no token. Raises ApiFailure, BodyError.
+
+    An agent's certificate may lack its IP address, but it has the name of its role, which is among *tls_names*.
+    """
+    *first_names, last_name = dict.fromkeys((api.tls_server_name, *tls_names))
+    for tls_name in first_names:
+        try:
+            return _probed(replace(api, tls_server_name=tls_name))
+        except ApiUnreachable as error:
+            if not error.is_about_tls:
+                raise
+    return _probed(replace(api, tls_server_name=last_name))
+
+
+def _probed(api: ApiSettings) -> ApiSettings:
+    with NomadApi(replace(api, token="")) as session:
+        ask_for_leader(session)
+    return api
 
 
 def _with_peers(reply: Reply, session: NomadApi) -> Reply:

@@ -1,15 +1,17 @@
 """Decides whether servers and clients may be stopped. It only reads."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from concurrent.futures import Executor, ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from compose.inspection.consul import ConsulRead
 from compose.inspection.servers.choosing import choose, read_clients
+from compose.inspection.servers.failing_checks import FailingChecks
 from compose.inspection.servers.job_verdict import of_jobs
 from compose.inspection.servers.leader import Leader
 from compose.inspection.servers.permissions import Unseen, require_every_namespace
+from compose.inspection.servers.restarts import Restart, Restarts, TaskFate, read_restart
 from compose.inspection.servers.survey import RAFT_TAG, Survey, survey
 from compose.inspection.servers.verdict import Code, Verdict
 from compose.inspection.servers.workloads import Workloads, stop_of
@@ -41,11 +43,15 @@ class Question:
     names: Sequence[str]
     datacenters: Sequence[str] = ()
     is_restart: bool = False
-    """Whether only the agents stop, and their tasks keep running."""
+    """Whether only the agents' processes stop."""
+    assumes_survival: bool = False
+    """Whether the tasks outlive an agent whose configuration cannot be read."""
     accepted: Sequence[str] = ()
     """The jobs that may go down."""
     consul: ConsulSource = None
     ignores_consul: bool = False
+    failing: FailingChecks = field(default_factory=FailingChecks)
+    """What the earlier attempts to answer this question have seen."""
 
 
 def decide(
@@ -53,6 +59,7 @@ def decide(
 ) -> Verdict:
     """Ask the region, and return the answer. Raises UnknownName."""
     began = clock.monotonic()
+    question.failing.begin_attempt()
     first = survey(api, given)
     quorum = first.quorum()
     if quorum.is_leaderless and first.found:
@@ -73,14 +80,16 @@ def decide(
         return Verdict(Code.UNKNOWN, "the leader does not answer")
     try:
         nodes = leader.get("/v1/nodes", list[Node])
-        chosen = choose(question.names, question.datacenters, first, read_clients(leader.api, nodes, question.names))
+        chosen = choose(question.names, question.datacenters, first, read_clients(leader, nodes, question.names))
         if chosen.unknown:
             raise UnknownName(chosen.unknown[0])
         if chosen.servers != early.servers:
             verdict = judge_servers(chosen.servers)
         if verdict.code is Code.YES and chosen.clients:
             fragile = fragile_clients(first, chosen.servers, nodes)
-            about_jobs = of_clients(question, leader, chosen.clients, nodes, clock.wall(), fragile=fragile)
+            about_jobs = of_clients(
+                question, leader, chosen.clients, nodes, clock.wall(), region=first.region, fragile=fragile
+            )
             verdict = _after_yes(verdict, about_jobs)
     except ApiFailure as error:
         return Verdict(Code.UNKNOWN, explained(leader.api.address, error, api))
@@ -133,19 +142,34 @@ def of_clients(
     nodes: Sequence[Node],
     now: float,
     *,
+    region: str,
     fragile: Collection[str] = (),
 ) -> Verdict:
     """Return whether the jobs allow stopping the *clients*. Raises ApiFailure and Unseen."""
-    stop = stop_of(clients, nodes, keeps_tasks=question.is_restart)
+    stop = stop_of(clients, nodes)
     consul = None if question.ignores_consul else ConsulRead(question.consul, leader.api)
     with ThreadPoolExecutor(THREADS, thread_name_prefix="jobs") as threads:
-        outcomes = Workloads(leader, consul, stop, nodes, now, fragile=fragile).outcomes(threads)
-        verdict = of_jobs(outcomes, question.accepted, keeps_tasks=question.is_restart)
+        restarts = None
+        if question.is_restart:
+            restarted = [node for node in nodes if node.ID in stop.clients]
+            restarts = Restarts(_read_restarts(question, leader, region, restarted, threads), fragile)
+        workloads = Workloads(leader, consul, stop, nodes, now, restarts=restarts, failing=question.failing)
+        verdict = of_jobs(workloads.outcomes(threads), question.accepted, keeps_tasks=question.is_restart)
         if verdict.code is Code.YES:
             require_every_namespace(leader, threads)
     if question.ignores_consul:
         return replace(verdict, notes=[*verdict.notes, "Consul's health checks were not read"])
     return verdict
+
+
+def _read_restarts(
+    question: Question, leader: Leader, region: str, nodes: Sequence[Node], threads: Executor
+) -> dict[str, Restart]:
+    restarts = {}
+    for node, restart in zip(nodes, threads.map(partial(read_restart, leader, region), nodes), strict=True):
+        is_assumed = restart.fate is TaskFate.UNKNOWN and question.assumes_survival
+        restarts[node.ID] = Restart(TaskFate.KEPT) if is_assumed else restart
+    return restarts
 
 
 def unread(found: Survey) -> str:

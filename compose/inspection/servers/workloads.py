@@ -9,19 +9,27 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from compose.inspection.consul import ConsulHealth, ConsulRead
+from compose.inspection.servers.drains import drained_since, unsettled_jobs
+from compose.inspection.servers.failing_checks import FailingChecks
 from compose.inspection.servers.leader import Leader
+from compose.inspection.servers.restarts import Restart, Restarts, TaskFate
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.timelines import group_of
-from telemetry.jobs.policies.stopping import Effect, Stop, effect_of
+from telemetry.jobs.groups import Group
+from telemetry.jobs.policies.stopping import HARMLESS, Effect, Stop, effect_of
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
 from telemetry.nomad.job_bodies import Allocation, Deployment, Job, JobVersions, Registration, TaskGroup
 from telemetry.nomad.refusals import is_refusal
 
-_RESTART_FAILS = "Restarting an agent that is also a server can fail its allocations that use Nomad services"
+_REMEDIES = {
+    Effect.MAY_STOP: "If you know that the tasks outlive the agent, add --assume-tasks-survive",
+    Effect.JUST_FAILING: "With --wait 5m, a check that keeps failing for the job's down_after, 30 s by default, counts as down",
+    Effect.MAY_BE_DRAINED: "Nomad has garbage-collected the drained allocations. If that job did not run here, name it in --accept",
+}
 
 
 class Outcome(NamedTuple):
@@ -43,21 +51,28 @@ class _Health:
     problems: set[str] = field(default_factory=set)
 
 
-def stop_of(clients: Collection[str], nodes: Sequence[Node], *, keeps_tasks: bool) -> Stop:
+@dataclass(slots=True)
+class _Affected:
+    """A job's allocations on the clients to stop. With *drained_since*, a drain may have taken more."""
+
+    leaving: list[Allocation] = field(default_factory=list)
+    drained_since: float | None = None
+
+
+def stop_of(clients: Collection[str], nodes: Sequence[Node]) -> Stop:
     """Return the stop of the *clients*. A client that Nomad has marked as down has nothing left to lose."""
     stopped = [node for node in nodes if node.ID in clients and node.Status != "down"]
     return Stop(
         clients={node.ID for node in stopped},
         draining={node.ID for node in stopped if node.Drain},
         ineligible={node.ID for node in stopped if node.SchedulingEligibility != "eligible"},
-        keeps_tasks=keeps_tasks,
     )
 
 
 class Workloads:
     """Answers one question. Without *consul*, every check in Consul is taken to pass.
 
-    A restart of the *fragile* clients can fail their allocations that have Nomad services.
+    Without *restarts*, the clients are switched off.
     """
 
     def __init__(
@@ -68,32 +83,47 @@ class Workloads:
         nodes: Sequence[Node],
         now: float,
         *,
-        fragile: Collection[str],
+        restarts: Restarts | None,
+        failing: FailingChecks,
     ) -> None:
         self._leader = leader
         self._consul = consul
         self._stop = stop
         self._now = now
-        self._fragile = fragile
+        self._restarts = restarts
+        self._failing = failing
+        self._stopped = [node for node in nodes if node.ID in stop.clients]
         self._staying = {node.ID for node in nodes if node.Status == "ready" and not node.Drain} - set(stop.clients)
 
     def outcomes(self, threads: Executor) -> list[Outcome]:
-        """Return the outcome for each group that has or had an allocation on the clients. Raises ApiFailure."""
-        by_job: dict[JobKey, list[Allocation]] = defaultdict(list)
-        for allocations in threads.map(self._allocations_on, self._stop.clients):
+        """Return the outcome for each group that has or may have had an allocation on the clients. Raises ApiFailure."""
+        on_clients = list(threads.map(self._allocations_on, self._stopped))
+        since = self._first_drain(on_clients)
+        jobs: dict[JobKey, _Affected] = defaultdict(_Affected)
+        for allocations in on_clients:
             for allocation in filter(_may_need_its_client, allocations):
-                by_job[allocation.Namespace, allocation.JobID].append(allocation)
-        return [outcome for outcomes in threads.map(self._of_job, by_job, by_job.values()) for outcome in outcomes]
+                jobs[allocation.Namespace, allocation.JobID].leaving.append(allocation)
+        if since is not None:
+            for key in unsettled_jobs(self._leader, since):
+                jobs[key].drained_since = since
+        return [outcome for outcomes in threads.map(self._of_job, jobs, jobs.values()) for outcome in outcomes]
 
-    def _allocations_on(self, node_id: str) -> list[Allocation]:
-        return self._leader.get(f"/v1/node/{quote(node_id, safe='')}/allocations", list[Allocation])
+    def _allocations_on(self, node: Node) -> list[Allocation]:
+        return self._leader.get(f"/v1/node/{quote(node.ID, safe='')}/allocations", list[Allocation])
 
-    def _of_job(self, key: JobKey, leaving: Sequence[Allocation]) -> list[Outcome]:
-        is_wanted = any(allocation.is_wanted for allocation in leaving)
+    def _first_drain(self, on_clients: Sequence[Sequence[Allocation]]) -> float | None:
+        if self._restarts is not None:
+            return None  # The client is back at once, and can then be made eligible again.
+        pairs = zip(self._stopped, on_clients, strict=True)
+        starts = (drained_since(self._leader, node, allocations) for node, allocations in pairs)
+        return min((start for start in starts if start is not None), default=None)
+
+    def _of_job(self, key: JobKey, affected: _Affected) -> list[Outcome]:
+        leaving = affected.leaving
         try:
             versions = self._leader.of_job(key, "versions", JobVersions).Versions
         except ApiError as error:
-            if error.status == HTTPStatus.NOT_FOUND and not is_wanted:
+            if error.status == HTTPStatus.NOT_FOUND and not any(allocation.is_wanted for allocation in leaving):
                 return []  # The job was purged.
             raise
         if not versions:
@@ -102,20 +132,32 @@ class Workloads:
         if job.Stop:
             return []
         if job.Type.endswith("batch"):
-            if any(self._may_fail_on_restart(spec, leaving) for spec in job.TaskGroups or ()):
-                return [Outcome(key, Effect.KILLED, notes=[_RESTART_FAILS])]
-            return [Outcome(key, Effect.KILLED)] if is_wanted and not self._stop.keeps_tasks else []
+            names = {allocation.TaskGroup for allocation in leaving if allocation.is_wanted}
+            return [self._of_run(key, job, name, leaving) for name in names]
 
         names = {allocation.TaskGroup for allocation in leaving}
-        specs = [spec for spec in job.TaskGroups or () if spec.Name in names and spec.Count]
+        specs = [spec for spec in job.TaskGroups or () if spec.Count]
+        if affected.drained_since is None:
+            specs = [spec for spec in specs if spec.Name in names]
         evidence = self._evidence(key, versions, needs_catalog=any(spec.registrations for spec in specs))
-        return [self._of_group(evidence, spec) for spec in specs]
+        stop = self._stop._replace(drained_since=affected.drained_since)
+        return [self._of_service(evidence, spec, stop) for spec in specs]
 
-    def _may_fail_on_restart(self, spec: TaskGroup, allocations: Sequence[Allocation]) -> bool:
-        if not self._stop.keeps_tasks or not spec.registrations:
-            return False
-        own = (allocation for allocation in allocations if allocation.TaskGroup == spec.Name)
-        return any(allocation.is_wanted and allocation.NodeID in self._fragile for allocation in own)
+    def _of_run(self, key: JobKey, job: Job, group: str, leaving: Sequence[Allocation]) -> Outcome:
+        killed = Outcome(key, Effect.KILLED)
+        spec = next((spec for spec in job.TaskGroups or () if spec.Name == group), None)
+        if self._restarts is None or spec is None:
+            return killed
+        if risks := self._restarts.of_group(spec, leaving):
+            return _after_restarts(killed, risks)
+        return Outcome(key, Effect.NONE)
+
+    def _of_service(self, evidence: JobEvidence, spec: TaskGroup, stop: Stop) -> Outcome:
+        if self._restarts is None:
+            return self._of_group(evidence, spec, stop)
+        if risks := self._restarts.of_group(spec, evidence.allocations):
+            return _after_restarts(self._of_group(evidence, spec, stop), risks)
+        return self._of_group(evidence, spec, stop._replace(keeps_tasks=True))
 
     def _evidence(self, key: JobKey, versions: Sequence[Job], *, needs_catalog: bool) -> JobEvidence:
         deployments = self._leader.of_job(key, "deployments", list[Deployment])
@@ -129,13 +171,11 @@ class Workloads:
             catalog=tuple(self._leader.of_job(key, "services", list[Registration])) if needs_catalog else None,
         )
 
-    def _of_group(self, evidence: JobEvidence, spec: TaskGroup) -> Outcome:
+    def _of_group(self, evidence: JobEvidence, spec: TaskGroup, stop: Stop) -> Outcome:
         """Read more and more allocations until one is enough, because a system job can have thousands."""
         key = evidence.namespace, evidence.name
         own = [allocation for allocation in evidence.allocations if allocation.TaskGroup == spec.Name]
         running = [allocation for allocation in own if allocation.is_wanted and allocation.ClientStatus == "running"]
-        may_fail = self._may_fail_on_restart(spec, own)
-        stop = self._stop._replace(keeps_tasks=False) if may_fail else self._stop
         consul = self._in_consul(evidence.checked_services(spec.Name, "consul"), running, stop)
         has_checks = bool(evidence.checked_services(spec.Name, "nomad"))
         unread = [allocation for allocation in running if allocation.NodeID not in self._stop.clients]
@@ -156,11 +196,11 @@ class Workloads:
             )
             group = group_of(read, spec)
             reachable = health.reachable.difference(consul.in_maintenance)
-            effect = effect_of(stop, group.timeline, group.status, reachable=reachable, now=self._now)
+            effect = self._effect_on(group, stop, reachable)
             is_settled = stop.keeps_tasks or (effect is Effect.NONE and not group.timeline.services.failing)
             if is_settled or not unread:
                 break
-        notes = [_RESTART_FAILS] if may_fail else []
+        notes = [_REMEDIES[effect]] if effect in _REMEDIES else []
         if effect is Effect.UNKNOWN and consul.problem:
             health.problems.add(consul.problem)
             notes.append("To assume that Consul's checks pass, add --ignore-consul")
@@ -169,6 +209,11 @@ class Workloads:
             if clients := {allocation.NodeName for allocation in failing}:
                 health.problems.add(f"it is unhealthy on {listed(clients)}")
         return Outcome(key, effect, health.problems, notes)
+
+    def _effect_on(self, group: Group, stop: Stop, reachable: Collection[str]) -> Effect:
+        failed_for = self._failing.record(group.timeline.services.results, self._now)
+        broken = {instance for instance, seconds in failed_for.items() if seconds >= group.down_after_seconds}
+        return effect_of(stop, group.timeline, group.status, reachable=reachable, broken=broken, now=self._now)
 
     def _in_consul(self, services: Collection[str], running: Sequence[Allocation], stop: Stop) -> ConsulHealth:
         if not services:
@@ -207,6 +252,16 @@ class Workloads:
             health.problems.add(f"the checks on client {allocation.NodeName} cannot be read: {error}")
         else:
             health.checks[allocation.ID] = tuple(results.values())
+
+
+def _after_restarts(if_stopped: Outcome, risks: Sequence[Restart]) -> Outcome:
+    """Return the outcome of restarts that may stop the tasks. *if_stopped* is the outcome if they do."""
+    if if_stopped.effect in HARMLESS:
+        return if_stopped
+    certain = [risk.reason for risk in risks if risk.fate is TaskFate.STOPPED]
+    if certain or if_stopped.effect is Effect.MOVING:
+        return if_stopped._replace(notes=[*if_stopped.notes, *certain])
+    return Outcome(if_stopped.job, Effect.MAY_STOP, [risk.reason for risk in risks], [_REMEDIES[Effect.MAY_STOP]])
 
 
 def _may_need_its_client(allocation: Allocation) -> bool:

@@ -1,4 +1,7 @@
-"""What stopping some clients does to a task group. It compares what the group offers before and after. Pure."""
+"""What stopping some clients does to a task group. It compares what the group offers before and after. Pure.
+
+A stop is harmless only if it is harmless whatever the missing facts are. Otherwise its effect is one of `UNCERTAIN`.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Sequence
@@ -8,7 +11,7 @@ from typing import NamedTuple
 
 from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.policies.steadiness import has_come_up, is_steady, serves_steadily
-from telemetry.jobs.timeline.model import ObservedAllocation, Reason, ServingStatus, Timeline
+from telemetry.jobs.timeline.model import Instance, ObservedAllocation, Reason, ServingStatus, Timeline
 
 _VARIABLE = re.compile(r"\$\{[^}]*\}")
 _TASKS = "/tasks"
@@ -30,6 +33,13 @@ class Effect(Enum):
     NOT_UP = "was drained from this client, and its replacement is not healthy yet"
     KILLED = "is a batch run that would be killed"
     UNKNOWN = "depends on health checks that were not read"
+    JUST_FAILING = "fails a health check here, but may have served a moment ago"
+    MAY_BE_DRAINED = "lacks a healthy allocation, and the drain of this client may have taken it"
+    MAY_STOP = "is harmed unless its tasks outlive the agent"
+
+
+HARMLESS = frozenset({Effect.NONE, Effect.ALREADY_DOWN})
+UNCERTAIN = frozenset({Effect.UNKNOWN, Effect.JUST_FAILING, Effect.MAY_BE_DRAINED, Effect.MAY_STOP})
 
 
 class Stop(NamedTuple):
@@ -40,11 +50,39 @@ class Stop(NamedTuple):
     ineligible: Collection[str] = ()
     """Both are parts of *clients*."""
     keeps_tasks: bool = False
-    """Whether only the agents restart."""
+    """Whether the group's tasks keep running, because only the agents restart."""
+    drained_since: float | None = None
+    """When the first drain of the *ineligible* clients began, if it may have harmed the group."""
 
 
-def effect_of(stop: Stop, timeline: Timeline, status: GroupStatus, *, reachable: Collection[str], now: float) -> Effect:
-    """Return the effect of *stop*. *reachable* are the allocations that users will surely still reach afterwards."""
+def effect_of(
+    stop: Stop,
+    timeline: Timeline,
+    status: GroupStatus,
+    *,
+    reachable: Collection[str],
+    broken: Collection[Instance],
+    now: float,
+) -> Effect:
+    """Return the effect of *stop*. *reachable* are the allocations that users will surely still reach afterwards.
+
+    The *broken* instances have failed their checks for so long that they have no users.
+    """
+    effect = _of_known_allocations(stop, timeline, status, reachable=reachable, broken=broken, now=now)
+    if effect in HARMLESS and _may_be_drained(stop, timeline, now):
+        return Effect.MAY_BE_DRAINED
+    return effect
+
+
+def _of_known_allocations(
+    stop: Stop,
+    timeline: Timeline,
+    status: GroupStatus,
+    *,
+    reachable: Collection[str],
+    broken: Collection[Instance],
+    now: float,
+) -> Effect:
     leaving = [allocation for allocation in timeline.allocations if allocation.node in stop.clients]
     has_never_worked = _has_never_worked(timeline, status, leaving)
     if not has_never_worked and (move := _unfinished_move(stop, timeline, leaving, now)):
@@ -60,8 +98,13 @@ def effect_of(stop: Stop, timeline: Timeline, status: GroupStatus, *, reachable:
         before.add(_TASKS)
     staying = [each for each in timeline.serving if each.id in reachable and not _is_about_to_stop(timeline, each)]
     if before:
-        return _compared(timeline, before, leaving, staying, now)
-    return _without_service(timeline, status, leaving, staying, now)
+        effect = _compared(timeline, before, leaving, staying, now)
+    else:
+        effect = _without_service(timeline, status, leaving, staying, now)
+    recent = {service for allocation in leaving for service in _just_failing(timeline, allocation, broken)}
+    if effect in HARMLESS and recent and _compared(timeline, before | recent, leaving, staying, now) not in HARMLESS:
+        return Effect.JUST_FAILING
+    return effect
 
 
 def _compared(
@@ -111,6 +154,13 @@ def _is_unread(timeline: Timeline, allocation: ObservedAllocation) -> bool:
 def _passing(timeline: Timeline, allocation: ObservedAllocation) -> set[str]:
     results = timeline.services.results.get(allocation.id, {})
     return {_comparable(timeline, service) for service, is_passing in results.items() if is_passing}
+
+
+def _just_failing(timeline: Timeline, allocation: ObservedAllocation, broken: Collection[Instance]) -> set[str]:
+    """Return the services that fail now, and may have passed at the check before."""
+    results = timeline.services.results.get(allocation.id, {})
+    failing = (service for service, is_passing in results.items() if not is_passing)
+    return {_comparable(timeline, service) for service in failing if Instance(allocation.id, service) not in broken}
 
 
 def _comparable(timeline: Timeline, service: str) -> str:
@@ -202,8 +252,35 @@ def _unfinished_move(
     stop: Stop, timeline: Timeline, leaving: Sequence[ObservedAllocation], now: float
 ) -> Effect | None:
     effects = {_move_of(stop, timeline, allocation, now) for allocation in leaving}
-    worst_first = (Effect.MOVING, Effect.NOT_DRAINED, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN)
-    return next((effect for effect in worst_first if effect in effects), None)
+    for effect in (Effect.MOVING, Effect.NOT_DRAINED, Effect.UNPLACED, Effect.NOT_UP, Effect.UNKNOWN):
+        if effect in effects:
+            return effect
+    return None
+
+
+def _may_be_drained(stop: Stop, timeline: Timeline, now: float) -> bool:
+    """Return whether a slot has no healthy allocation, and Nomad has no record of where it ran before the drain."""
+    since = stop.drained_since
+    if since is None or stop.keeps_tasks or timeline.is_system:
+        return False
+    slots: dict[str, list[ObservedAllocation]] = {}
+    for allocation in timeline.allocations:
+        slots.setdefault(allocation.slot, []).append(allocation)
+    # A slot that was scaled away has no wanted allocation either, so empty slots are counted and not named.
+    accounted = sum(_is_accounted_for(stop, timeline, in_slot, since, now) for in_slot in slots.values())
+    return accounted < timeline.spec.Count
+
+
+def _is_accounted_for(
+    stop: Stop, timeline: Timeline, in_slot: Sequence[ObservedAllocation], since: float, now: float
+) -> bool:
+    """Return whether the slot works, or Nomad still has the allocation that filled it when the drain began."""
+    present = [each for each in in_slot if each.desired == "run"]
+    if any(_has_taken_over(timeline, allocation, now) for allocation in present):
+        return True
+    if any(allocation.is_migrated and allocation.node in stop.clients for allocation in in_slot):
+        return True
+    return bool(present) and any(allocation.created_at < since for allocation in in_slot)
 
 
 def _move_of(stop: Stop, timeline: Timeline, allocation: ObservedAllocation, now: float) -> Effect:

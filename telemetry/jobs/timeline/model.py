@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
+from telemetry.jobs.observations.checks import Instance
 from telemetry.jobs.observations.group import Placement, Rollout
 from telemetry.jobs.observations.tasks import Restart
 from telemetry.jobs.observations.versions import Version
@@ -18,6 +19,7 @@ __all__ = [
     "Barrier",
     "Blocked",
     "Counts",
+    "Instance",
     "ObservedAllocation",
     "Reason",
     "Restart",

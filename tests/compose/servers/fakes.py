@@ -12,6 +12,15 @@ from compose.cli import outrider
 from tests.compose.check.fakes import Answer, serving
 
 TOKEN = str(uuid4())
+_ADDRESSES = {"127.0.0.1": "127.0.0.1", "s2.lan": "127.0.0.1", "s2.staging.example": "127.0.0.9"}
+_getaddrinfo = socket.getaddrinfo
+
+
+def resolve(host, *arguments):
+    """Stands in for `socket.getaddrinfo`, so that no test asks a name server."""
+    if host not in _ADDRESSES:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+    return _getaddrinfo(_ADDRESSES[host], *arguments)
 
 
 @dataclass

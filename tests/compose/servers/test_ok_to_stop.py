@@ -1,6 +1,7 @@
 """`ok-to-stop` about servers, and the same verdict in `why`, `top` and `check`."""
 
 import json
+import socket
 import threading
 from random import Random
 
@@ -9,12 +10,13 @@ import pytest
 from compose.inspection.check.gather import ask_region
 from compose.inspection.servers import stopping
 from compose.inspection.servers.choosing import choose, read_clients
+from compose.inspection.servers.leader import Leader
 from compose.inspection.servers.survey import survey
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.bodies import Node, typed
 from telemetry.shared.agent_names import AgentNames, can_mean
 from tests.compose.check.fakes import Answer, serving
-from tests.compose.servers.fakes import TOKEN, Fake, FakeRegion
+from tests.compose.servers.fakes import TOKEN, Fake, FakeRegion, resolve
 
 TROUBLES = {
     "refuses connections": {"is_dead": True},
@@ -31,6 +33,7 @@ TROUBLES = {
 def _quick(monkeypatch, tmp_path):
     monkeypatch.setattr(stopping, "SETTLE_SECONDS", 0.03)
     monkeypatch.setattr(stopping, "SLOW_SECONDS", 0.1)
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
     monkeypatch.chdir(tmp_path)
 
 
@@ -194,6 +197,14 @@ def test_the_gossip_name_in_another_region_is_no_fqdn():
         assert [0, 2] == [region.run("ok-to-stop", word)[0] for word in ("s2.lan", "s2.eu")]
 
 
+@pytest.mark.parametrize(("word", "code"), [("s2.lan", 0), ("s2.staging.example", 2), ("s2.unknown.example", 2)])
+def test_an_unknown_domain_must_resolve_to_the_agent(word, code):
+    with three() as region:
+        answer, text = region.run("ok-to-stop", word)
+
+    assert (code, bool(code)) == (answer, "may belong to another cluster" in text), text
+
+
 @pytest.mark.parametrize(
     ("word", "ids"), [("127.0.0.2:2", {"2"}), ("C1.prod.example", {"1"}), ("c1.staging.example", set())]
 )
@@ -205,6 +216,6 @@ def test_a_client_is_known_by_its_port_and_its_host_name(word, ids):
             node["Attributes"] = {"unique.hostname": f"c{number}.prod.example"}
             region.nodes.append(node)
         api = ApiSettings(address=region.servers[0].url)
-        clients = read_clients(api, typed(region.nodes, list[Node]), [word])
+        clients = read_clients(Leader(api), typed(region.nodes, list[Node]), [word])
 
         assert ids == choose([word], [], survey(api, {api.address: ""}), clients).clients

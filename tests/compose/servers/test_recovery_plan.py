@@ -1,7 +1,10 @@
 """`recovery-plan`: its file, its steps, and each reason to refuse. tests/integration/quorum follows it on live servers."""
 
+import errno
 import json
+import os
 import re
+import socket
 import subprocess
 from pathlib import Path
 
@@ -10,7 +13,8 @@ import pytest
 from compose.inspection.servers.recovery import CannotTell, plan
 from compose.inspection.servers.survey import survey
 from telemetry.apis.nomad_api import ApiSettings
-from tests.compose.servers.fakes import Fake, FakeRegion
+from telemetry.shared.whole_files import NotWritten
+from tests.compose.servers.fakes import Fake, FakeRegion, resolve
 
 LOST = ("recovery-plan", "--lost", "s2", "--lost", "s3")
 FILE = Path("peers.json")
@@ -42,6 +46,26 @@ def test_the_plan_has_this_clusters_values(version, has_key_files):
     assert text.index("must never run Nomad with their old data") < text.index("1. ")
     assert "node-id' && install -m 644 peers.json '/opt/s1 data/server/raft/peers.json'" in text
     assert (True, True, has_key_files) == ("Keep peers.info" in text, version in text, "nks.json" in text)
+
+
+def test_a_read_only_folder_gets_the_steps_with_the_content_of_the_file(monkeypatch):
+    def refuse(_):
+        raise NotWritten(errno.EROFS, os.strerror(errno.EROFS), str(FILE))
+
+    monkeypatch.setattr("compose.commands.servers.write_files", refuse)
+    with outage({}, DEAD, DEAD) as region:
+        code, text = region.run(*LOST)
+
+    assert (0, True) == (code, "peers.json cannot be written here (Read-only file system)" in text)
+    [peer] = json.loads(re.search(r"1\. Save this text as peers.json.(.*?)\n2\. ", text, re.DOTALL)[1])
+    assert region.servers[0].raft_id == peer["id"]
+
+
+@pytest.mark.parametrize(("word", "code"), [("s2.lan", 0), ("s2.staging.example", 2)])
+def test_a_lost_server_in_an_unknown_domain_must_resolve_to_its_address(monkeypatch, word, code):
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    with outage({}, DEAD, DEAD) as region:
+        assert code == region.run("recovery-plan", "--lost", word, "--lost", "s3")[0]
 
 
 def test_servers_on_new_addresses_need_no_lost_one():
@@ -114,7 +138,7 @@ def test_it_needs_a_survivor():
 def planned(region, **options):
     """Return the plan without the dead servers. It is given the IDs of the servers that reject the token."""
     found = survey(ApiSettings(), {each.url: each.name for each in region.servers})
-    lost = [each.name.upper() + ".example.com" for each in region.servers if each.is_dead]
+    lost = [each.name.upper() for each in region.servers if each.is_dead]
     ids = {each.address: each.raft_id for each in region.servers if each.denies}
     return "\n".join(plan(found, lost, ids, lambda _: False, **options).lines(0))
 

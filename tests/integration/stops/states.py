@@ -109,7 +109,9 @@ class State:
 
     @property
     def flags(self):
-        flags = ["--wait", "60s" if self.is_changing else "2s"]
+        # A check must be seen to fail for 30 s before its job counts as down.
+        is_sick_here = any(job.homes == _ALONE and job.fault is Behaviour.SICK for job in self.jobs)
+        flags = ["--wait", "60s" if self.is_changing else "35s" if is_sick_here else "2s"]
         if self.restarts:
             flags.append("--restart")
         if self.accepted:

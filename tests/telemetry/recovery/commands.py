@@ -37,11 +37,14 @@ def why(job, consul=CONSUL_SETTINGS, serve=None):
 def ok_to_stop(region, *clients, consul=CONSUL_SETTINGS, fragile=(), **options):
     leader = Leader(_api(region))
     nodes = leader.get("/v1/nodes", list[Node])
+    question = Question((), consul=consul, **options)
+    question.failing.begin_attempt()
     return of_clients(
-        Question((), consul=consul, **options),
+        question,
         leader,
         {each.id for each in clients},
         nodes,
         region.now,
+        region="global",
         fragile=fragile,
     )

@@ -152,6 +152,10 @@ class Network:
         client = next((each for each in self.region.clients.values() if _address(each) == place), None)
         if client is None or not (client.is_up or client.is_cut_off):
             raise ApiUnreachable(f'Get "http://{place}{path}": context deadline exceeded')
+        if path == "/v1/agent/self":
+            config = {"DevMode": False, "LeaveOnInt": False, "LeaveOnTerm": False, "Client": {}, "Ports": {}}
+            body = {"config": config | client.config, "stats": {"client": {"node_id": client.id}}}
+            return _DENIED if self._lacks("agent") else (200, body)
         if path == "/v1/agent/health":
             return 200, {"client": {"ok": True, "message": "ok"}}
         return (200, self._leader()) if self.region.leader and client.is_up else (500, b"No cluster leader")
@@ -187,6 +191,8 @@ class Network:
             case ["jwks.json"]:
                 keys = [{"kid": each} for each in region.signing_keys]
                 return (200, {"keys": keys}) if server.has_keys else (500, b'no such key "0df482d5" in keyring')
+            case ["evaluations"]:
+                return 200, [each.evaluation | {"Status": "blocked"} for each in region.jobs.values() if each.queued]
             case ["evaluations", "count"]:
                 return 200, {"Count": 0}
             case ["plugins"]:
@@ -291,6 +297,7 @@ class Network:
         if client is None:
             return 404, b"node not found"
         events = [{"Message": "Node heartbeat missed", "Timestamp": at} for at in client.missed_at[-4:]]
+        events += [{"Message": "Node drain strategy set", "Timestamp": at} for at in client.drained_at]
         return 200, _node(client) | {"HTTPAddr": _address(client), "Events": events}
 
     def _own_view(self, server):
@@ -408,6 +415,7 @@ def _node(client):
         "Status": "draining",
         "StartedAt": datetime.fromtimestamp(client.draining_since, UTC),
     }
+    finished = {"Status": "complete", "StartedAt": client.drained_at[-1]} if client.drained_at else None
     return {
         "ID": client.id,
         "Name": client.name,
@@ -417,7 +425,7 @@ def _node(client):
         "Status": client.status,
         "SchedulingEligibility": "eligible" if client.is_eligible else "ineligible",
         "Drain": bool(drain),
-        "LastDrain": drain,
+        "LastDrain": drain or finished,
         "CreateIndex": client.created,
         "ModifyIndex": client.modified,
         "Drivers": {

@@ -64,6 +64,10 @@ class Client:
     last_seen_at: float = 0.0
     is_eligible: bool = True
     draining_since: float | None = None
+    drained_at: list[datetime] = field(default_factory=list)
+    """When each finished drain began."""
+    config: dict = field(default_factory=dict)
+    """The changed fields of `config` in /v1/agent/self."""
     drivers: dict[str, bool] = field(default_factory=lambda: {"docker": True})
     disk_percent: float | None = 50.0
     """None if Nomad cannot read the data disk."""

@@ -1,7 +1,10 @@
 """`ok-to-stop` about clients, in the simulated region."""
 
+from datetime import UTC, datetime
+
 import pytest
 
+from compose.inspection.servers.failing_checks import FailingChecks
 from compose.inspection.servers.verdict import Code
 from telemetry.jobs.policies.stopping import Effect
 from tests.telemetry.recovery.allocations import MIGRATED, Allocation, Deployment
@@ -32,7 +35,15 @@ class Pool:
         text = " ".join((self.verdict.reason, *self.verdict.notes))
         return self.verdict.code, *(each for each in Effect if each.value in text)
 
+    def wait(self):
+        """Return the answer of a command that has asked again after 30 s."""
+        failing = FailingChecks()
+        self.ask(failing=failing)
+        self.region.advance(30)
+        return self.ask(failing=failing)
+
     def drain(self, job):
+        self.first.drained_at.append(datetime.fromtimestamp(self.region.now, UTC))
         job.live()[0].migrate()
         self.region.change(self.first, is_eligible=False)
 
@@ -64,7 +75,22 @@ def test_only_allocations_with_passing_checks_count(pool, provider, passing, ans
     job = pool.job(count=9, provider=provider)
     job.passes = lambda allocation: allocation.slot in passing
 
-    assert answer == pool.ask()
+    assert answer == pool.wait()
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_failing_check_counts_as_down_only_after_30_seconds_of_failures(pool, provider, count):
+    job = pool.job(count=count, provider=provider)
+    failing = FailingChecks()
+    answers = []
+    for passes in (never, always, never, never, never):
+        job.passes = passes
+        answers.append(pool.ask(failing=failing))
+        pool.region.advance(20)
+
+    assert [(Code.UNKNOWN, Effect.JUST_FAILING)] * 3 == [answers[0], answers[2], answers[3]]
+    assert (Code.YES, Effect.ALREADY_DOWN) == answers[4]
 
 
 def test_checks_that_cannot_be_read_matter_only_if_the_answer_depends_on_them(pool):
@@ -134,7 +160,7 @@ def test_a_check_that_never_passed_is_ignored_after_the_first_deployment(pool, c
     assert (Code.YES, Effect.ALREADY_DOWN) == pool.ask()
 
     pool.region.advance(600)
-    assert answer == pool.ask()
+    assert answer == pool.wait()
 
 
 def test_a_service_without_a_check_counts_although_another_one_fails(pool):
@@ -270,3 +296,97 @@ def test_a_nomad_service_on_a_fragile_client_needs_a_second_allocation_for_a_res
     pool.job(count=count, provider=provider)
 
     assert answer == pool.ask(is_restart=True, fragile={pool.first.id})
+
+
+DRAINS = {"LeaveOnTerm": True, "Client": {"Drain": {"Deadline": "1m"}}}
+
+
+@pytest.mark.parametrize(
+    ("config", "cause"),
+    [
+        (DRAINS, "has drain_on_shutdown"),
+        (DRAINS | {"LeaveOnTerm": False, "LeaveOnInt": True}, "has drain_on_shutdown"),
+        ({"DevMode": True}, "runs with -dev"),
+        ({"LeaveOnTerm": True, "Ports": {"Raft": 4649}}, "has leave_on_terminate"),
+    ],
+)
+def test_a_restart_that_stops_the_tasks_is_judged_as_a_stop(pool, config, cause):
+    job = pool.job()
+    pool.first.config = config
+    assert (Code.NO, Effect.GOES_DOWN) == pool.ask(is_restart=True, assumes_survival=True)
+    assert [f"client c1 stops its tasks with its agent, because it {cause}"] == pool.verdict.notes
+
+    job.scale(2)
+    pool.region.advance(60)
+    assert YES == pool.ask(is_restart=True)
+
+
+@pytest.mark.parametrize("config", [{"LeaveOnTerm": True}, DRAINS | {"LeaveOnTerm": False}])
+def test_nomad_drains_only_if_it_also_leaves(pool, config):
+    pool.job()
+    pool.first.config = config
+
+    assert YES == pool.ask(is_restart=True)
+
+
+def test_a_drain_on_shutdown_kills_a_batch_run(pool):
+    pool.job("batch", is_parameterized=True).run()
+    pool.region.advance(5)
+    pool.first.config = DRAINS
+
+    assert (Code.NO, Effect.KILLED) == pool.ask(is_restart=True)
+
+
+@pytest.mark.parametrize("trouble", ["denied", "incomplete", "another agent"])
+def test_an_unread_configuration_matters_only_if_a_stop_would_harm(pool, trouble):
+    job = pool.job()
+    if trouble == "denied":
+        pool.network.deny("agent")
+    elif trouble == "incomplete":
+        pool.first.config = {"LeaveOnTerm": None}
+    else:
+        pool.region.clients = dict(reversed(pool.region.clients.items()))
+        pool.first.host = pool.third.host
+    assert (Code.UNKNOWN, Effect.MAY_STOP) == pool.ask(is_restart=True)
+    assert YES == pool.ask(is_restart=True, assumes_survival=True)
+
+    job.scale(2)
+    pool.region.advance(60)
+    assert YES == pool.ask(is_restart=True)
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("is_drained_again", [False, True])
+def test_a_collected_allocation_without_a_replacement_is_no_yes(pool, count, is_drained_again):
+    job = pool.job(count=count)
+    job.has_room = False
+    pool.drain(job)
+    pool.region.advance(60)
+    pool.region.collect(is_forced=True)
+    if is_drained_again:
+        pool.first.drained_at.append(datetime.fromtimestamp(pool.region.now, UTC))
+
+    assert (Code.UNKNOWN, Effect.MAY_BE_DRAINED) == pool.ask()
+    assert Code.YES is pool.ask(accepted=["shop/web"])[0]
+
+
+def test_a_collected_allocation_blocks_until_its_replacement_serves(pool):
+    job = pool.job()
+    job.waits_for = "a variable"
+    pool.drain(job)
+    pool.region.advance(60)
+    pool.region.collect(is_forced=True)
+    assert (Code.UNKNOWN, Effect.MAY_BE_DRAINED) == pool.ask()
+
+    job.live()[0].start()
+    pool.region.advance(11)
+    assert YES == pool.ask()
+
+
+def test_a_job_that_had_no_place_before_the_drain_does_not_block(pool):
+    pool.job(has_room=False)
+    pool.region.change(pool.first, is_eligible=False)
+    pool.region.advance(60)
+    pool.first.drained_at.append(datetime.fromtimestamp(pool.region.now, UTC))
+
+    assert YES == pool.ask()
