@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Any
 from urllib.parse import quote
@@ -10,6 +10,8 @@ from urllib.parse import quote
 from telemetry.alerting.alerts import RUN_FAILED
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.thresholds import INFO, JobRules
+from telemetry.jobs import expectations
+from telemetry.jobs.expectations import MinServing
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.scrape.duration import parse_duration
 
@@ -39,6 +41,13 @@ class Owner:
     """The jobs and services that it needs, apart from those that its job file names."""
     family: str = ""
     """The family of a one-off job, or `NO_FAMILY`. Without either, its ID decides."""
+    min_serving: MinServing = field(default_factory=MinServing)
+    succeeds_within_seconds: float = 0.0
+    """How recently a batch job must have succeeded, or 0."""
+    each: str = ""
+    """The key of a dispatch's `meta` whose values are judged separately."""
+    target_percent: float = 0.0
+    """The availability that each calendar month must reach, or 0."""
     quotes_stderr: bool = False
     rules: JobRules = ()
     is_opted_in: bool = False
@@ -162,6 +171,14 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             return {"family": _family_in(value)}
         case "streak":
             return {"rules": (((RUN_FAILED.name, "streak"), _streak_in(value)),)}
+        case "min_serving":
+            return {"min_serving": expectations.min_serving_in(value)}
+        case "succeeds_within":
+            return {"succeeds_within_seconds": expectations.success_seconds_in(value)}
+        case "each":
+            return {"each": expectations.meta_key_in(value)}
+        case "target":
+            return {"target_percent": expectations.target_in(value)}
         case _:
             raise ValueError(f"this key is unknown, so use one of {', '.join(PREFIX + each for each in SETTINGS)}")
 
@@ -197,5 +214,6 @@ SETTINGS = (
     "family",
     "streak",
     "quote_stderr",
+    *expectations.KEYS,
 )
 """The names of the settings, without `PREFIX`."""
