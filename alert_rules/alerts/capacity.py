@@ -1,6 +1,6 @@
 """Capacity alerts: spare room for a lost client's allocations, disk space, memory and CPU."""
 
-from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
+from alert_rules.alerts.jobs import WHY_COMMAND, group_summary, job_summary
 from alert_rules.choices.settings import Severity
 from alert_rules.model import budget, worse
 from alert_rules.model.groups import Group
@@ -250,4 +250,25 @@ CANNOT_RESTART = decided(
     no_fault="The simulated region deletes a variable.",
 )
 
-ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM, CANNOT_RESTART)
+EXPECTATION_INVALID = decided(
+    alerts.EXPECTATION_INVALID,
+    group=Group.CAPACITY,
+    onset=budget.SCRAPE,
+    promise=Promise(60),
+    hold_why="Somebody may be correcting the mistake.",
+    summary=job_summary("has an expectation that Outrider cannot watch"),
+    description=f"Correct the job's `meta`. {CAUSE}",
+    panels=("Task groups",),
+    no_fault="The simulated region submits an invalid value.",
+)
+
+ALERTS = (
+    NO_SPARE_CLIENT,
+    DISK_FILLING,
+    NODE_PRESSURE,
+    MEMORY_FILLING,
+    THROTTLED,
+    AT_MAXIMUM,
+    CANNOT_RESTART,
+    EXPECTATION_INVALID,
+)

@@ -39,7 +39,7 @@ _SHARED_ROUTES = (
     },
     {
         "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
-        "NomadClientIdShared", "NomadClusterReplaced", "OutriderNotListening",
+        "NomadClientIdShared", "NomadClusterReplaced", "OutriderNotListening", "NomadJobExpectationInvalid",
     },
 )  # fmt: skip
 

@@ -111,6 +111,7 @@ def ok_to_stop_command(*, names: tuple[str, ...], datacenters: tuple[str, ...], 
         accepted=options["accepted"],
         consul=consul_of(destination),
         ignores_consul=options["ignore_consul"],
+        job_defaults=destination.job_defaults,
     )
     clock = SystemClock()
     pause = threading.Event().wait

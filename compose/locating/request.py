@@ -10,6 +10,7 @@ from telemetry.shared.commands import Place
 
 if TYPE_CHECKING:
     from compose.settings.file import Settings, ShortSettings
+    from telemetry.jobs.owner import Default
 
 DEFAULT_FILE = Path("outrider.yaml")
 
@@ -62,6 +63,12 @@ class Destination:
     def checked_cluster(self) -> str:
         """The cluster's name if the settings confirm it; otherwise empty."""
         return self.cluster if self.settings else ""
+
+    @property
+    def job_defaults(self) -> tuple[Default, ...]:
+        """The settings under `jobs`."""
+        settings = self.settings or self.short_settings
+        return settings.job_defaults if settings else ()
 
     def place(self, address: str = "") -> Place:
         """Return the place for the answer and its commands. *address* is that of the agent that has answered."""

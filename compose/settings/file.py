@@ -24,6 +24,7 @@ from compose.settings.short_file import completed, is_short, parse_mapping
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from telemetry.jobs.owner import Default
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
@@ -47,6 +48,7 @@ class Settings:
     """Whether a merge gives our texts to the operator's own receivers."""
     follow_routes: bool = True
     """Whether a merge follows the operator's routes for a cluster or region."""
+    job_defaults: tuple[Default, ...] = ()
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -81,6 +83,7 @@ class ShortSettings:
     rules: RuleSettings
     serve: ServeSettings | None
     consul: ConsulSource
+    job_defaults: tuple[Default, ...] = ()
 
 
 PLACEHOLDERS: dict[str, object] = {
@@ -123,7 +126,9 @@ def _short_settings(text: str, file: str) -> ShortSettings | None:
     if not is_short(top):
         return None
     whole = settings_of(*completed(node, PLACEHOLDERS, file))
-    return ShortSettings(rules=whole.rules, serve=read_serve(top), consul=read_lookups(top, None).consul)
+    return ShortSettings(
+        rules=whole.rules, serve=read_serve(top), consul=read_lookups(top, None).consul, job_defaults=whole.job_defaults
+    )
 
 
 def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
@@ -188,7 +193,8 @@ def settings_of(top: Section, text: str) -> Settings:
     alertmanager_login = read_alertmanager_login(top) or deploy.login
     manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
     follow_routes = top.boolean("follow_routes", default=True)
-    serve = _with_job_defaults(top, serve)
+    job_defaults = read_job_defaults(top)
+    serve = serve and replace(serve, quotes_stderr=any(default.quotes_stderr for default in job_defaults))
     top.finish()
     _check_rules(top, rules)
     return Settings(
@@ -202,15 +208,10 @@ def settings_of(top: Section, text: str) -> Settings:
         alertmanager_discovery=alertmanager_discovery,
         outrider_texts=outrider_texts,
         follow_routes=follow_routes,
+        job_defaults=job_defaults,
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
-
-
-def _with_job_defaults(top: Section, serve: ServeSettings | None) -> ServeSettings | None:
-    """Validate `jobs`, which `serve` loads separately. The token's policy depends on it."""
-    quotes_stderr = any(default.quotes_stderr for default in read_job_defaults(top))
-    return replace(serve, quotes_stderr=quotes_stderr) if serve else None
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}

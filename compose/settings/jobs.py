@@ -6,11 +6,8 @@ jobs:
   - {namespace: ci, rules: {NomadJobCrashLooping: {failures: 10, for: 5m}}}
 """
 
-from pathlib import Path
-
 from compose.settings.rules import job_rules
-from compose.settings.topology import read_text
-from compose.settings.yaml_reader import Section, read_sections
+from compose.settings.yaml_reader import Section
 from telemetry.jobs.owner import SETTINGS, Default, problem_of
 
 
@@ -33,8 +30,3 @@ def read_job_defaults(top: Section) -> tuple[Default, ...]:
         )
         section.finish()
     return tuple(defaults)
-
-
-def load_job_defaults(path: Path, text: str = "") -> tuple[Default, ...]:
-    """Return the job defaults from the file at *path*; raises SettingsError."""
-    return read_job_defaults(read_sections(text or read_text(path), str(path)))

@@ -313,6 +313,14 @@ DEPLOYMENT_STUCK = _of_job(
     numbers={"patience": 900.0, "promotion": 3_600.0},
     advice=(CAUSE, WHY, LOGS),
 )
+EXPECTATION_INVALID = _of_job(
+    "NomadJobExpectationInvalid",
+    titles=Titles("{name} has an invalid expectation", "{name} has no invalid expectation"),
+    step="Correct the job's meta.",
+    phrase="has an invalid expectation",
+    for_seconds=30.0,
+    advice=(CAUSE,),
+)
 NOT_STARTING = _of_group(
     "NomadAllocationNotStarting",
     titles=Titles("{name} {does} not start", "{name} {has} started"),

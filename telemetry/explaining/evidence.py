@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from telemetry.jobs.owner import Default
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.capacity import PlacementSurvey
@@ -52,6 +53,8 @@ class JobEvidence:
     """The job's entries in Nomad's catalog; None if they were not read."""
     logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """The stderr saved in the history, by allocation and task."""
+    defaults: tuple[Default, ...] = ()
+    """The settings under `jobs`."""
     remembered: tuple[StoredGroup, ...] = ()
     """The state that `serve` keeps for the job's groups."""
     preemptors: Mapping[str, tuple[str, str]] = field(default_factory=dict)

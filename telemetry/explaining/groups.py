@@ -17,6 +17,7 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.statements import in_full
 from telemetry.jobs.timeline.model import Reason
+from telemetry.jobs.too_few import too_few
 from telemetry.jobs.wording import missed_deadline, not_replaced, predecessor_wait, templates_of, wait_of
 from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
@@ -45,6 +46,8 @@ class GroupReport:
     """What an allocation that does not start waits for."""
     predecessor_wait: str = ""
     """Names the old allocation that a new one waits for."""
+    too_few: str = ""
+    """Has the figures if fewer allocations serve than its `min_serving`."""
     notes: tuple[str, ...] = ()
 
     @property
@@ -102,6 +105,7 @@ def _report(group: GroupEvidence, task_group: Group) -> GroupReport:
         working_since=max((allocation.started_at or allocation.ended_at for allocation in working), default=0.0),
         wait=wait_of(group.timeline),
         predecessor_wait=in_full(predecessor_wait(group.timeline)),
+        too_few=in_full(too_few(group.timeline, group.job.ID)),
         notes=tuple(filter(None, (unplaced.step, *_notes(group, has_service_fault=bool(of_services))))),
     )
 

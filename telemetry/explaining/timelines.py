@@ -2,6 +2,7 @@
 
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.deployments import Progress, rollout_of, versions_as_intended
+from telemetry.jobs.expectations import MinServing
 from telemetry.jobs.groups import Group
 from telemetry.jobs.owner import owner_of
 from telemetry.jobs.stored_groups import restore_group
@@ -15,10 +16,12 @@ def group_of(evidence: JobEvidence, spec: TaskGroup) -> Group:
     versions = versions_as_intended(evidence.versions)
     job = versions[-1]
     group = Group.first_seen(job, spec, floor=job.CreateIndex)
-    group.down_after_seconds = owner_of(job.Namespace, job.ID, job.Meta or {}).down_after_seconds
+    group.apply(owner_of(job.Namespace, job.ID, job.Meta or {}, evidence.defaults))
     for stored in evidence.remembered:
         if stored.key == (job.Namespace, job.ID, spec.Name):
             restore_group(group, stored)
+            if stored.index == job.JobModifyIndex:  # `serve` may have other settings than this command.
+                group.min_serving = MinServing(stored.minimum.number)
     group.record_versions(versions)
 
     observed = group.observed

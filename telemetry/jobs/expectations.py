@@ -2,8 +2,10 @@
 
 import math
 import re
+from contextlib import suppress
 from typing import NamedTuple
 
+from telemetry.nomad.job_bodies import TaskGroup
 from telemetry.scrape.duration import parse_duration
 
 KEYS = ("min_serving", "succeeds_within", "each", "target")
@@ -29,6 +31,9 @@ class MinServing(NamedTuple):
         return max(1, math.ceil(round(group_count * self.percent / 100, 6)))
 
 
+ONE_SERVING = MinServing()
+
+
 def min_serving_in(text: str) -> MinServing:
     """Read a number or a share. Raises ValueError with what to write instead."""
     if re.fullmatch(r"[0-9]{1,5}", text) and 1 <= int(text) <= SERVING_MAX:
@@ -37,6 +42,15 @@ def min_serving_in(text: str) -> MinServing:
     if not 0 < percent <= 100:
         raise ValueError(f'write a number from 1 to {SERVING_MAX:,}, or a share of the count, such as "50%"')
     return MinServing(percent=percent)
+
+
+def min_serving_of(spec: TaskGroup, kind: str, of_job: MinServing) -> MinServing:
+    """Return what applies to a group. A value that cannot apply is reported elsewhere."""
+    chosen = of_job
+    if spec.Meta and spec.Meta.outrider_min_serving is not None:
+        with suppress(ValueError):
+            chosen = min_serving_in(spec.Meta.outrider_min_serving.strip())
+    return ONE_SERVING if chosen.percent and kind == "system" else chosen
 
 
 def success_seconds_in(text: str) -> float:

@@ -11,8 +11,8 @@ from telemetry.jobs.attempts import Run
 from telemetry.jobs.failure_log import FailureLog
 from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_memory import FamilyMemory
-from telemetry.jobs.jobs import PROBLEM_LETTERS_MAX, JobKey, JobState, settings_in
-from telemetry.jobs.owner import Owner, problems
+from telemetry.jobs.jobs import JobKey, JobState, settings_in
+from telemetry.jobs.owner import Owner
 from telemetry.jobs.runs import Runs, StoredFamily, StoredRuns
 from telemetry.jobs.skipped import size_of
 from telemetry.nomad.job_bodies import Job
@@ -124,7 +124,7 @@ class FamilyMembers:
         self.sizes[job.Namespace] += size_of(job)
         if job.JobModifyIndex >= family.modified:
             family.modified, family.last_member, family.meta = job.JobModifyIndex, job.ID, settings_in(job)
-            family.problems = "; ".join(problems(family.meta))[:PROBLEM_LETTERS_MAX]
+            family.note_problems(job)
         family.choose(family_key, self.settings.defaults)
         if saved is not None:
             runs.restore(saved, now)

@@ -5,12 +5,14 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from telemetry.alerting.evidence import ClusterEvidence
+from telemetry.jobs.expectations import ONE_SERVING, MinServing, min_serving_of
 from telemetry.jobs.intervals import OPEN, Interval, union
 from telemetry.jobs.observations.check_answers import record_checks, record_consul
 from telemetry.jobs.observations.checks import Passes
-from telemetry.jobs.observations.group import Observations
+from telemetry.jobs.observations.group import Minimum, Observations
 from telemetry.jobs.observations.takeovers import takeover_in
 from telemetry.jobs.observations.versions import Lifetime, Versions, lifetime_of, version_in
+from telemetry.jobs.owner import Owner
 from telemetry.jobs.policies import page
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, MISSED_SECONDS, SERVED_SECONDS
 from telemetry.jobs.policies.failures import NO_FAILURES, Failures, failures_of
@@ -55,6 +57,7 @@ class Group:
 
     observed: Observations
     down_after_seconds: float = DOWN_AFTER_SECONDS
+    min_serving: MinServing = ONE_SERVING
     status: GroupStatus = _NEVER_SERVED
     failures: Failures = NO_FAILURES
     evaluated_index: int = 0
@@ -141,6 +144,11 @@ class Group:
         return self.failures == NO_FAILURES and lacks_nothing(self.timeline)
 
     @property
+    def has_new_minimum(self) -> bool:
+        """Whether the next evaluation asks for another number of allocations."""
+        return self.min_serving.of(self.spec.Count) != self.observed.minimum.number
+
+    @property
     def is_restarting(self) -> bool:
         """Whether it is only interrupted by planned restarts, which have not lasted long enough for a page."""
         return self.status.state is GroupState.INTERRUPTED and is_only_restarting(self.timeline, self.status.since)
@@ -154,6 +162,7 @@ class Group:
 
     def evaluate(self, now: float, evidence: ClusterEvidence = NO_CLUSTER_EVIDENCE, resumed_at: float = 0.0) -> None:
         """Apply the policies to the timeline at *now*. The last blind period ended at *resumed_at*."""
+        self._follow_minimum(now)
         self.observed.correlate(evidence, now, needs_probe=self.status.state.is_overdue)
         if page.is_emptied_on_purpose(self.status, self.timeline):
             self._begin(max(allocation.created_index for allocation in self.timeline.allocations) + 1)
@@ -202,11 +211,26 @@ class Group:
         if self.status.state.is_paged and self.observed.checks.is_watched:
             self._watched_from = now
 
+    def apply(self, owner: Owner) -> None:
+        """Take the job's settings. The group's own `min_serving` overrides that of its job."""
+        self.down_after_seconds = owner.down_after_seconds
+        self.min_serving = min_serving_of(self.spec, self.observed.kind, owner.min_serving)
+
     def record_version(self, job: Job, spec: TaskGroup) -> None:
         """Record the group's specification in the current version of *job*."""
         if not spec.Count or not self.spec.Count:
             self._begin(job.JobModifyIndex)
+        has_missed_a_version = job.Version > self.observed.versions.current.number + 1
         self.observed.record_version(job, version_in(job, spec))
+        if has_missed_a_version:
+            self.note_missed_versions()
+
+    def note_missed_versions(self) -> None:
+        """Their counts are unknown, so a share says nothing about the time before the current version."""
+        if self.min_serving.percent:
+            minimum = self.observed.minimum
+            since = max(minimum.since, self.observed.versions.current.submitted_at)
+            self.observed.record_minimum(minimum._replace(since=since))
 
     def as_predecessor(self) -> Predecessor:
         """Return what it passes on to a group that takes its place."""
@@ -267,6 +291,12 @@ class Group:
             self.registered = ()
         elif found := {(provider, name) for name in names}:
             self.registered = (*(each for each in self.registered if each[0] != provider), *sorted(found))
+
+    def _follow_minimum(self, now: float) -> None:
+        """A new minimum says nothing about the past. Without a state, the job's version shows since when it holds."""
+        if self.has_new_minimum:
+            since = now if self.evaluated_index else min(now, self.observed.versions.current.submitted_at)
+            self.observed.record_minimum(Minimum(self.min_serving.of(self.spec.Count), since))
 
     def _describe_outage(self, now: float) -> None:
         """Other threads read the result, and must not build a timeline."""

@@ -31,6 +31,17 @@ def union(intervals: Iterable[Interval]) -> list[Interval]:
     return found
 
 
+def at_least(number: int, owners: Iterable[Iterable[Interval]]) -> list[Interval]:
+    """Return the time that *number* of the *owners* cover at once."""
+    if number == 1:
+        return union(interval for owned in owners for interval in owned)
+    intervals = [interval for owned in owners for interval in union(owned)]
+    starts = sorted(interval.start for interval in intervals)
+    ends = sorted(interval.end for interval in intervals)
+    # After the kth end, *number* are left only once k + *number* have started.
+    return union(Interval(start, end) for start, end in zip(starts[number - 1 :], ends, strict=False) if start < end)
+
+
 def without(intervals: Iterable[Interval], holes: Sequence[Interval]) -> list[Interval]:
     """Return the time of *intervals* that *holes* do not cover."""
     found = []

@@ -102,7 +102,7 @@ class JobTable:
                 self.needs_lists = True
             for key, known in self._jobs.items():
                 known.choose(key, defaults, elastic_pools)
-                if known.kind == "system":
+                if known.kind == "system" or any(group.has_new_minimum for group in known.groups.values()):
                     self._touch(key)
             for group in self._checked.values():
                 group.observed.record_providers(self._consul.providers_of(group))

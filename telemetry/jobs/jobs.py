@@ -21,6 +21,7 @@ from telemetry.jobs.policies.shortfall import lacks_secrets
 from telemetry.jobs.runs import Runs
 from telemetry.jobs.skipped import is_long, size_of
 from telemetry.jobs.stored_groups import StoredGroup, restore_group, stored_group
+from telemetry.jobs.unusable_expectations import unusable_expectations
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
@@ -44,6 +45,8 @@ class JobState:
     rolled_back: Progress | None = None
     problems: str = ""
     """What is wrong with the settings in its `meta`."""
+    unusable: str = ""
+    """Why some of its expectations are not watched."""
     lines: list[str] | None = None
     saved: list[StoredGroup] | None = None
     """`lines` and `saved` are cached until the job changes."""
@@ -79,7 +82,7 @@ class JobState:
         return (
             self.is_deployed
             and self.rolled_back is None
-            and not self.problems
+            and not (self.problems or self.unusable)
             and self.runs is None
             and all(group.is_calm for group in self.groups.values())
         )
@@ -117,7 +120,7 @@ class JobState:
         self.pool = job.NodePool or "default"
         self.size = size_of(job)
         self.name = "" if job.Name == job.ID or is_long(job.Name) else job.Name
-        self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
+        self.note_problems(job)
         if self.runs is not None:
             self.runs.register(job, now)
             return
@@ -138,11 +141,16 @@ class JobState:
             groups[spec.Name] = group
         self.groups = groups
 
+    def note_problems(self, job: Job) -> None:
+        """Check the `meta` of *job*, which must already be in `meta`."""
+        self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
+        self.unusable = " ".join(unusable_expectations(job, self.meta))[:PROBLEM_LETTERS_MAX]
+
     def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
         """Apply the alert settings from the job's `meta` on top of *defaults*."""
         self.owner = owner_of(key[0], self.last_member or key[1], self.meta, defaults)
         for group in self.groups.values():
-            group.down_after_seconds = self.owner.down_after_seconds
+            group.apply(self.owner)
             placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)
             group.observed.record_placement(placement)
 

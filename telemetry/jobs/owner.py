@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any
 from urllib.parse import quote
@@ -11,7 +11,7 @@ from telemetry.alerting.alerts import RUN_FAILED
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.thresholds import INFO, JobRules
 from telemetry.jobs import expectations
-from telemetry.jobs.expectations import MinServing
+from telemetry.jobs.expectations import ONE_SERVING, MinServing
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
 from telemetry.scrape.duration import parse_duration
 
@@ -41,7 +41,7 @@ class Owner:
     """The jobs and services that it needs, apart from those that its job file names."""
     family: str = ""
     """The family of a one-off job, or `NO_FAMILY`. Without either, its ID decides."""
-    min_serving: MinServing = field(default_factory=MinServing)
+    min_serving: MinServing = ONE_SERVING
     succeeds_within_seconds: float = 0.0
     """How recently a batch job must have succeeded, or 0."""
     each: str = ""

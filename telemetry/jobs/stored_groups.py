@@ -9,6 +9,7 @@ from telemetry.jobs.intervals import Interval, union
 from telemetry.jobs.observations.allocation import Barrier
 from telemetry.jobs.observations.catalog import Absence, Catalog
 from telemetry.jobs.observations.checks import CheckSource, Instance
+from telemetry.jobs.observations.group import ONE_ALLOCATION, Minimum
 from telemetry.jobs.policies.page import GroupState, GroupStatus, without_boot_wait
 from telemetry.jobs.policies.unseen import MissedOutage
 from telemetry.nomad.job_bodies import Deployment
@@ -58,6 +59,7 @@ class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     """The job's `SubmitTime`. A later version with an earlier time is an automatic revert."""
     settings: dict[str, str] = {}
     """The part of the job's `meta` that is for Outrider."""
+    minimum: Minimum = ONE_ALLOCATION
 
 
 def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] | None) -> StoredGroup:
@@ -80,6 +82,7 @@ def stored_group(key: GroupKey, group: Group, failed: tuple[Deployment, float] |
         took_over_at=observed.took_over_at,
         reviewed_until=group.reviewed_until,
         missed=group.missed,
+        minimum=observed.minimum,
         unseen_down_time=_unreviewed_down_time(group),
         silences={
             allocation.node: allocation.reach.barred[-1].start
@@ -133,8 +136,11 @@ def restore_group(group: Group, stored: StoredGroup) -> None:
     observed.catalog = Catalog(absent)
     observed.saved_silences = stored.silences
     observed.record_passed(stored.passed)
+    observed.record_minimum(stored.minimum)
     if stored.took_over_at:
         observed.record_takeover(stored.took_over_at)
     observed.record_lifetime(observed.lifetime._replace(floor=stored.floor))
     if stored.index == observed.versions.current.index:
         observed.record_failed_clients(stored.failed_on, expected=None)
+    else:
+        group.note_missed_versions()

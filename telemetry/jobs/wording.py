@@ -250,12 +250,16 @@ def _obstacle(
         return stated(f"Consul has no instance of service {broken}.")
     if broken:
         return check_statement(f"The checks of service {broken} fail on every allocation.", services, check_errors)
+    if short := sorted(timeline.services.too_few)[:NAMES_MAX]:
+        return check_statement(
+            f"The checks of service {', '.join(short)} fail on too many allocations.", short, check_errors
+        )
     if not_placed := unplaced("Nomad cannot place the group", timeline, survey=survey):
         return not_placed
     if timeline.counts.disconnected:
         is_silent = any(allocation.reach.barrier is Barrier.DISCONNECTED for allocation in timeline.allocations)
         return Barrier.DISCONNECTED.value if is_silent else "Its client is disconnected."
-    if not timeline.counts.serving:
+    if timeline.counts.serving < timeline.minimum.number:
         return wait_sentence(timeline)
     return "" if status.state is GroupState.STARTING else RUNNING_AGAIN
 

@@ -121,7 +121,7 @@ class Workload(JobTable):
             if key not in self._checked:
                 return None
             observed = self._checked[key].observed
-            name = observed.checks.next_read(observed.allocations, now)
+            name = observed.checks.next_read(observed.allocations, now, observed.minimum.number)
             return None if name is None else (name, observed.allocations[name].node)
 
     def checked(self, key: GroupKey, allocation: str, passes: Passes | None, now: float) -> None:

@@ -187,6 +187,10 @@ class _Disk(msgspec.Struct, frozen=True, gc=False):
     Migrate: bool = False
 
 
+class _GroupMeta(msgspec.Struct, frozen=True, gc=False):
+    outrider_min_serving: str | None = None
+
+
 class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     """A group of a job."""
 
@@ -205,6 +209,7 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     PreventRescheduleOnLost: bool | None = None
     Volumes: dict[str, _VolumeRequest] | None = None
     Networks: list[_GroupNetwork] | None = None
+    Meta: _GroupMeta | None = None
 
     def task(self, name: str) -> Task | None:
         """Return the task with this name, if the group has one."""

@@ -60,8 +60,9 @@ def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
     assert "region" in spec.summary_labels or subjects_of(spec)
 
 
-# `why` reads no variables, and would only say that the job of NomadJobCannotRestart is healthy.
-EXPLAINED = [spec for spec in SPECS if "exported_job" in spec.summary_labels and spec.alert != "NomadJobCannotRestart"]
+# `why` would only say that the jobs of these alerts are healthy.
+OF_HEALTHY_JOBS = {"NomadJobCannotRestart", "NomadJobExpectationInvalid"}
+EXPLAINED = [spec for spec in SPECS if "exported_job" in spec.summary_labels and spec.alert not in OF_HEALTHY_JOBS]
 
 
 @pytest.mark.parametrize("spec", EXPLAINED, ids=lambda spec: spec.alert)

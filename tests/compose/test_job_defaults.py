@@ -5,8 +5,8 @@ import pytest
 from compose.inspection.check.facts import Facts, PrometheusFacts
 from compose.inspection.check.jobs import JOB_CHECKS
 from compose.settings.file import parse_settings
-from compose.settings.jobs import load_job_defaults
-from compose.settings.yaml_reader import SettingsError
+from compose.settings.jobs import read_job_defaults
+from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.jobs.owner import owner_of
 
 REGION = "cluster: production\nservers: [{name: s1, address: '10.0.0.1:4646'}]\n"
@@ -19,7 +19,7 @@ def test_the_exporter_reads_what_holds_for_which_jobs(tmp_path):
         f"{REGION}jobs: [{{team: web}}, {{namespace: shop, job: 'pay-*', severity: page, down_after: 2m}}]\n"
     )
 
-    owner = owner_of("shop", "pay-api", {}, load_job_defaults(file))
+    owner = owner_of("shop", "pay-api", {}, read_job_defaults(read_sections(file.read_text(), file.name)))
 
     assert ("web", "critical", 120.0) == (owner.team, owner.severity, owner.down_after_seconds)
 

@@ -9,8 +9,9 @@ from compose.inspection.report import Report, Reports
 from compose.inspection.report_formats import as_markdown, as_text
 from compose.serve.evidence.recorded import IncidentHistory
 from compose.settings.file import load_any_settings, load_settings
-from compose.settings.jobs import load_job_defaults
+from compose.settings.jobs import read_job_defaults
 from compose.settings.thresholds import thresholds_of
+from compose.settings.yaml_reader import read_sections
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Brief, Ending
 from telemetry.history.availability import AvailabilityState, JobAvailability
@@ -127,7 +128,10 @@ def test_the_lines_load_as_they_are_and_are_not_suggested_twice(tmp_path, before
     file.write_text(before + noise(**busy()).settings)
 
     settings = (load_settings if before else load_any_settings)(file)
-    present = {"defaults": load_job_defaults(file), "thresholds": thresholds_of(settings.rules)}
+    present = {
+        "defaults": read_job_defaults(read_sections(file.read_text(), file.name)),
+        "thresholds": thresholds_of(settings.rules),
+    }
     again = noise(**busy(), **present, elastic_pools=settings.serve.elastic_node_pools)
 
     assert "" == again.settings
@@ -146,7 +150,7 @@ def test_a_line_matches_only_its_job_whatever_the_name(tmp_path, name):
     (tmp_path / "o.yaml").write_text(fence)
     load_any_settings(tmp_path / "o.yaml")
 
-    defaults = load_job_defaults(tmp_path / "o.yaml")
+    defaults = read_job_defaults(read_sections((tmp_path / "o.yaml").read_text(), "o.yaml"))
 
     jobs = [("n*", name), ("n*", "a"), ("n*", "ab"), ("no", name)]
     assert [60, 30, 30, 30] == [owner_of(*each, {}, defaults).down_after_seconds for each in jobs]

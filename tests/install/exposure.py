@@ -20,7 +20,7 @@ from compose.install.builder.document import Document
 from telemetry.apis.job_login import scrape_password
 from tests import tools
 from tests.harness.monitoring import run_alertmanager, run_prometheus
-from tests.install.premises import HOOK, HOSTS, Premises
+from tests.install.premises import HOOK, HOSTS, Premises, in_chroot
 
 OWN, OTHER = "10.9.0.1", "10.8.0.1"
 LOOPBACK = "127.0.0.1"
@@ -158,7 +158,7 @@ class Exposure:
     def job(self):
         site = self.site
         site.run("configure")
-        self.edit("deploy", value={name: {"program": f"/opt/{name}/bin/{name}"} for name in THEIRS})
+        self.edit("deploy", value={name: {"program": in_chroot(name)} for name in THEIRS})
         with self.judged("a Nomad job", {HOSTS["c1"], HOSTS["c2"]}, {4650, 9090, 9093, 9094}):
             site.run(f"deploy -y --no-grafana {site.release_option} --webhook {HOOK}{self.hook_secret}")
             self.remember("outrider-password")

@@ -159,6 +159,11 @@ class Premises:
         return wait_until(look, seconds, what)[1]
 
 
+def in_chroot(name):
+    """Return the path at which a task finds Prometheus or Alertmanager."""
+    return f"/opt/{name}/bin/{tools.find(name)[-1].path.resolve().name}"
+
+
 def installed(opt):
     """Install both releases and the programs in *opt*, and return the smallest `chroot_env` that runs them."""
     (opt / "old").mkdir(parents=True)
@@ -179,9 +184,7 @@ def installed(opt):
         program = tools.find(name)[-1].path.resolve()
         with program.open("rb") as file:
             is_relocated = file.read(2) == b"#!"
-        seen[program.parents[1] if is_relocated else program] = f"/opt/{name}" + (
-            "" if is_relocated else f"/bin/{name}"
-        )
+        seen[program.parents[1] if is_relocated else program] = f"/opt/{name}" if is_relocated else in_chroot(name)
     binaries = [
         python,
         *shell,

@@ -26,7 +26,7 @@ from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.install.deployed import processes
 from tests.install.engine import IMAGES
 from tests.install.existing import ALERTMANAGER, PROMETHEUS
-from tests.install.premises import HOOK, HOSTS, Premises
+from tests.install.premises import HOOK, HOSTS, Premises, in_chroot
 from tests.integration.test_check import OF_THE_MACHINE
 
 STEPS = ("threshold", "rotate", "add_client", "replace_server", "drain", "kill", "quorum", "move")
@@ -192,7 +192,7 @@ class Deployed(Year):
     def install(self):
         self.configure()
         programs = {
-            name: {"image": image} if self.site.driver == "docker" else {"program": f"/opt/{name}/bin/{name}"}
+            name: {"image": image} if self.site.driver == "docker" else {"program": in_chroot(name)}
             for name, image in IMAGES.items()
         }
         self.edit("deploy", value=programs | {"copies": 1, "login": False})

@@ -19,6 +19,7 @@ from telemetry.alerting.causes import counted
 from telemetry.alerting.records import listed
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings
 from telemetry.cluster.quorum import GONE, RUNNING, UNREACHED, Quorum, majority
+from telemetry.jobs.owner import Default
 from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
@@ -50,6 +51,7 @@ class Question:
     """The jobs that may go down."""
     consul: ConsulSource = None
     ignores_consul: bool = False
+    job_defaults: tuple[Default, ...] = ()
     failing: FailingChecks = field(default_factory=FailingChecks)
     """What the earlier attempts to answer this question have seen."""
 
@@ -153,7 +155,16 @@ def of_clients(
         if question.is_restart:
             restarted = [node for node in nodes if node.ID in stop.clients]
             restarts = Restarts(_read_restarts(question, leader, region, restarted, threads), fragile)
-        workloads = Workloads(leader, consul, stop, nodes, now, restarts=restarts, failing=question.failing)
+        workloads = Workloads(
+            leader,
+            consul,
+            stop,
+            nodes,
+            now,
+            restarts=restarts,
+            failing=question.failing,
+            defaults=question.job_defaults,
+        )
         verdict = of_jobs(workloads.outcomes(threads), question.accepted, keeps_tasks=question.is_restart)
         if verdict.code is Code.YES:
             require_every_namespace(leader, threads)

@@ -19,6 +19,7 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.timelines import group_of
 from telemetry.jobs.groups import Group
+from telemetry.jobs.owner import Default
 from telemetry.jobs.policies.stopping import HARMLESS, Effect, Stop, effect_of
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.check_results import CheckResult
@@ -85,7 +86,9 @@ class Workloads:
         *,
         restarts: Restarts | None,
         failing: FailingChecks,
+        defaults: tuple[Default, ...],
     ) -> None:
+        self._defaults = defaults
         self._leader = leader
         self._consul = consul
         self._stop = stop
@@ -166,6 +169,7 @@ class Workloads:
             name=key[1],
             now=self._now,
             versions=tuple(versions),
+            defaults=self._defaults,
             allocations=tuple(self._leader.of_job(key, "allocations", list[Allocation])),
             deployment=max(deployments, key=lambda deployment: deployment.CreateIndex, default=None),
             catalog=tuple(self._leader.of_job(key, "services", list[Registration])) if needs_catalog else None,
@@ -204,7 +208,7 @@ class Workloads:
         if effect is Effect.UNKNOWN and consul.problem:
             health.problems.add(consul.problem)
             notes.append("To assume that Consul's checks pass, add --ignore-consul")
-        if effect is Effect.GOES_DOWN:
+        if effect in {Effect.GOES_DOWN, Effect.TOO_FEW}:
             failing = (each for each in running if each.ID in group.timeline.unusable and each.NodeID in self._staying)
             if clients := {allocation.NodeName for allocation in failing}:
                 health.problems.add(f"it is unhealthy on {listed(clients)}")

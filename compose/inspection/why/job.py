@@ -109,6 +109,13 @@ def _of_absent_job(evidence: JobEvidence) -> GroupReport:
 
 
 def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> Answer:
+    if report.too_few and not report.is_current and report.working >= report.wanted:
+        return replace(answer, cause=report.too_few)  # Nothing has failed: the count is too low.
+    answer = _with_fault(answer, evidence, report)
+    return replace(answer, also=(report.too_few, *answer.also)) if report.too_few else answer
+
+
+def _with_fault(answer: Answer, evidence: JobEvidence, report: GroupReport) -> Answer:
     fault, blamed = report.fault, report.blamed
     if fault is not None and (report.is_current or answer.is_well or not _is_short(evidence, report)):
         kind, cause = fault.kind, fault.masked_text

@@ -15,7 +15,6 @@ from compose.serve.notify.region import Standalone
 from compose.serve.running.prometheus_watch import prometheus_watch
 from compose.settings.delivery import refuse_templates
 from compose.settings.file import Settings, load_settings
-from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings, ServeSettings
 from compose.settings.thresholds import thresholds_of
 from compose.settings.topology import handed_over, handed_over_access, load_consuls
@@ -163,7 +162,6 @@ def _plans_of(
 ) -> Iterator[RegionPlan]:
     description, serve = settings.description, settings.serve
     consuls = load_consuls(options.file, settings.source)
-    job_defaults = load_job_defaults(options.file, settings.source)
     thresholds = replace(thresholds_of(settings.rules), private=_private(settings, cluster))
     access, api = login.access, login.api
     for region in (
@@ -176,7 +174,7 @@ def _plans_of(
                 servers=region.servers,
                 scheme="https" if access.is_https or api.chooses_tls else "http",
                 api=named(api, access.server_name_of("server", region.name)),
-                job_defaults=job_defaults,
+                job_defaults=settings.job_defaults,
                 consul=consuls[cluster, region.name],
                 expected_servers=region.expected_servers,
                 clients=region.clients,

@@ -23,6 +23,7 @@ from telemetry.jobs.policies.recovery import recovered_from
 from telemetry.jobs.policies.restarts import is_only_restarting
 from telemetry.jobs.statements import stated
 from telemetry.jobs.timeline.model import CATALOG, Timeline
+from telemetry.jobs.too_few import too_few
 from telemetry.jobs.wording import missed_deadline, not_replaced, outage_sentences
 from telemetry.metrics.registry import Sampled
 
@@ -82,7 +83,8 @@ def evaluate_pages(
 
 def _may_go_on(case: GroupCase) -> bool:
     """Return False for a group that serves again after a requested restart."""
-    return bool(case.failures.streaks or case.timeline.services.failing) or not case.timeline.counts.serving
+    timeline = case.timeline
+    return bool(case.failures.streaks or timeline.services.failing) or timeline.instances < timeline.minimum.number
 
 
 def _first_line(case: GroupCase, cause: Cause | None) -> str:
@@ -94,6 +96,7 @@ def new_page(case: GroupCase, cause: Cause | None) -> Finding:
     group = case.group
     now = case.moment.now
     finding = case.found(
+        too_few(case.timeline, case.name_in_titles),
         case.unreadable_variable(),
         *outage_sentences(case.timeline, group.status, cause, case.check_errors, case.survey),
         stated(not_replaced(case.timeline)),

@@ -21,6 +21,7 @@ from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.group_warnings import OF_GROUPS
 from telemetry.jobs.alerts.run_warnings import OF_RUNS
+from telemetry.jobs.alerts.setting_warnings import OF_SETTINGS
 from telemetry.jobs.policies.durations import SKEW_SECONDS, WELL_SECONDS
 
 _PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
@@ -35,7 +36,7 @@ GENERAL = (
 )
 """The warnings whose fault another warning can report, in the order of preference."""
 _RANKED = (*_PRECISE, *GENERAL)
-_ALL: tuple[WarningEvaluator[Any], ...] = (*OF_GROUPS, *OF_DEPLOYMENTS, *OF_RUNS)
+_ALL: tuple[WarningEvaluator[Any], ...] = (*OF_GROUPS, *OF_DEPLOYMENTS, *OF_SETTINGS, *OF_RUNS)
 _RULES = {each.alert: each for each in _ALL}
 WARNINGS = (*_RANKED, *(alert for alert in _RULES if alert not in _RANKED))
 
@@ -95,6 +96,7 @@ def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Seque
     groups = [case for service in services for case in groups_of(service) if case.group.spec.Count]
     batches = [case for case in unhealthy if case.job.runs is not None]
     return {
+        **{rule.alert: [case for case in unhealthy if case.job.unusable] for rule in OF_SETTINGS},
         **{rule.alert: services for rule in OF_DEPLOYMENTS},
         **{rule.alert: groups for rule in OF_GROUPS},
         **{rule.alert: batches for rule in OF_RUNS},

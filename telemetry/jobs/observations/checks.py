@@ -271,11 +271,12 @@ class Checks:
                     found[Instance(source.allocation, service)] = results.failing[service][-1].start
         return found
 
-    def next_read(self, allocations: Allocations, now: float) -> str | None:
+    def next_read(self, allocations: Allocations, now: float, least: int = 1) -> str | None:
         """Return an allocation whose Nomad checks should be read now.
 
         One passing allocation proves that a service is up. While all allocations pass, they are read in rotation.
-        Otherwise the passing allocations are read every time, and the others in rotation.
+        Otherwise the passing allocations are read every time, and the others in rotation. If the group needs at
+        *least* several allocations, that many passing ones are read every time.
         """
         serving = {
             name: self.results.get(CheckSource(name, "nomad"), _NEVER_ASKED)
@@ -283,7 +284,7 @@ class Checks:
             if allocation.serves
         }
         outdated = {name for name, results in serving.items() if now - results.asked_at >= READ_SECONDS}
-        always_read = _always_read(serving)
+        always_read = _always_read(serving) if least == 1 else _enough_passing(serving, least)
         in_rotation = serving.keys() - always_read
         due = [name for name in always_read if name in outdated]
         if not due and in_rotation <= outdated:
@@ -307,6 +308,13 @@ def _always_read(serving: Mapping[str, Results]) -> list[str]:
             proving.append(name)
             unproven -= proven
     return list(serving) if unproven or not proving else proving
+
+
+def _enough_passing(serving: Mapping[str, Results], least: int) -> list[str]:
+    """Return at *least* this many allocations that pass all checks, or all if there are fewer."""
+    readable = ((name, results.passes) for name, results in serving.items() if results.unreadable_since == OPEN)
+    passing = [name for name, passes in readable if passes and all(passes.values())]
+    return passing[:least] if len(passing) >= least else list(serving)
 
 
 def _is_pending_again(results: Results, allocation: ObservedAllocation, passes: Passes, now: float) -> bool:

@@ -15,7 +15,15 @@ from telemetry.jobs.observations import updates
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.catalog import UNREAD_CATALOG, Catalog, catalog_after
 from telemetry.jobs.observations.checks import Checks
-from telemetry.jobs.observations.versions import Lifetime, Version, Versions, checked_in_any, checks_added_at
+from telemetry.jobs.observations.versions import (
+    CountChange,
+    Lifetime,
+    Version,
+    Versions,
+    checked_in_any,
+    checks_added_at,
+    count_change_in,
+)
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -26,6 +34,16 @@ from telemetry.nomad.job_bodies import (
     Registration,
     TaskGroup,
 )
+
+
+class Minimum(NamedTuple):
+    """How many allocations must serve, and since when. What was expected before that is not known."""
+
+    number: int = 1
+    since: float = 0.0
+
+
+ONE_ALLOCATION = Minimum()
 
 
 class Placement(NamedTuple):
@@ -85,6 +103,8 @@ class Observations:
     """When the group took the place of one that had served, or 0."""
     saved_silences: Mapping[str, float] = field(default_factory=dict)
     """Since when each disconnected client has not answered another process. That counts until this one has asked."""
+    minimum: Minimum = ONE_ALLOCATION
+    count_change: CountChange | None = None
     revision: int = 0
 
     @property
@@ -105,6 +125,8 @@ class Observations:
         if version.health_services - self.versions.current.health_services:
             healthy = (each.healthy_at for each in self.allocations.values() if each.was_healthy)
             self.checks.last_added_at = max(healthy, default=0.0)
+        if spec.Count != self.spec.Count:
+            self.count_change = CountChange(version.number, self.spec.Count)
         if spec.registrations != self.spec.registrations:
             self.catalog = self.catalog._replace(absent={})
         if version.index != self.versions.current.index:
@@ -125,6 +147,7 @@ class Observations:
         numbers = sorted({each.version for each in self.allocations.values()})
         roles = list(map(self.versions.roles, numbers))
         self.versions.add_earlier(jobs)
+        self.count_change = count_change_in(self.spec.Name, jobs) or self.count_change
         self.specify_checks()
         self.checks.last_added_at = max(self.checks.last_added_at, checks_added_at(self.spec.Name, jobs))
         self.revision += 1
@@ -133,6 +156,11 @@ class Observations:
     def record_lifetime(self, lifetime: Lifetime) -> None:
         """Record which part of the past counts. The floor never moves back."""
         self.lifetime = lifetime._replace(floor=max(lifetime.floor, self.lifetime.floor))
+        self.revision += 1
+
+    def record_minimum(self, minimum: Minimum) -> None:
+        """Record how many allocations must serve."""
+        self.minimum = minimum
         self.revision += 1
 
     def record_takeover(self, at: float) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import NamedTuple
 
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, NANOSECONDS, Job, Role, Service, Strategy, TaskGroup
@@ -19,6 +20,7 @@ class Version:
     index: int = 0
     is_stable: bool = False
     priority: int = DEFAULT_PRIORITY
+    submitted_at: float = 0.0
 
     @property
     def health_services(self) -> set[str]:
@@ -52,9 +54,25 @@ class Lifetime(NamedTuple):
     """Whether a version after *floor* deployed successfully. None until any missed versions have been read."""
 
 
+class CountChange(NamedTuple):
+    """The last job *version* that changed the group's count, and the count *before* it."""
+
+    version: int
+    before: int
+
+
+def count_change_in(group: str, jobs: Sequence[Job]) -> CountChange | None:
+    """Return the last change of the count. *jobs* are the versions, oldest first."""
+    for earlier, later in reversed(list(pairwise(jobs))):
+        before, after = spec_in(earlier, group), spec_in(later, group)
+        if before and after and before.Count != after.Count:
+            return CountChange(later.Version, before.Count)
+    return None
+
+
 def version_in(job: Job, spec: TaskGroup) -> Version:
     """Return the version of the group *spec* of *job*."""
-    return Version(spec, job.Version, job.JobModifyIndex, job.Stable, job.Priority)
+    return Version(spec, job.Version, job.JobModifyIndex, job.Stable, job.Priority, job.SubmitTime / NANOSECONDS)
 
 
 def checked_in_any(specs: Iterable[TaskGroup]) -> tuple[Service, ...]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from telemetry.jobs.intervals import OPEN, Interval, overlap, union
+from telemetry.jobs.intervals import OPEN, Interval, overlap
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation, without_boot_wait
 from telemetry.jobs.policies.shortfall import unreadable_providers
@@ -168,8 +168,8 @@ def _confirmed_runs(timeline: Timeline) -> list[Interval]:
     runs = []
     for allocation in timeline.allocations:
         limit = OPEN if allocation.client_status == "failed" else allocation.end.stopped_at
-        runs += [Interval(run.start, min(run.end, limit)) for run in allocation.served if run.start < limit]
-    return union(runs)
+        runs.append([Interval(run.start, min(run.end, limit)) for run in allocation.served if run.start < limit])
+    return timeline.with_enough(runs)
 
 
 def _rating(gap: Interval, last: Gap | None, status: GroupStatus, situation: Situation) -> Rating:

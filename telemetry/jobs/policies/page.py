@@ -5,7 +5,8 @@
 
 The status is stored, because Nomad forgets old allocations. Its times come from the timeline, so it catches up after a
 restart or a gap in the data. A group that a person stops, purges or scales to zero begins again in STARTING.
-A group that takes the place of one that had served goes from STARTING to REPLACING.
+A group that takes the place of one that had served goes from STARTING to REPLACING. So does one that needs
+several allocations, as soon as one of them has served.
 """
 
 from collections.abc import Mapping
@@ -19,7 +20,7 @@ from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.reboots import reboot_behind, start_of_outage
 from telemetry.jobs.policies.recovery import recovered_from
 from telemetry.jobs.policies.restarts import across_restarts, stopped_for_replacement
-from telemetry.jobs.policies.steadiness import has_served, is_steady, latest_steady_start, seen_runs
+from telemetry.jobs.policies.steadiness import has_come_up, has_served, is_steady, latest_steady_start, seen_runs
 from telemetry.jobs.timeline.model import Reason, Timeline
 
 
@@ -191,6 +192,8 @@ def _while_starting(status: GroupStatus, situation: Situation) -> GroupStatus:
         return replace(status, state=GroupState.SERVING)
     if timeline.took_over_at:
         return replace(status, state=GroupState.REPLACING, since=timeline.took_over_at)
+    if timeline.minimum.number > 1 and any(has_come_up(each, situation.now) for each in timeline.allocations):
+        return replace(status, state=GroupState.REPLACING, since=timeline.began_at)
     return status
 
 

@@ -12,8 +12,8 @@ def recovered_from(timeline: Timeline, *, down_since: float, watched_from: float
     proven_from = max(running_since, _trusted_since(timeline, now), timeline.services.known_from, watched_from)
     if is_steady(now - proven_from) and not _needs_a_silent_client(timeline):
         return running_since
-    if timeline.services.checked:
-        return None  # Checks have no history, so a past run proves nothing.
+    if timeline.services.checked or timeline.minimum.number > 1:
+        return None  # Checks have no history, so a past run proves nothing. Nor does the run of one among several.
     starts = (
         allocation.served[-1].start for allocation in timeline.allocations if _was_replaced_while_steady(allocation)
     )
@@ -33,7 +33,7 @@ def _needs_a_silent_client(timeline: Timeline) -> bool:
 def _trusted_since(timeline: Timeline, now: float) -> float:
     """Return since when allocations with reliable times have served without a failing sidecar, or `OPEN`."""
     trusted = list(filter(_has_reliable_times, timeline.allocations))
-    runs = union([*_closed_gaps(timeline), *(run for allocation in trusted for run in allocation.served)])
+    runs = union([*_closed_gaps(timeline), *timeline.with_enough(allocation.served for allocation in trusted)])
     if not runs or runs[-1].end <= now:
         return OPEN
     start = runs[-1].start

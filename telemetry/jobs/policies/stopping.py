@@ -4,6 +4,7 @@ A stop is harmless only if it is harmless whatever the missing facts are. Otherw
 """
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 from fnmatch import fnmatchcase
@@ -24,6 +25,7 @@ class Effect(Enum):
     NONE = "keeps serving"
     ALREADY_DOWN = "does not serve now, so it does not block the stop"
     GOES_DOWN = "would have no serving allocation left"
+    TOO_FEW = "would have fewer serving allocations than its min_serving"
     NEVER_PASSED = "runs only here; its health checks have never passed, so they may be wrong"
     UNPROVEN = "would be left with allocations that are not yet proven healthy"
     STARTING = "is starting again on this client, and has no other allocation to rely on"
@@ -123,6 +125,8 @@ def _compared(
     may_suffice = before <= _offered(timeline, staying) or any(_is_unread(timeline, each) for each in staying)
     if may_suffice:
         return Effect.UNPROVEN
+    if timeline.minimum.number > 1:
+        return Effect.TOO_FEW
     # A check that never passed may be wrong, so such a group counts as serving, and its loss would page.
     return Effect.NEVER_PASSED if before == {_TASKS} and timeline.services.never_passed else Effect.GOES_DOWN
 
@@ -173,12 +177,13 @@ def _comparable(timeline: Timeline, service: str) -> str:
 
 
 def _offered(timeline: Timeline, serving: Iterable[ObservedAllocation]) -> set[str]:
-    """Return what the allocations are known to offer."""
-    offered = set()
+    """Return what enough of the allocations are known to offer."""
+    offered = Counter[str]()
     for allocation in serving:
         if not _is_unread(timeline, allocation):
-            offered |= {_TASKS, *_passing(timeline, allocation)}
-    return offered
+            offered.update({_TASKS, *_passing(timeline, allocation)})
+    least = {_TASKS: timeline.minimum.number, **timeline.services.least}
+    return {service for service, number in offered.items() if number >= least.get(service, 1)}
 
 
 def _may_have_users(timeline: Timeline, allocation: ObservedAllocation) -> bool:
@@ -189,6 +194,7 @@ def _may_have_users(timeline: Timeline, allocation: ObservedAllocation) -> bool:
     if allocation.id in timeline.unregistered:
         return len(services) > 1
     group_may_serve = timeline.present.status in {ServingStatus.SERVING, ServingStatus.UNKNOWN}
+    group_may_serve |= timeline.minimum.number > 1  # Too few allocations still have users.
     return allocation.serves and (group_may_serve or any(not service.Checks for service in services))
 
 

@@ -1,12 +1,12 @@
 """`timeline_of` is the one place that decides when a task group served. Pure.
 
 A group serves while an allocation that users can reach runs all its main tasks, and each service that has ever passed
-its checks passes them on some allocation.
+its checks passes them on some allocation. A job's `min_serving` asks for several allocations in both places.
 """
 
 from collections.abc import Collection, Sequence
 
-from telemetry.jobs.intervals import OPEN, Interval, overlap, union, without
+from telemetry.jobs.intervals import OPEN, Interval, at_least, overlap, union, without
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.group import Observations
 from telemetry.jobs.timeline.gaps import Gaps, labelled
@@ -20,15 +20,19 @@ _NO_CLIENT = "no ready and eligible client matches its datacenters, node pool an
 def timeline_of(observed: Observations) -> Timeline:
     """Return the timeline of a group. It depends only on the observations, and not on the present time."""
     allocations = observed.counted()
-    failing_checks = check_outages(observed.checks, allocations)
+    minimum = observed.minimum
+    failing_checks = check_outages(observed.checks, allocations, minimum.number)
     services = services_of(observed, failing_checks)
-    reachable = union(run for allocation in allocations for run in allocation.served)
+    reachable = at_least(minimum.number, (allocation.served for allocation in allocations))
     runs = without(reachable, failing_checks)
     began_at = min(map(_recorded_from, allocations), default=observed.placement.first_failed_at)
+    if minimum.since:
+        runs = without(runs, [Interval(-OPEN, minimum.since)])
+        began_at = max(began_at, minimum.since)
     disconnected_at = min((allocation.disconnected_at for allocation in allocations), default=OPEN)
 
     replacements = Replacements(allocations, observed.versions, observed.checks.passing())
-    gaps = Gaps(allocations, observed.checks.broken_at, replacements)
+    gaps = Gaps(allocations, observed.checks.broken_at, replacements, minimum)
     after_unread_stop = gaps.after_last_stop(services.presumed_failing)
     intervals = _intervals(observed, gaps, runs, began_at)
     intervals = _with_disconnection(intervals, observed, disconnected_at)
@@ -64,6 +68,8 @@ def timeline_of(observed: Observations) -> Timeline:
         rollout=observed.rollout,
         is_stopped_by_revert=observed.is_stopped_by_revert,
         at_maximum_since=observed.at_maximum_since,
+        minimum=minimum,
+        count_change=observed.count_change,
     )
 
 
@@ -90,6 +96,9 @@ def _with_disconnection(
         return intervals
     allocations = observed.counted()
     possible = union(period for allocation in allocations for period in allocation.may_have_served)
+    if observed.minimum.number > 1:
+        periods = ([*allocation.served, *allocation.may_have_served] for allocation in allocations)
+        possible = overlap(possible, at_least(observed.minimum.number, periods))
     unknown = without(possible, outages_despite_disconnection(observed.checks, allocations))
     found = []
     for interval in intervals:

@@ -4,8 +4,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from telemetry.jobs.intervals import OPEN, Interval, overlap, union, without
+from telemetry.jobs.intervals import OPEN, Interval, at_least, overlap, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
+from telemetry.jobs.observations.group import Minimum
 from telemetry.jobs.timeline.model import Reason, StatusInterval
 from telemetry.jobs.timeline.replacements import FailedReplacement, Replacements
 from telemetry.nomad.job_bodies import STEADY_SECONDS
@@ -27,13 +28,18 @@ class Gaps:
     """Explains the gaps of one group, oldest first. *broken_at* are the times at which a passing check began to fail."""
 
     def __init__(
-        self, allocations: Sequence[ObservedAllocation], broken_at: Sequence[float], replacements: Replacements
+        self,
+        allocations: Sequence[ObservedAllocation],
+        broken_at: Sequence[float],
+        replacements: Replacements,
+        minimum: Minimum,
     ) -> None:
         self.failed_replacements: dict[float, FailedReplacement] = {}
         """For the start of each explained gap, the first replacement of its rollout or drain that failed."""
         self._allocations = allocations
         self._broken_at = broken_at
         self._replacements = replacements
+        self._minimum = minimum
         self._last_stop: _Stop | None = None
         self._served_until: dict[float, list[ObservedAllocation]] = defaultdict(list)
         for allocation in allocations:
@@ -43,7 +49,8 @@ class Gaps:
     def after_unknown_end(self, gap: Interval) -> list[StatusInterval]:
         """Explain the time before the first run, or after a run whose end Nomad has forgotten."""
         # Nomad reschedules only an allocation that has failed.
-        if any(each.is_rescheduled and not each.end.has_vanished for each in self._allocations):
+        recent = (each for each in self._allocations if each.created_at >= self._minimum.since)
+        if any(each.is_rescheduled and not each.end.has_vanished for each in recent):
             return labelled([gap], Reason.TASK_FAILED)
         return self._until_failure(gap, Reason.STARTING, self._served_until[gap.start])
 
@@ -94,12 +101,18 @@ class Gaps:
         failed_at = min(self._replacement_failed_at(gap, stopped), self._group_failed_at(gap, new, slots))
         failed_at = min(max(gap.start, failed_at), gap.end)
         until_failure = [Interval(gap.start, failed_at)]
-        placed = union(map(_time_placed, new))
+        placed = self._enough_placed(new)
         return [
             *labelled(overlap(until_failure, placed), reason),
             *labelled(without(until_failure, placed), Reason.NOT_PLACED),
             *labelled([Interval(failed_at, gap.end)], Reason.START_FAILED),
         ]
+
+    def _enough_placed(self, new: Sequence[ObservedAllocation]) -> list[Interval]:
+        """Return when the group would have had its minimum, had the *new* allocations started at once."""
+        placed = {allocation.id: [_time_placed(allocation)] for allocation in new}
+        others = [each.served for each in self._allocations if each.id not in placed and self._minimum.number > 1]
+        return at_least(self._minimum.number, [*placed.values(), *others])
 
     def _replacement_failed_at(self, gap: Interval, stopped: Sequence[ObservedAllocation]) -> float:
         """Return when a replacement of the present rollout or drain first failed. That can be before the gap."""

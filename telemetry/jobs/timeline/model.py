@@ -1,16 +1,16 @@
 """The timeline of a task group. Every part of it is immutable. Times are Unix seconds."""
 
 from bisect import bisect_right
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import Enum
 from typing import NamedTuple
 
-from telemetry.jobs.intervals import OPEN, Interval
+from telemetry.jobs.intervals import OPEN, Interval, at_least
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.checks import Instance
-from telemetry.jobs.observations.group import Placement, Rollout
+from telemetry.jobs.observations.group import Minimum, Placement, Rollout
 from telemetry.jobs.observations.tasks import Restart
-from telemetry.jobs.observations.versions import Version
+from telemetry.jobs.observations.versions import CountChange, Version
 from telemetry.jobs.timeline.replacements import FailedReplacement
 from telemetry.nomad.job_bodies import TaskGroup
 
@@ -127,6 +127,8 @@ class Services(NamedTuple):
     """The services that are known to have passed. Only these can cause an outage."""
     results: Mapping[str, Mapping[str, bool]] = {}
     """For each serving allocation with a result, whether each service passes. A service without a check passes."""
+    least: Mapping[str, int] = {}
+    """On how many allocations each of the *passed* services must pass."""
     failing: Mapping[str, int] = {}
     """The services that pass on no serving allocation, each with its number of failing allocations."""
     is_failing_everywhere: bool = False
@@ -157,6 +159,14 @@ class Services(NamedTuple):
         return self.failing.keys() & self.passed
 
     @property
+    def too_few(self) -> set[str]:
+        """The services that must pass on several allocations, fail on some, and pass on too few."""
+        failing = {
+            service for passes in self.results.values() for service, is_passing in passes.items() if not is_passing
+        }
+        return {service for service in failing if self.least.get(service, 1) > 1 and not self.all_pass([service])}
+
+    @property
     def never_passed(self) -> dict[str, int]:
         """The part of `failing` that was never seen to pass."""
         return {service: count for service, count in self.failing.items() if service not in self.passed}
@@ -167,7 +177,7 @@ class Services(NamedTuple):
         return bool(self.failing) and not any(any(passes.values()) for passes in self.results.values())
 
     def all_pass(self, services: Collection[str]) -> bool:
-        """Return whether each of *services* passes on a serving allocation, or is no longer checked."""
+        """Return whether each of *services* passes on enough serving allocations, or is no longer checked."""
         if not services or not self.is_watched:
             return True
         if not self.results:
@@ -175,7 +185,7 @@ class Services(NamedTuple):
         for service in services:
             results = [passes[service] for passes in self.results.values() if service in passes]
             is_checked = bool(results) or service in self.checked
-            if is_checked and not any(results):
+            if is_checked and sum(results) < self.least.get(service, 1):
                 return False
         return True
 
@@ -216,6 +226,8 @@ class Timeline(NamedTuple):
     rollout: Rollout
     is_stopped_by_revert: bool
     at_maximum_since: float | None
+    minimum: Minimum
+    count_change: CountChange | None
 
     @property
     def present(self) -> StatusInterval:
@@ -244,11 +256,22 @@ class Timeline(NamedTuple):
 
     @property
     def broken_services(self) -> set[str]:
-        """The services that have passed and now fail everywhere, and `CATALOG` if it lacks an allocation."""
-        broken = self.services.broken
+        """The services that have passed and now fail on too many allocations, and `CATALOG` if it lacks one."""
+        broken = self.services.broken | self.services.too_few
         if any(allocation.reach.barrier is Barrier.CATALOG for allocation in self.allocations):
             broken.add(CATALOG)
         return broken
+
+    @property
+    def instances(self) -> int:
+        """How many allocations count towards the `minimum` now."""
+        short = self.services.too_few
+        results = (self.services.results.get(allocation.id, {}) for allocation in self.serving)
+        return sum(all(passes.get(service, True) for service in short) for passes in results)
+
+    def with_enough(self, periods: Iterable[Iterable[Interval]]) -> list[Interval]:
+        """Return the time that the *periods* of enough allocations cover."""
+        return at_least(self.minimum.number, periods)
 
     def proves(self, services: Collection[str]) -> bool:
         """Return whether the group has been seen to serve each of *services*, which may include `CATALOG`."""

@@ -6,7 +6,7 @@ allocation whose checks were not read counts as passing.
 
 from collections.abc import Sequence
 
-from telemetry.jobs.intervals import OPEN, Interval, union, without
+from telemetry.jobs.intervals import OPEN, Interval, at_least, union, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.observations.checks import Checks, CheckSource, Instance, Results
 from telemetry.jobs.observations.delays import RESULT_SECONDS
@@ -16,8 +16,8 @@ from telemetry.jobs.timeline.model import Services
 _NO_SERVICES = Services()
 
 
-def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation]) -> list[Interval]:
-    """Return when a service that has passed before failed on all running allocations."""
+def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation], least: int) -> list[Interval]:
+    """Return when failing checks left a service that has passed before with too few allocations."""
     outages: list[Interval] = []
     for service in checks.passed:
         failing = []
@@ -26,7 +26,7 @@ def check_outages(checks: Checks, allocations: Sequence[ObservedAllocation]) -> 
             failures = _failures(checks, allocation, service)
             failing += [Interval(failure.start, min(failure.end, ended_at)) for failure in failures]
         if failing:
-            outages += without(union(failing), _passing(checks, allocations, service))
+            outages += without(union(failing), _passing(checks, allocations, service, least))
     return union(outages)
 
 
@@ -40,7 +40,7 @@ def outages_despite_disconnection(checks: Checks, allocations: Sequence[Observed
     outages = []
     for service in checks.passed:
         is_elsewhere = all(passes.get(service) is False and any(passes.values()) for passes in last_results)
-        passing = _passing(checks, allocations, service)
+        passing = _passing(checks, allocations, service, 1)
         if not is_elsewhere or not passing:
             continue
         gaps = without([Interval(passing[0].start, OPEN)], passing)
@@ -63,6 +63,7 @@ def services_of(observed: Observations, outages: Sequence[Interval]) -> Services
         is_watched=checks.is_watched,
         passed=checks.passed,
         results={name: _merged(own) for name, own in by_allocation.items() if any(map(_has_result, own))},
+        least={service: _least_for(checks, service, observed.minimum.number) for service in checks.passed},
         failing=checks.failing_everywhere(observed.allocations),
         is_failing_everywhere=bool(outages) and outages[-1].end == OPEN,
         requested=frozenset(name for name, own in by_allocation.items() if own),
@@ -112,11 +113,18 @@ def _failures(checks: Checks, allocation: ObservedAllocation, service: str) -> l
     return [failure for results in checks.of(allocation.id) for failure in results.failing.get(service, ())]
 
 
-def _passing(checks: Checks, allocations: Sequence[ObservedAllocation], service: str) -> list[Interval]:
-    passing: list[Interval] = []
+def _passing(checks: Checks, allocations: Sequence[ObservedAllocation], service: str, least: int) -> list[Interval]:
+    passing: list[list[Interval]] = []
     for allocation in allocations:
         own = checks.of(allocation.id)
         has_checks = any(results.passes for results in own)
         if not has_checks or service in _merged(own):
-            passing += without(allocation.served, _failures(checks, allocation, service))
-    return union(passing)
+            passing.append(without(allocation.served, _failures(checks, allocation, service)))
+    return at_least(_least_for(checks, service, least), passing)
+
+
+def _least_for(checks: Checks, service: str, least: int) -> int:
+    """A check that Nomad does not require may pass on one allocation by design, as that of a primary does."""
+    is_named = any(each.Name == service for each in checks.services)
+    is_per_client = not is_named and any(".unique." in each.Name for each in checks.services)
+    return least if least > 1 and checks.decides_health(service) and not is_per_client else 1

@@ -235,6 +235,15 @@ def autoscaler_reaches_its_limit(region, network, name):
     job.scale(1)
 
 
+@case("NomadJobExpectationInvalid", opens=60, ends=15)
+def expectation_has_a_typo(region, network, name):
+    job = Job(region, name).submit()
+    yield job
+    job.configure(outrider_min_serving="eight")
+    yield
+    job.configure(outrider_min_serving="1")
+
+
 @case("NomadJobCannotRestart", opens=86, ends=45)
 def variable_is_deleted(region, network, name):
     region.variables.add(name)

@@ -1,12 +1,10 @@
 """Thresholds and severities for a pattern of jobs, also while their alerts are open."""
 
-from pathlib import Path
-
 import pytest
 
 from alert_rules.alerts import BY_NAME as SPECS
-from compose.settings.jobs import load_job_defaults
-from compose.settings.yaml_reader import SettingsError
+from compose.settings.jobs import read_job_defaults
+from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.alerting.alerts import BY_NAME, CRASH_LOOPING, JOB_DOWN
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
@@ -16,7 +14,7 @@ from tests.telemetry.watching.workload_life import START, Life
 
 
 def defaults(text):
-    return load_job_defaults(Path("outrider.yaml"), text)
+    return read_job_defaults(read_sections(text, "outrider.yaml"))
 
 
 def evaluate(life, first, last):
