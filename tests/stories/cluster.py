@@ -24,6 +24,8 @@ ON_EDGE = ("gate", "mail", "search", "wiki")
 ON_SPOT = ("encoder", "render", "resizer")
 OTHERS = (*CACHING, "proxy", "web")
 DRAINED = "store"
+FLEET, FLEET_COUNT, FLEET_MINIMUM = "fleet", 4, 3
+"""A job with `min_serving`. Only the stories that name it have it."""
 WITH_CHECKS = ("db", "api", "gate", "mail", "admin", "web", "render", DRAINED)
 OF_TEAM = ("db", "api", "gate", "admin", "web", "render")
 SPOT_CLIENTS = tuple(f"spot-{number}" for number in range(1, 13))
@@ -78,6 +80,13 @@ class Cluster:
                 self._service(name, pool=pool, first_client=number, needs=needs).submit()
         self._thumbnail = Job(region, "thumbnail", "batch", pool="spot", is_parameterized=True, restarts=0).submit()
 
+    def add_fleet(self):
+        meta = {"outrider_min_serving": str(FLEET_MINIMUM)}
+        job = self._service(FLEET, count=FLEET_COUNT)
+        job.crashes = lambda allocation: bool(self.faults[Kind.HALF_CRASH, FLEET] and allocation.slot % 2)
+        job.passes = lambda allocation: not (self.faults[Kind.HALF_FAIL_CHECKS, FLEET] and allocation.slot % 2)
+        job.submit(meta=meta, provider="nomad")
+
     def _service(self, name, **fields):
         provider = "nomad" if name in WITH_CHECKS else ""
         meta = {"outrider_team": TEAM} if name in OF_TEAM else {}
@@ -95,13 +104,16 @@ class Cluster:
 
     def crash_broken_tasks(self, job):
         for allocation in job.live():
-            if allocation.client.is_up and self.is_crashing(job):
+            if allocation.client.is_up and job.crashes(allocation):
                 allocation.crash()
 
     def actions(self):
         return {
             Kind.CRASH: self._fault,
             Kind.CHECKS_FAIL: self._fault,
+            Kind.HALF_CRASH: self._fault,
+            Kind.HALF_FAIL_CHECKS: self._fault,
+            Kind.TOO_LOW_A_COUNT: self._scale_below_minimum,
             Kind.BROKEN_DRAIN: self._drain,
             Kind.DRAIN: self._drain,
             Kind.RESTORE: self._restore,
@@ -136,6 +148,15 @@ class Cluster:
         self.crash_broken_tasks(self.services[event.target])
         yield event.seconds
         self.faults[event.kind, event.target] -= 1
+
+    def _scale_below_minimum(self, event):
+        yield from self._writable()
+        self.faults[event.kind, FLEET] += 1
+        self.services[FLEET].scale(FLEET_MINIMUM - 1)
+        yield event.seconds
+        yield from self._writable()
+        self.services[FLEET].scale(FLEET_COUNT)
+        self.faults[event.kind, FLEET] -= 1
 
     def _lose_clients(self, event):
         region = self.region

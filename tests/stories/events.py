@@ -29,6 +29,9 @@ class Kind(Enum):
     CRASH = "{} crashes"
     CHECKS_FAIL = "{} fails its checks"
     BROKEN_DRAIN = "{} is drained, and its replacements fail their checks"
+    HALF_CRASH = "half of the allocations of {} crash"
+    HALF_FAIL_CHECKS = "half of the allocations of {} fail their checks"
+    TOO_LOW_A_COUNT = "{} is scaled below its min_serving"
     RESTORE = "a restored snapshot lacks the new job {}"
 
     CLIENTS_DIE = "the clients {} die"

@@ -4,6 +4,7 @@ from collections import defaultdict
 from enum import Enum, auto
 
 from tests.drill.judge.spans import Spans
+from tests.stories.cluster import FLEET, FLEET_MINIMUM
 from tests.stories.events import Kind
 from tests.stories.people import name_of
 
@@ -95,11 +96,13 @@ class Observer:
             yield Fact.WANTED, name
             running = [each for each in live[job] if each.runs and not each.is_canary]
             passing = [each for each in running if job.passes(each)]
-            if any(each.client.is_up for each in passing):
+            least = FLEET_MINIMUM if name == FLEET else 1
+            if sum(each.client.is_up for each in passing) >= least:
                 yield Fact.SERVES, name
-            elif running and not passing:
+            elif len(running) >= least > len(passing):
                 yield Fact.FAILS_CHECKS, name
-            if any(each.tasks["main"]["Restarts"] and not each.runs for each in live[job]):
+            # Limit 1: afterwards, Nomad's events prove only a time in which no allocation ran.
+            if least == 1 and any(each.tasks["main"]["Restarts"] and not each.runs for each in live[job]):
                 yield Fact.CRASHES, name
             away = [each.client for each in live[job] if not each.client.is_up]
             for client in away:
@@ -107,7 +110,7 @@ class Observer:
             if any(cluster.lagging[each.client] for each in live[job]):
                 yield Fact.ON_SLOW_CLIENT, name
             is_broken = cluster.faults[Kind.CHECKS_FAIL, name] or cluster.is_crashing(job)
-            if away or is_broken or not live[job]:
+            if away or is_broken or not live[job] or (least > 1 and len(passing) < least):
                 yield Fact.HAS_FAULT, name
 
     def _of_agents(self):

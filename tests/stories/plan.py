@@ -3,12 +3,15 @@
 from random import Random
 
 from tests.stories.busy import BusyCluster
+from tests.stories.cluster import FLEET
 from tests.stories.dice import Dice
-from tests.stories.events import Plan, Routes, Setup
+from tests.stories.events import Kind, Plan, Routes, Setup
 from tests.stories.scenes import SCENES
 
 BUSY_EVERY = 7
 """A busy story costs as much as five scenes."""
+FLEET_EVERY = 10
+"""In these stories, a job also falls below its `min_serving`."""
 ROUND = len(SCENES) * BUSY_EVERY // (BUSY_EVERY - 1) + 1
 """This many seeds in a row play every scene."""
 
@@ -25,4 +28,7 @@ def draw(seed):
         dice, routes = BusyCluster(random, list(Setup)[busy % len(Setup)]), random.choice(list(Routes))
         dice.normal_work()
         dice.outages()
+    if seed % FLEET_EVERY == FLEET_EVERY - 1:
+        kind = dice.one_of(Kind.HALF_CRASH, Kind.HALF_FAIL_CHECKS, Kind.TOO_LOW_A_COUNT)
+        dice.add(dice.between((5, 150)), kind, FLEET, dice.between((15, 60), (60, 200)))
     return Plan(seed, dice.setup, tuple(sorted(dice.events, key=lambda event: event.at)), routes)

@@ -70,6 +70,7 @@ def situations_of(verdict):
         "shared incident": len(shared),
         "update in which one job recovers before the others": sum(bool(each.over and each.down) for each in updates),
         "incident of a job and its dependants": sum("that need" in incident.first.title for incident in shared),
+        "page about too few instances": sum("of at least" in text for _, text in verdict.texts),
         "relapse": len(relapses),
         "relapse while Outrider is blind": sum(truth.obstacles.blind.has(outage.start) for truth, outage in relapses),
         "paged job that is stopped on purpose": sum(

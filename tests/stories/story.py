@@ -10,7 +10,7 @@ from random import Random
 from telemetry.watching.polling.peers import PeerReader
 from tests.drill.judge.spans import Spans
 from tests.drill.judge.violations import Breach
-from tests.stories.cluster import DEPENDANTS, Cluster
+from tests.stories.cluster import DEPENDANTS, FLEET, Cluster
 from tests.stories.events import FOREVER, Setup
 from tests.stories.monitoring import Monitoring
 from tests.stories.observer import Fact, Observer
@@ -88,6 +88,8 @@ class _Story:
         """All steps are short during the *exact* spans."""
         self._world, self._region, self._plan, self._exact = world, world.region, plan, exact
         self._cluster = Cluster(world.region)
+        if any(event.target == FLEET for event in plan.events):
+            self._cluster.add_fleet()
         self._monitoring = Monitoring(world, plan.setup)
         self._region.advance(600.0)
         self._people = People(self._monitoring)
