@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from telemetry.nomad.other_scripts import foreign_words, without_foreign_values
 from telemetry.nomad.quoting import QUOTE_LETTERS_MAX, quote
+from telemetry.nomad.secret_words import has_secret_word, up_to_secret
 
 TAIL_BYTES = 16_384
 """The trace of a Java program can be 10 kB long."""
@@ -69,16 +70,31 @@ def stderr_line(tail: str, names: Collection[str] = (), start: int = 0) -> str:
 
     Only the lines that end after *start* count.
     """
-    lines = [_COLOUR.sub("", line[:_LINE_LETTERS_MAX]).rstrip() for line in tail.splitlines()]
-    first = len(lines) - len(tail[start:].splitlines())
+    lines = [_COLOUR.sub("", line[:_LINE_LETTERS_MAX]).rstrip() for line in _lines_of(tail)]
+    first = len(lines) - len(_lines_of(tail[start:]))
     if is_cut(tail):
         first = max(first, 1)  # The beginning of the first line is missing, and with it the label of a secret.
     line = _chosen([line for line in [*_without_keys(lines)][first:] if not _NO_MESSAGE.match(line)])
-    line = _ERRNO.sub("", line)
-    line = _HOST_AND_PORT.sub(r"port \1", _PACKAGE.sub("", _PREFIX.sub("", _message_in(line))))
-    text = without_foreign_values(line)
+    line = _message_in(_ERRNO.sub("", line))
+    # The prefix can have the word for a secret, so it is removed afterwards.
+    text = _PREFIX.sub("", up_to_secret(line))
+    text = without_foreign_values(_HOST_AND_PORT.sub(r"port \1", _PACKAGE.sub("", text)))
     kept = {*names, *_TECHNICAL.findall(text), *_MODULE.findall(text), *foreign_words(text)}
     return _with_system_error(quote(text, kept), line)
+
+
+def _lines_of(text: str) -> list[str]:
+    """`splitlines` also splits at characters such as U+2028, and would separate a secret from its label."""
+    lines = text.split("\n")
+    if not lines[-1]:
+        lines.pop()
+    return [_shown(line) for line in lines]
+
+
+def _shown(line: str) -> str:
+    """A progress bar overwrites its line after a carriage return. A label must still hide what follows it."""
+    overwritten, _, shown = line.rstrip("\r").rpartition("\r")
+    return line if has_secret_word(overwritten[-_LINE_LETTERS_MAX:]) else shown
 
 
 def _with_system_error(quoted: str, line: str) -> str:

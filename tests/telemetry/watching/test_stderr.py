@@ -38,6 +38,31 @@ LEAKS = (
     "error: -----BEGIN PRIVATE KEY-----\n{}",
     "{}",
 )
+LABELS = (
+    "password", "Passwort", "DB_PASSWORD", "PGPASSWORD", "DB_PASS", "pwd", "passphrase", "secret", "clientSecret", "token",
+    "X-Auth-Token", "api key", "apiKey", "APIKEY", "credentials", "PIN", "Bearer", "db.password",
+)  # fmt: skip
+AFTER_LABEL = (
+    " ",
+    ": ",
+    "=",
+    " is ",
+    " for admin: ",
+    ": no ",
+    " was not ",
+    ": invalid ",
+    ": 12: ",
+    "\N{LINE SEPARATOR}",
+    ":\r",
+)
+AROUND_LABEL = (
+    "{}",
+    "wrong {} rejected",
+    "ERROR login failed: {}: Permission denied",
+    "2027-01-04 08:00:00 FATAL {}",
+    'level=error msg="bad {}"',
+)
+SECRET_WORDS = ("correct", "horse", "battery", "staple", "sunshine", "jose", "monkey", "dragon", "welcome")
 
 
 class Reading:
@@ -116,7 +141,15 @@ def test_the_error_of_a_real_trace_is_chosen(line, tail):
         ("Неверный пароль: лошадь батарея\n", "Неверный пароль …"),
         ("Нет доступа для «лошадь батарея» и лЖиЗнь и жизнь7\n", "Нет доступа для … и … и …"),
         ("错误的密码是马电池\n", "错误的密码 …"),
-        ("login failed, password: лошадь\n", "login failed, password"),
+        ("login failed, password: лошадь\n", "login failed, password …"),
+        ("wrong password for admin: CorrectHorseBattery\n", "wrong password …"),
+        ("password: no way jose\n", "password …"),
+        ("DB_PASSWORD sunshine rejected\n", "DB_PASSWORD …"),
+        ("KeyError: 'DB_PASSWORD'\n", "KeyError: DB_PASSWORD"),
+        ("Error: SECRET_KEY is not set for sunshine\n", "Error: SECRET_KEY is not set …"),
+        ("cannot read the token in /run/a: Permission denied\n", "cannot read the token …: permission denied"),
+        ("Error: no keyboard has passed the mapping\n", "Error: no keyboard has passed the mapping"),
+        ("copying 10%\rError: the disk is gone\n", "Error: the disk is gone"),
         ("listen: address already in use port 8080 hunter\n", "listen: address already in use"),
     ],
 )
@@ -218,6 +251,25 @@ def test_the_filter_removes_generated_secrets():
         line = stderr_line(dice.choice(LEAKS).format(secret))
 
         assert not any(secret[start : start + 8] in line for start in range(len(secret) - 8)), secret
+
+
+def test_the_filter_removes_secrets_that_are_made_of_words():
+    dice = random.Random(3)
+    for _ in range(3_000):
+        words = dice.sample(SECRET_WORDS, dice.randint(1, 3))
+        secret = dice.choice((" ".join(words), "-".join(words), "_".join(words), "".join(map(str.title, words))))
+        line = dice.choice(AROUND_LABEL).format(f"{dice.choice(LABELS)}{dice.choice(AFTER_LABEL)}{secret}")
+
+        quoted = stderr_line(line).lower()
+
+        assert not any(word in quoted for word in words), (line, quoted)
+
+
+@pytest.mark.parametrize("letter", ["é", "\x85", "\N{LINE SEPARATOR}", "\f"])
+def test_the_end_of_a_cut_first_line_is_not_quoted_with_one_unusual_letter(letter):
+    log = f"password: {'x' * TAIL_BYTES} {letter}correct horse battery\n".encode()
+
+    assert "" == stderr_line(log[-TAIL_BYTES:].decode())
 
 
 def test_the_setting_gives_the_policy_its_right_and_a_job_is_told_that_it_cannot_set_it():
