@@ -11,14 +11,14 @@ from pathlib import Path
 from compose.settings.rules import job_rules
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import Section, read_sections
-from telemetry.jobs.owner import SETTINGS, Default, problem_of
+from telemetry.jobs.owner import SETTINGS, Default, problem_of, public_setting
 
 
 def read_job_defaults(top: Section) -> tuple[Default, ...]:
     """Return the job defaults in file order. If several match a job, the last wins."""
     defaults = []
     for section in top.sections("jobs"):
-        settings = {name: section.text(name) for name in SETTINGS if section.has(name)}
+        settings = {name: public_setting(name, section.text(name)) for name in SETTINGS if section.has(name)}
         for name, value in settings.items():
             problem = problem_of(name, value)
             if problem:

@@ -15,7 +15,7 @@ from telemetry.jobs.group_series import group_samples
 from telemetry.jobs.groups import Group, GroupKey, Predecessor
 from telemetry.jobs.observations.takeovers import predecessors, wanted_groups
 from telemetry.jobs.observations.versions import Lifetime
-from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems
+from telemetry.jobs.owner import PREFIX, Default, Owner, owner_of, problems, public_setting
 from telemetry.jobs.policies.durations import ROLLED_BACK_SECONDS
 from telemetry.jobs.policies.shortfall import lacks_secrets
 from telemetry.jobs.runs import Runs
@@ -260,7 +260,8 @@ class JobState:
 
 def settings_in(job: Job) -> dict[str, str]:
     """Return the part of a job's `meta` that is for Outrider."""
-    return {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
+    settings = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
+    return {name: public_setting(name.removeprefix(PREFIX), value) for name, value in settings.items()}
 
 
 _CACHED_LETTERS_MAX = 500

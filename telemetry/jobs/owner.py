@@ -11,6 +11,7 @@ from telemetry.alerting.alerts import RUN_FAILED
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.thresholds import INFO, JobRules
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS
+from telemetry.nomad.masking import masked_setting, public_url
 from telemetry.scrape.duration import parse_duration
 
 PREFIX = "outrider_"
@@ -87,19 +88,30 @@ def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[
     for default in defaults:
         if default.holds_for(namespace, job):
             owner, _ = _with(replace(owner, rules=owner.rules + default.rules), default.settings)
-    chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
-    own, _ = _with(owner, chosen)
+    own, _ = _with(owner, _chosen_in(meta))
     own = replace(own, quotes_stderr=own.quotes_stderr and owner.quotes_stderr)
     return replace(own, is_opted_in=True) if own.alerts and not owner.alerts else own
 
 
 def problems(meta: Mapping[str, str]) -> list[str]:
     """Return a message with a fix for each invalid setting in a job's *meta*."""
-    chosen = {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
-    owner, wrong = _with(Owner(), chosen)
+    owner, wrong = _with(Owner(), _chosen_in(meta))
     if owner.quotes_stderr:
         wrong.append("quote_stderr is ignored: only outrider.yaml can turn it on, because logs hold secrets")
     return [f"{PREFIX}{problem}" for problem in wrong]
+
+
+def public_setting(name: str, value: str) -> str:
+    """Return the *value* of the setting *name* without credentials. It reaches messages, metrics and the state."""
+    if name not in SETTINGS:
+        return masked_setting(f"Meta[{name}]", value)
+    if "://" in value:
+        return public_url(value)
+    return masked_setting(name, value) if name == "runbook" else value
+
+
+def _chosen_in(meta: Mapping[str, str]) -> dict[str, str]:
+    return {name.removeprefix(PREFIX): value for name, value in meta.items() if name.startswith(PREFIX)}
 
 
 def _with(owner: Owner, chosen: Mapping[str, str]) -> tuple[Owner, list[str]]:

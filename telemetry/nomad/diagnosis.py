@@ -18,7 +18,6 @@ from telemetry.nomad.job_bodies import (
     TaskState,
     seconds_of,
 )
-from telemetry.nomad.masking import masked
 
 _ROUTINE = frozenset({"Received", "Task Setup", "Driver", "Downloading Artifacts", "Started"})
 """The events of a start without trouble. Most tasks have no others."""
@@ -120,7 +119,7 @@ class Fault:
 
     kind: Kind
     text: str
-    """The full explanation, only for callers with a token. It may quote Nomad's messages, which can hold secrets."""
+    """The full explanation, only for callers with a token. It may quote Nomad's messages, with their paths and addresses."""
     reason: str = ""
     """One of a few phrases. Safe for pages and labels, which can be read without a token."""
     at: float = 0.0
@@ -131,14 +130,9 @@ class Fault:
     is_blocked: bool = False
     """Whether the task cannot start until somebody acts. `waiting` sets both."""
     message: str = ""
-    """Nomad's own words about a task that it could not start, or has killed. They can hold secrets."""
+    """Nomad's own words about a task that it could not start, or has killed. `masked` has removed the credentials."""
     counted_at: int = 0
     """When Nomad applied the restart policy or gave the task up, in nanoseconds; 0 if it has done neither."""
-
-    @property
-    def masked_text(self) -> str:
-        """*text* without the credentials in Nomad's words."""
-        return self.text.replace(self.message, masked(self.message)) if self.message else self.text
 
 
 class Failure(NamedTuple):

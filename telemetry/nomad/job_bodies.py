@@ -8,9 +8,10 @@ write null where events omit a field. Source: recorded streams of Nomad 1.3.14 a
 import re
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any
+from typing import Any, TypedDict
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from telemetry.nomad.bodies import BodyError
 from telemetry.nomad.check_results import CheckResult
@@ -25,6 +26,7 @@ from telemetry.nomad.group_bodies import (
     TaskGroup,
     TaskLifecycle,
 )
+from telemetry.nomad.masking import masked
 from telemetry.nomad.templates import Template
 
 __all__ = [
@@ -45,18 +47,28 @@ _LOST = "alloc is lost since its node is down"
 DEFAULT_PRIORITY = 50
 
 
+class EventDetails(TypedDict, total=False):
+    """The other details of an event repeat its message, with the passwords in it."""
+
+    oom_killed: str
+    restart_reason: str
+
+
 class TaskEvent(msgspec.Struct, frozen=True, gc=False):
-    """Something that happened to a task; a client keeps the last ten."""
+    """Something that happened to a task; a client keeps the last ten. Its message is masked as it is decoded."""
 
     Type: str
     Time: int = 0
     ExitCode: int = 0
     Signal: int = 0
     RestartReason: str = ""
-    Details: dict[str, str] | None = None
+    Details: EventDetails | None = None
     DisplayMessage: str = ""
     FailsTask: bool = False
     StartDelay: int = 0
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "DisplayMessage", masked(self.DisplayMessage))
 
 
 class TaskState(msgspec.Struct, frozen=True, gc=False):
@@ -120,6 +132,9 @@ class Allocation(msgspec.Struct, frozen=True, gc=False):
     NodeName: str = ""
     JobVersion: int | None = None
     """Present in lists, but not in events."""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "ClientDescription", masked(self.ClientDescription))
 
     @property
     def was_lost(self) -> bool:

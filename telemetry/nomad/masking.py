@@ -5,6 +5,7 @@ keeps paths, addresses and IDs. A command line can have a secret anywhere, so on
 """
 
 import re
+from functools import lru_cache
 
 from telemetry.nomad.quoting import GAP, is_ordinary, without_labelled_values
 
@@ -25,8 +26,32 @@ _GLUED_PASSWORD = re.compile(r"-p[a-z-]{5,}")
 """As MySQL's client takes it."""
 _COMMANDS = re.compile(r"(?i)command|args|entrypoint")
 _MAPS = re.compile(r"(?:Env|Meta|Getter\w+|Header\w*|auth|logging)\b")
+_URL_LOGIN = re.compile(r"(?<=://)(?:[^/?#]*|[^/?#:@\[]*:(?!\d*(?:[/?#]|$)).*?)@(?![^/?#]*@)")
+"""People leave a slash in a password unescaped. So a colon without a port begins a password."""
+_SECRET_PARAMETER = re.compile(
+    r"(?<=[?&#])(?:[\w.-]*(?:token|password|passwd|secret|signature|credential|(?:api|access)[_-]?key)|key|pass|pwd|sig|auth)"
+    r"=[^&#]*&?",
+    re.IGNORECASE,
+)
+_URL_IN_JSON = re.compile(rb'https?://[^\s"\\]+')
 
 
+def public_url(url: str) -> str:
+    """Return *url* without its login, and without the parameters that name a secret. The rest stays a valid link."""
+    public, removed = _SECRET_PARAMETER.subn("", _URL_LOGIN.sub("", url, count=1))
+    return public.rstrip("?&#") if removed else public
+
+
+def without_logins(content: bytes) -> bytes:
+    """Return the JSON *content* without the logins in its URLs. Releases up to 0.7.0 stored that of a runbook."""
+
+    def without_login(url: re.Match[bytes]) -> bytes:
+        return _URL_LOGIN.sub("", url[0].decode("latin-1"), count=1).encode("latin-1")
+
+    return _URL_IN_JSON.sub(without_login, content) if b"@" in content else content
+
+
+@lru_cache(maxsize=1_024)  # Every task event passes here, and most have one of a few messages.
 def masked(message: str) -> str:
     """Return a *message* of Nomad without logins, queries of URLs, labelled values and the values in command lines."""
     text = message[:_READ_MAX]

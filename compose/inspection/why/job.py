@@ -14,7 +14,6 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import RUNNING_AGAIN
 from telemetry.nomad.diagnosis import Fault, Kind, faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
-from telemetry.nomad.masking import masked
 from telemetry.nomad.nearest_miss import nearest_miss
 from telemetry.shared.commands import Place, command
 from telemetry.shared.durations import short_duration
@@ -73,7 +72,7 @@ def explain(
         answer,
         also=(
             *answer.also,
-            *(f'Group "{each.group}": {each.fault.masked_text}' for each in others[:GROUPS_MAX] if each.fault),
+            *(f'Group "{each.group}": {each.fault.text}' for each in others[:GROUPS_MAX] if each.fault),
         ),
         changed=tuple(_changed(evidence, report)),
         events=tuple(_events(evidence, *subject)) if subject else (),
@@ -111,7 +110,7 @@ def _of_absent_job(evidence: JobEvidence) -> GroupReport:
 def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> Answer:
     fault, blamed = report.fault, report.blamed
     if fault is not None and (report.is_current or answer.is_well or not _is_short(evidence, report)):
-        kind, cause = fault.kind, fault.masked_text
+        kind, cause = fault.kind, fault.text
         if blamed is not None and kind in {Kind.EXIT, Kind.START}:
             kind, cause = Kind.NEW_VERSION, f"Version {blamed.Version} has never worked. {cause}"
         elif blamed is not None:
@@ -122,9 +121,7 @@ def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> A
     if answer.is_well:
         return answer
     if fault is not None:
-        answer = replace(
-            answer, also=(f"The last failure was at {moment(fault.at, evidence.now)}. {fault.masked_text}",)
-        )
+        answer = replace(answer, also=(f"The last failure was at {moment(fault.at, evidence.now)}. {fault.text}",))
     if evidence.queued.get(report.group):
         known = "although a client has room now" if report.group in evidence.planned else "but Nomad reports no reason"
         cause = f"An allocation is waiting to be placed, {known}. {_NOT_SCHEDULING}"
@@ -196,7 +193,7 @@ def _events(evidence: JobEvidence, allocation: Allocation, task: str) -> Iterato
     source = ", from the history" if allocation.ID in evidence.collected else ""
     yield f'Task "{task}" of allocation {allocation.ID[:8]} on client "{allocation.NodeName}"{source}:'
     for event in ((allocation.TaskStates or {})[task].Events or [])[-EVENTS_MAX:]:
-        yield f"  {clock_time(event.Time / NANOSECONDS, evidence.now)}  {event.Type}: {masked(event.DisplayMessage)}"
+        yield f"  {clock_time(event.Time / NANOSECONDS, evidence.now)}  {event.Type}: {event.DisplayMessage}"
 
 
 def _stderr(

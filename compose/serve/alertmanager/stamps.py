@@ -23,6 +23,7 @@ from telemetry.alerting.records import (
     Subject,
 )
 from telemetry.alerting.stored import renamed
+from telemetry.nomad.masking import public_url
 
 STAMP = "__outrider__"
 
@@ -117,7 +118,7 @@ def read_stamp(alert: ListedAlert, place: tuple[str, str]) -> Stamped | None:
         incident=labels.get(INCIDENT, ""),
         together=labels.get(TOGETHER, ""),
         about=labels.get(ABOUT, ""),
-        owner=(labels.get("team", ""), labels.get("severity", ""), labels.get("runbook", "")),
+        owner=(labels.get("team", ""), labels.get("severity", ""), public_url(labels.get("runbook", ""))),
         zone=labels.get("datacenter", ""),
         cause=alert.annotations.get("description", "")[slice(*stamp.cause)],
         argument=stamp.argument,

@@ -2,9 +2,15 @@
 
 import time
 
+import msgspec
 import pytest
 
+from compose.settings.jobs import read_job_defaults
+from compose.settings.yaml_reader import read_sections
 from telemetry.explaining.changes import changes_of
+from telemetry.jobs.jobs import settings_in
+from telemetry.jobs.owner import problems
+from telemetry.nomad.job_bodies import Job, TaskEvent
 from telemetry.nomad.masking import masked
 from tests.compose.why.bodies import allocation, diff, event, version
 from tests.compose.why.test_causes import OLD, why
@@ -52,6 +58,52 @@ def test_the_changes_have_no_secret(name, value, secret):
 
     assert name in answer.changed[1]
     assert secret not in repr(answer)
+
+
+@pytest.mark.parametrize("error", ERRORS)
+def test_an_event_is_masked_as_it_is_decoded_and_is_stored_unchanged_from_then(error):
+    message = error.format("hunter")
+    body = {"Type": "Driver Failure", "DisplayMessage": message, "Details": {"driver_error": message}}
+
+    stored = msgspec.json.encode(msgspec.json.decode(msgspec.json.encode(body), type=TaskEvent))
+
+    assert b"hunter" not in stored
+    assert stored == msgspec.json.encode(msgspec.json.decode(stored, type=TaskEvent))
+
+
+@pytest.mark.parametrize(
+    ("given", "public"),
+    [
+        ("https://ops:hunter@wiki/web?page=3#top", "https://wiki/web?page=3#top"),
+        ("https://hunter@wiki:8443/web", "https://wiki:8443/web"),
+        ("https://ops:p@hunter@wiki/@team", "https://wiki/@team"),
+        ("https://ops:a/b#hunter@wiki/web", "https://wiki/web"),
+        ("https://wiki/web?access_token=hunter&spaceKey=OPS&sig=hunter", "https://wiki/web?spaceKey=OPS"),
+        ("https://wiki:8443/@team/web?author=a@b", "https://wiki:8443/@team/web?author=a@b"),
+        ("https://[::1]/@team", "https://[::1]/@team"),
+    ],
+)
+def test_a_runbook_loses_its_credentials_and_stays_a_link(given, public):
+    job = Job("web", "prod", "service", Meta={"outrider_runbook": given})
+    sections = read_sections(f"jobs: [{{runbook: '{given}'}}]", "outrider.yaml")
+
+    assert {"outrider_runbook": public} == settings_in(job)
+    assert [{"runbook": public}] == [default.settings for default in read_job_defaults(sections)]
+
+
+@pytest.mark.parametrize(
+    "meta",
+    [
+        {"outrider_runbook": "ftp://ops:hunter@wiki/web"},
+        {"outrider_runbook": "ops:hunter@wiki/web"},
+        {"outrider_runbok": "https://ops:hunter@wiki/web"},
+        {"outrider_token": "hunter"},
+    ],
+)
+def test_the_complaint_about_a_setting_has_no_secret(meta):
+    [problem] = problems(settings_in(Job("web", "prod", "service", Meta=meta)))
+
+    assert "hunter" not in problem
 
 
 def test_an_argument_without_a_label_passes_only_if_it_is_a_word():
