@@ -81,6 +81,9 @@ release-fixtures: $(TESTS) ## Record the files that a release stores: FROM=COMMI
 	@$(BIN)/python -m tests.releases.stored $(FROM)
 	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 
+schemas: $(TESTS) ## Record the schemas of the stored formats that no release has yet.
+	@$(BIN)/python -m tests.releases.formats
+
 lock: $(TESTS) ## Update the lock files to the newest allowed versions. To follow only a change of pyproject.toml: KEEP=1
 	@compose/make-locks $(BIN) $(LOCKS) $(if $(KEEP),,--upgrade)
 

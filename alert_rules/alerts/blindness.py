@@ -242,6 +242,22 @@ REGION_UNWATCHED = decided(
     no_fault="Fires only with `--notify`, if the settings list no region.",
 )
 
+STATE_TOO_NEW = decided(
+    alerts.STATE_TOO_NEW,
+    group=Group.EXPORTER,
+    onset=Onset(scrapes=1, seconds=15.0),
+    promise=Promise(90),
+    hold_why="The release may be running by mistake, and only for a moment.",
+    summary=f"{_SERVE} cannot read the state that a later release has written.",
+    description=f"""
+    Install the later release again, or finish the rollback. {CAUSE} Alerts still work, but Outrider lacks the silences
+    and the history of the later release.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT,),
+    no_fault="Needs no cluster, so a test of the process covers it.",
+)
+
 STATE_UNSAVED = decided(
     alerts.STATE_UNSAVED,
     group=Group.EXPORTER,
@@ -390,6 +406,7 @@ ALERTS = (
     JOBS_SKIPPED,
     CONSUL_UNWATCHED,
     REGION_UNWATCHED,
+    STATE_TOO_NEW,
     STATE_UNSAVED,
     SETTINGS_REFUSED,
     CREDENTIAL_EXPIRING,

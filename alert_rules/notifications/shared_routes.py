@@ -39,7 +39,7 @@ _SHARED_ROUTES = (
     },
     {
         "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
-        "NomadClientIdShared", "NomadClusterReplaced",
+        "NomadClientIdShared", "NomadClusterReplaced", "OutriderStateTooNew",
     },
 )  # fmt: skip
 

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-943042d9
+- name: outrider/demo/built-895ba8e4
   time_intervals: []

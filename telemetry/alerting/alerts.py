@@ -443,6 +443,11 @@ REGION_UNWATCHED = _own(
     titles=Titles("A federated region is not watched", "All regions are watched"),
     is_of_every_region=True,
 )
+STATE_TOO_NEW = _own(
+    "OutriderStateTooNew",
+    titles=Titles("Outrider's state is too new", "Outrider can read its state again"),
+    is_of_every_region=True,
+)
 STATE_UNSAVED = _own(
     "OutriderStateUnsaved",
     titles=Titles("Outrider cannot save its state", "Outrider saves its state again"),

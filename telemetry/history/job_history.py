@@ -213,7 +213,7 @@ class JobHistory:
     @contextmanager
     def _reading(self) -> Iterator[sqlite3.Connection]:
         try:
-            with self._store.past() as database:
+            with self._store.past(only_reads=True) as database:
                 yield database
         except StoreError as error:
             log.warning("the history cannot be read error=%r", str(error))

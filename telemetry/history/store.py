@@ -3,6 +3,7 @@
 Each call reopens the file, so deleting, replacing or repairing it needs no restart.
 
 The backup is a second file beside it. It has no log lines, so deleting them from the history deletes them everywhere.
+Neither has the copy that a migration keeps.
 """
 
 import os
@@ -17,15 +18,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from telemetry.history import integrity, tables
+from telemetry.history import integrity, migration, tables
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.shared.damaged_files import keep_aside
+from telemetry.shared.formats import Age, Format, Stamp, backup_of, copy_of
 from telemetry.shared.whole_files import File, Way, write_files
 
-FORMAT = 1
-"""The file's `user_version`. Raise it with every change that an older release cannot read."""
 BYTES_MAX = 64 * 1024 * 1024
 ROWS_EACH_MAX = 200
 """Maximum allocations, and maximum evaluations, per job including its runs. One failing job must not evict the others."""
@@ -42,7 +42,7 @@ _INSTRUCTIONS_AT_ONCE = 100_000
 _ALLOCATION, _EVALUATION = "allocation", "evaluation"
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
 """SQLITE_ERROR covers a missing table or column."""
-_SCHEMA = f"""
+SCHEMA = f"""
 PRAGMA auto_vacuum = FULL;
 BEGIN IMMEDIATE;
 CREATE TABLE IF NOT EXISTS records (
@@ -52,7 +52,8 @@ CREATE TABLE IF NOT EXISTS records (
 );
 CREATE INDEX IF NOT EXISTS by_age ON records (at);
 CREATE INDEX IF NOT EXISTS with_log ON records (at) WHERE log IS NOT NULL;
-PRAGMA user_version = {FORMAT};
+{migration.RELEASE_TABLE};
+PRAGMA user_version = {Format.HISTORY.number};
 COMMIT;
 """
 _FORGET_LOGS = "UPDATE records SET log = NULL WHERE log IS NOT NULL"
@@ -78,10 +79,10 @@ class HistoryStore:
     """The file at *path*. Every method may block on the disk, and raises StoreError. Safe to use from several threads."""
 
     def __init__(self, path: Path, bytes_max: int = BYTES_MAX) -> None:
-        self.path = path
+        self.path = Format.HISTORY.path_in_use(path)
         # These names begin with the file's name, so that they move with it when a cluster is renamed.
-        self.backup_path = Path(f"{path}.backup")
-        self._backup_draft = Path(f"{path}.backup-draft")
+        self.backup_path = backup_of(self.path)
+        self._backup_draft = Path(f"{self.path}.backup-draft")
         self._bytes_max = bytes_max
         self._idle = threading.Condition()
         self._connections = 0
@@ -89,7 +90,8 @@ class HistoryStore:
     def save(self, items: Iterable[Allocation | Evaluation], now: float) -> list[Allocation]:
         """Add *items*, prune old and excess records, and return the allocations that have a new failure."""
         failed, touched = [], set()
-        with self._opened() as database:
+        with self._opened_to_write() as database:
+            migration.note_release(database)
             for item in items:
                 place = (
                     item.Namespace,
@@ -116,9 +118,9 @@ class HistoryStore:
         return _used_bytes(database) > self._bytes_max and 2 * database.execute(sizes).fetchone()[0] > self._bytes_max
 
     @contextmanager
-    def past(self) -> Iterator[sqlite3.Connection]:
+    def past(self, *, only_reads: bool = False) -> Iterator[sqlite3.Connection]:
         """Yield a connection for the tables of availability and runs, which a file of an older release lacks."""
-        with self._opened() as database:
+        with self._opened() if only_reads else self._opened_to_write() as database:
             database.executescript(tables.SCHEMA)
             try:
                 yield database
@@ -158,6 +160,11 @@ class HistoryStore:
 
         Only one thread may call this. After any error, the earlier backup is still there.
         """
+        with self._opened_to_write() as database:
+            self._copy(database, self.backup_path, is_cancelled)
+
+    def _copy(self, database: sqlite3.Connection, target: Path, is_cancelled: Callable[[], bool] = bool) -> None:
+        """Replace *target* with a checked copy of *database*, without log lines and without credentials."""
         locked_steps = count(1)
 
         def after_step(status: int, _remaining: int, _total: int) -> None:
@@ -166,19 +173,22 @@ class HistoryStore:
             if status == sqlite3.SQLITE_BUSY and next(locked_steps) > _LOCKED_STEPS_MAX:
                 raise StoreError(f"{self.path}: no backup was taken, because the file is locked")
 
-        with self._opened() as database, _draft(self._backup_draft):
+        with _draft(self._backup_draft):
             original = self.path.stat()
             if shutil.disk_usage(self.path.parent).free < original.st_size + SPARE_BYTES:
-                raise StoreError(f"{self.backup_path}: the disk has no room for a backup")
+                raise StoreError(f"{target}: the disk has no room for a backup")
             with closing(_connect_to_draft(self._backup_draft)) as copy:
                 database.backup(copy, pages=_PAGES_AT_ONCE, progress=after_step)
                 copy.set_progress_handler(is_cancelled, _INSTRUCTIONS_AT_ONCE)
                 copy.executescript(tables.SCHEMA)
                 integrity.check(copy)
                 copy.executescript(_FORGET_LOGS)
+                if _age_of(copy) is Age.OLDER:
+                    with copy:
+                        migration.mask_allocations(copy)
             # A history that was deleted in the meantime must not come back as a backup.
             if os.path.samestat(original, self.path.stat()):
-                self._backup_draft.replace(self.backup_path)
+                self._backup_draft.replace(target)
 
     def delete_leftovers(self) -> None:
         """Delete the draft that a crash has left, which can have log lines, and the backup of a deleted history."""
@@ -234,21 +244,29 @@ class HistoryStore:
                 self._idle.notify_all()
 
     @contextmanager
+    def _opened_to_write(self) -> Iterator[sqlite3.Connection]:
+        """Like `_opened`, but migrate an older file. It stays as it is until it has a copy."""
+        with self._opened() as database:
+            if _age_of(database) is Age.OLDER:
+                copy = copy_of(self.path, _number_of(database))
+                if not copy.exists():
+                    self._copy(database, copy)
+                migration.migrate(database)
+            yield database
+
+    @contextmanager
     def _opened(self) -> Iterator[sqlite3.Connection]:
         """Yield a connection whose changes are committed in one transaction."""
         try:
             self._create_if_missing()
             with self._connected() as database, database:
-                (version,) = database.execute("PRAGMA user_version").fetchone()
-                if version > FORMAT:
-                    raise StoreError(
-                        f"{self.path} has format {version}, and this Outrider reads format {FORMAT}; "
-                        "upgrade Outrider, or move the file aside"
-                    )
-                if version == 0 and self.backup_path.exists():
+                age = _age_of(database)
+                if age is Age.LATER:
+                    raise StoreError(f"{self.path} was replaced by the file of a later release; restart `serve`")
+                if age is Age.UNREADABLE and self.backup_path.exists():
                     raise Damaged(f"{self.path}: the file has lost its content")
-                if version < FORMAT:
-                    database.executescript(_SCHEMA)
+                if age is Age.UNREADABLE:
+                    database.executescript(SCHEMA)
                 database.execute("PRAGMA secure_delete = ON")
                 yield database
         except sqlite3.Error as error:
@@ -258,6 +276,16 @@ class HistoryStore:
             raise Damaged(f"{self.path}: a record cannot be read") from error
         except OSError as error:
             raise StoreError(f"{self.path}: {error.strerror}") from error
+
+
+def _number_of(database: sqlite3.Connection) -> int:
+    return int(database.execute("PRAGMA user_version").fetchone()[0])
+
+
+def _age_of(database: sqlite3.Connection) -> Age:
+    """An empty file has the number 0."""
+    number = _number_of(database)
+    return Format.HISTORY.age_of(Stamp(number) if number > 0 else None)
 
 
 def _create_private(path: Path) -> None:
@@ -291,7 +319,7 @@ def _restore(backup: Path, draft: Path) -> float | None:
             source.backup(database)
         return backup.stat().st_mtime
     with closing(_connect_to_draft(draft)) as database:
-        database.executescript(_SCHEMA)
+        database.executescript(SCHEMA)
     return None
 
 
@@ -303,10 +331,10 @@ def _is_sound(backup: Path) -> bool:
     try:
         with closing(_connect_to_backup(backup)) as database:
             integrity.check(database)
-            version: int = database.execute("PRAGMA user_version").fetchone()[0]
+            age = _age_of(database)
     except sqlite3.Error, msgspec.MsgspecError, UnicodeError:
         return False
-    return 0 < version <= FORMAT
+    return age in {Age.CURRENT, Age.OLDER}
 
 
 def _put_allocation(database: sqlite3.Connection, key: tuple[str, ...], allocation: Allocation, now: float) -> bool:

@@ -1,4 +1,4 @@
-"""Writes and prunes the tables of availability and runs. A release that does not know them ignores them."""
+"""Writes and prunes the tables of availability and runs."""
 
 import sqlite3
 from bisect import bisect_right

@@ -109,7 +109,7 @@ def test_a_snapshot_survives_a_restart_expires_with_its_incident_and_drops_disab
     assert "exit 1" not in file.read_text()
 
 
-def test_a_file_of_an_earlier_release_is_read_and_keeps_its_format(tmp_path, caplog):
+def test_a_file_of_an_earlier_release_is_read_whole(tmp_path, caplog):
     file, old = tmp_path / "f", json.loads(RELEASED.read_text())
     at = old["submissions"][-1][0] + 1
     old["ended"] = [
@@ -120,7 +120,8 @@ def test_a_file_of_an_earlier_release_is_read_and_keeps_its_format(tmp_path, cap
     IncidentHistory(file).take([down("web", at)], {}, at, [about(down("web", at))])
 
     new = json.loads(file.read_text())
-    old["ended"] = [each | {"facts": {}} for each in old["ended"]]  # Earlier releases ignore this field.
+    old["ended"] = [each | {"facts": {}} for each in old["ended"]]
     assert (None, [], []) == (new.pop("unreachable"), new.pop("server_logs"), new.pop("leaders"))
+    del old["version"], new["version"], new["release"]
     assert [] == new.pop("tallies") == new.pop("exchanges")
     assert (1, old, "") == (len(new.pop("snapshots")), new, caplog.text)

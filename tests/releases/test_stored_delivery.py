@@ -177,6 +177,7 @@ def values_in(stored, place=()):
 def test_no_optional_field_of_a_stored_file_is_lost(name, written_again):
     for file in stored("67a2f9de", f"{name}-additions.jsonl").splitlines():
         lost = set(values_in(json.loads(file))) - set(values_in(json.loads(written_again(file))))
+        lost.remove((("version",), 2))
 
         assert set() == {(path, value) for path, value in lost if path[-1] not in UNUSED and "alertmanager" not in path}
 
@@ -184,5 +185,6 @@ def test_no_optional_field_of_a_stored_file_is_lost(name, written_again):
 def test_the_stored_servers_open_whole():
     folder = Path(__file__).with_name("d8d04147")
     stored = json.loads((folder / "servers.json").read_bytes())
+    del stored["version"]
 
     assert stored | {"federated": []} == json.loads(msgspec.json.encode(read_roster(folder)))

@@ -9,8 +9,9 @@ from compose.install.standalone.roster import Roster, read_roster, save_roster
 from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.serve.running.plan import ServePlan
 from compose.serve.running.renames import KnownRegion, KnownRegions, ServerIdentity, is_same_nomad, regions_of
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 
 log = logging.getLogger("outrider.serve")
 
@@ -34,7 +35,7 @@ def report_open_notifications(folder: Path, plan: ServePlan) -> None:
     """Name the alerts whose end `--notify` would have sent. Alertmanager cannot close them."""
     for key in plan.regions:
         file = RegionFiles(folder, *key).notifications_file
-        stored = read_state(file, decoded, "the notifications") or StoredNotifications()
+        stored = StateFile(file, Format.NOTIFICATIONS).read(decoded) or StoredNotifications()
         unfinished = {incident.key for incident in stored.incidents}
         left = [link.told for key, link in stored.links.items() if key in unfinished or link.owed or not link.end]
         if left and stored.services:

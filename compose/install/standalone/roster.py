@@ -8,10 +8,11 @@ import msgspec
 from msgspec.structs import replace
 
 from compose.install.configure.text import DEFAULT_CLUSTER
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import settings_of
 from compose.settings.short_file import completed, read_mapping
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -29,7 +30,7 @@ class FoundServer(msgspec.Struct, frozen=True, kw_only=True):
     raft_id: str = ""
 
 
-class Roster(msgspec.Struct, frozen=True, kw_only=True, tag_field="version", tag=1):
+class Roster(msgspec.Struct, frozen=True, kw_only=True):
     """The servers of the region behind *nomad_addr*."""
 
     nomad_addr: str
@@ -121,14 +122,14 @@ def _decoded(content: bytes) -> Roster:
 
 def read_roster(folder: Path) -> Roster | None:
     """Return the remembered servers."""
-    return read_state(folder / FILE, _decoded, "the remembered servers")
+    return StateFile(folder / FILE, Format.SERVERS).read(_decoded)
 
 
 def save_roster(folder: Path, roster: Roster) -> KeptFile:
     """Remember *roster*, and return its file."""
-    file = KeptFile(folder / FILE)
+    file = KeptFile(StateFile(folder / FILE, Format.SERVERS))
     try:
-        file.write(msgspec.json.encode(roster))
+        file.write(Format.SERVERS.encoded(roster))
     except NotWritten as error:
         log.warning(
             "the servers cannot be saved, so a start while Nomad is down watches only NOMAD_ADDR error=%r", str(error)

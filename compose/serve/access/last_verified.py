@@ -13,11 +13,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state_folder import KeptFile
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.nomad.reader import Reader, read
 from telemetry.nomad.refusals import is_refusal
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -89,10 +90,9 @@ class LastVerified:
     """Whether one region has ACLs, and the rights of its visitors. Only the former is saved. Thread-safe."""
 
     def __init__(self, file: Path) -> None:
-        self._stored = (
-            read_state(file, msgspec.json.Decoder(_StoredAccess).decode, "the saved ACL mode") or _StoredAccess()
-        )
-        self._file = KeptFile(file, None if self.has_acls is None else msgspec.json.encode(self._stored))
+        self._file = StateFile(file, Format.ACLS)
+        self._stored = self._file.read(msgspec.json.Decoder(_StoredAccess).decode) or _StoredAccess()
+        self._kept = KeptFile(self._file, None if self.has_acls is None else Format.ACLS.encoded(self._stored))
         self._lock = threading.Lock()
         self._grants: dict[bytes, _Grants] = {}
         self._probe: threading.Thread | None = None
@@ -107,7 +107,7 @@ class LastVerified:
     def restore_file(self) -> None:
         """Write the file again if it is missing."""
         with self._lock:
-            self._file.restore()
+            self._kept.restore()
 
     @property
     def has_acls(self) -> bool | None:
@@ -137,9 +137,9 @@ class LastVerified:
             self._stored = _StoredAccess(has_acls)
             # If the disk is full, an outdated "no ACLs" must not outlive a restart.
             with suppress(OSError):  # The write then fails too.
-                self._file.path.unlink()
+                self._file.path_in_use.unlink()
             try:
-                self._file.write(msgspec.json.encode(self._stored))
+                self._kept.write(Format.ACLS.encoded(self._stored))
             except NotWritten as error:
                 log.warning("the ACL mode cannot be saved error=%r", str(error))
 

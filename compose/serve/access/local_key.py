@@ -5,7 +5,7 @@ import secrets
 from pathlib import Path
 
 from compose.inspection.silence_requests import KEY_FILE
-from compose.serve.storage.state_folder import KeptFile
+from compose.serve.storage.state_folder import KeptFile, PlainFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -17,7 +17,7 @@ class LocalKey:
     def __init__(self, folder: Path) -> None:
         self.file = folder.absolute() / KEY_FILE
         self.key = secrets.token_hex().encode()
-        self._kept = KeptFile(self.file)
+        self._kept = KeptFile(PlainFile(self.file))
         try:
             self._kept.write(self.key)
         except NotWritten as error:

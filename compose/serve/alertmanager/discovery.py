@@ -8,9 +8,10 @@ import msgspec
 
 from compose.alertmanager_api.addresses import discovered, listed_urls, ruler_urls
 from compose.serve.access.logins import in_this_process
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -19,7 +20,7 @@ FILE_NAME = "alertmanagers.json"
 ROUND_SECONDS = 5.0
 
 
-class _StoredLists(msgspec.Struct, tag_field="version", tag=1):
+class _StoredLists(msgspec.Struct):
     by_ruler: dict[str, list[str]] = {}
 
 
@@ -27,9 +28,9 @@ class AlertmanagerDiscovery:
     """Has the URLs to which `serve` sends. It asks in its own thread, so that a hung Prometheus delays nothing."""
 
     def __init__(self, folder: Path, settings: Settings) -> None:
-        path = folder / FILE_NAME
-        stored = read_state(path, msgspec.json.Decoder(_StoredLists).decode, "the list of Alertmanagers")
-        self.file = KeptFile(path, msgspec.json.encode(stored) if stored else None)
+        file = StateFile(folder / FILE_NAME, Format.ALERTMANAGERS)
+        stored = file.read(msgspec.json.Decoder(_StoredLists).decode)
+        self.file = KeptFile(file, Format.ALERTMANAGERS.encoded(stored) if stored else None)
         self._by_ruler = stored.by_ruler if stored else {}
         self._settings = settings
         self._is_failing = False
@@ -73,7 +74,7 @@ class AlertmanagerDiscovery:
         self._by_ruler = by_ruler
         log.info("Prometheus has discovered alertmanagers=%s", ",".join(self.urls))
         try:
-            self.file.write(msgspec.json.encode(_StoredLists(by_ruler)))
+            self.file.write(Format.ALERTMANAGERS.encoded(_StoredLists(by_ruler)))
         except NotWritten as error:
             log.warning("the list of Alertmanagers cannot be saved error=%r", str(error))
 

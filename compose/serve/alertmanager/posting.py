@@ -256,7 +256,7 @@ class Posting:
         with self.feed.lock:
             if not self._peers.decides and self.feed.clock.monotonic() - self._decided_at >= HANDOVER_SECONDS:
                 return b"null"
-            return stored.encoded(each for each in self._table.incidents.values() if not _is_of_process(each))
+            return stored.encoded_for_peer(each for each in self._table.incidents.values() if not _is_of_process(each))
 
     def _copy(self, content: bytes, are_decided: bool) -> None:
         """If two processes start together, the one whose file is older takes the incidents of the other."""

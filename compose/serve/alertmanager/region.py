@@ -21,7 +21,6 @@ from compose.serve.incidents.feed import IncidentFeed
 from compose.serve.incidents.table import IncidentTable
 from compose.serve.messages.writer import Messages
 from compose.serve.sending.threads import repeat_in_thread
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
 from compose.settings.file import Settings
 from telemetry.alerting.alerts import STANDALONE
@@ -29,7 +28,9 @@ from telemetry.catalogue.verdicts import ALERT_FIRING, ALERT_OVERRULED, DELIVERY
 from telemetry.jobs.jobs import text_of
 from telemetry.metrics.registry import Sampled
 from telemetry.shared.clock import Clock
-from telemetry.shared.whole_files import File, NotWritten, Way, is_missing, write_files
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
+from telemetry.shared.whole_files import NotWritten
 from telemetry.watching.exporter import RegionExporter
 
 log = logging.getLogger("outrider.serve")
@@ -55,7 +56,8 @@ class RegionDelivery:
         self._settings = settings
         self._host_clock = clock
         self._senders: dict[str, AlertmanagerSender] = {}
-        stored = read_state(state.outbox_file, decoded_with_links, "the sent alerts") or StoredDelivery([], {})
+        self._file = StateFile(state.outbox_file, Format.OUTBOX)
+        stored = self._file.read(decoded_with_links) or StoredDelivery([], {})
         table = IncidentTable(self._messages(), stored.incidents, own_group)
         self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
         self._posting = Posting(self._feed, reaches_alertmanager=self._reaches_alertmanager, links=stored.links)
@@ -217,8 +219,8 @@ class RegionDelivery:
             content = encoded(self._feed.table.incidents.values(), self._posting.links.stored)
             size = self._feed.size
         try:
-            if content != self._saved or (size and is_missing(self._state.outbox_file)):
-                write_files([File(self._state.outbox_file, content, Way.REPLACE, mode=0o600)])
+            if content != self._saved or (size and not self._file.is_current):
+                self._file.write(content)
         except NotWritten as error:
             if not self._is_unsaved:
                 log.warning("the sent alerts cannot be saved error=%r", str(error))

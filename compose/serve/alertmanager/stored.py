@@ -1,7 +1,7 @@
-"""The incidents for Alertmanager, as a file or a peer has them. Version 2 is written; version 1 is read too."""
+"""The incidents for Alertmanager, as a file or a peer has them. Format 3 has more fields than format 2."""
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -11,19 +11,23 @@ from compose.serve.alertmanager.wanted import own_group
 from compose.serve.incidents.incident import Incident
 from compose.serve.incidents.migration import FormerEntry, incidents_of
 from compose.serve.incidents.stored import packed, unpacked
+from telemetry.nomad.masking import public_url
+from telemetry.shared.formats import PEER_NUMBER, Format, stamp_in, stamped
 
 
-class _PostedIncidents(msgspec.Struct, tag_field="version", tag=2):
+class _PostedIncidents(msgspec.Struct):
     incidents: list[Incident] = []
     links: dict[str, IncidentLinks] = {}
     """Only in the file. Whoever can read them can acknowledge."""
 
 
-class _FormerOutbox(msgspec.Struct, tag_field="version", tag=1):
+class _FormerOutbox(msgspec.Struct):
+    version: Literal[1]
     entries: list[FormerEntry] = []
 
 
-_DECODER = msgspec.json.Decoder(_PostedIncidents | _FormerOutbox)
+_DECODER = msgspec.json.Decoder(_PostedIncidents)
+_FORMER_DECODER = msgspec.json.Decoder(_FormerOutbox)
 
 
 class StoredDelivery(NamedTuple):
@@ -34,8 +38,13 @@ class StoredDelivery(NamedTuple):
 
 
 def encoded(incidents: Iterable[Incident], links: dict[str, IncidentLinks] | None = None) -> bytes:
-    """Return *incidents* and their *links* as JSON."""
-    return msgspec.json.encode(_PostedIncidents(packed(incidents), links or {}))
+    """Return *incidents* and their *links* as the content of the file."""
+    return Format.OUTBOX.encoded(_PostedIncidents(packed(incidents), links or {}))
+
+
+def encoded_for_peer(incidents: Iterable[Incident]) -> bytes:
+    """Return *incidents* as a peer copies them."""
+    return stamped(_PostedIncidents(packed(incidents)), PEER_NUMBER)
 
 
 def decoded(content: bytes) -> list[Incident]:
@@ -45,11 +54,27 @@ def decoded(content: bytes) -> list[Incident]:
 
 def decoded_with_links(content: bytes) -> StoredDelivery:
     """Return all that *content* has. Raises msgspec.MsgspecError."""
-    stored: _PostedIncidents | _FormerOutbox = _DECODER.decode(content)
-    if isinstance(stored, _PostedIncidents):
-        return StoredDelivery(list(map(_without_told, unpacked(stored.incidents))), stored.links)
-    migrated = incidents_of(stored.entries, own_group, _is_firing, has_posts=True)
-    return StoredDelivery([_without_told(replace(incident, told={"": told})) for incident, told in migrated], {})
+    stored = _decoded_former(content) if stamp_in(content).number == 1 else _decoded_present(content)
+    incidents = [_with_public_runbooks(_without_told(incident)) for incident in stored.incidents]
+    return StoredDelivery(incidents, stored.links)
+
+
+def _decoded_present(content: bytes) -> StoredDelivery:
+    stored = _DECODER.decode(content)
+    return StoredDelivery(unpacked(stored.incidents), stored.links)
+
+
+def _decoded_former(content: bytes) -> StoredDelivery:
+    migrated = incidents_of(_FORMER_DECODER.decode(content).entries, own_group, _is_firing, has_posts=True)
+    return StoredDelivery([replace(incident, told={"": told}) for incident, told in migrated], {})
+
+
+def _with_public_runbooks(incident: Incident) -> Incident:
+    """Up to release 0.7.0, a runbook kept its login. A post keeps its labels, because Alertmanager needs them for its end."""
+    for member in incident.members.values():
+        team, severity, runbook = member.record.owner
+        member.record = replace(member.record, owner=(team, severity, public_url(runbook)))
+    return incident
 
 
 def _without_told(incident: Incident) -> Incident:

@@ -19,13 +19,14 @@ from compose.serve.evidence.server_logs import ServerLogs, log_opening_of
 from compose.serve.evidence.snapshots import JobSnapshot, kept, opening_of
 from compose.serve.evidence.tallies import AlertTally, RecordId, record_id, updated_tallies, with_planned
 from compose.serve.incidents.sent import Exchange
-from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord, RecordKey, Subject
 from telemetry.alerting.stored import former_details, packed, renamed_key, unpacked
 from telemetry.cluster.leadership import Sighting, with_sighting
+from telemetry.nomad.masking import without_logins
 from telemetry.shared.compiled import compiled
-from telemetry.shared.whole_files import File, Way, is_missing, write_files
+from telemetry.shared.formats import Format, stamp_in
+from telemetry.shared.state_files import StateFile
 
 KEPT_SECONDS = 30 * 86_400.0
 KEPT_MAX = 10_000
@@ -38,7 +39,7 @@ SERVER_LOGS_MAX = 500
 Submission = tuple[float, JobKey]
 
 
-class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
+class _StoredIncidents(msgspec.Struct, frozen=True):
     ended: list[AlertRecord] = []
     submissions: list[Submission] = []
     snapshots: list[JobSnapshot] = []
@@ -49,8 +50,11 @@ class _StoredIncidents(msgspec.Struct, frozen=True, tag_field="version", tag=1):
     exchanges: list[StoredExchange] = []
 
 
-def _unpacked(stored: _StoredIncidents) -> _StoredIncidents:
+def _decoded(content: bytes) -> _StoredIncidents:
     """Return the content of a file with all its details, whichever release wrote it."""
+    if stamp_in(content).number == 1:
+        content = without_logins(content)
+    stored = msgspec.json.decode(content, type=compiled(_StoredIncidents))
     snapshots = [replace(each, details=each.details or former_details(each.cause)) for each in stored.snapshots]
     tallies = [replace(tally, record=_renamed_id(tally.record)) for tally in stored.tallies]
     exchanges = [replace(each, records=tuple(map(_renamed_id, each.records))) for each in stored.exchanges]
@@ -95,9 +99,8 @@ class IncidentHistory:
     """A region's incident history. One thread writes it, and any thread may read it."""
 
     def __init__(self, file: Path) -> None:
-        self._file = file
-        decoder = msgspec.json.Decoder(compiled(_StoredIncidents))
-        self._stored = _unpacked(read_state(file, decoder.decode, "the past incidents") or _StoredIncidents())
+        self._file = StateFile(file, Format.INCIDENTS)
+        self._stored = self._file.read(_decoded) or _StoredIncidents()
         self._written = self._stored
 
     def take(
@@ -153,9 +156,8 @@ class IncidentHistory:
             tallies=with_planned(tallies, still_open, is_silenced, now),
             exchanges=exchanges_about(all_exchanges, set(map(record_id, kept_records)))[-EXCHANGES_MAX:],
         )
-        if self._stored != self._written or is_missing(self._file):
-            content = msgspec.json.encode(replace(self._stored, ended=packed(self._stored.ended)))
-            write_files([File(self._file, content, Way.REPLACE, mode=0o600)])
+        if self._stored != self._written or not self._file.is_current:
+            self._file.write(Format.INCIDENTS.encoded(replace(self._stored, ended=packed(self._stored.ended))))
             self._written = self._stored
 
     def incidents(self, records: Iterable[AlertRecord]) -> list[RecordedIncident]:

@@ -17,11 +17,12 @@ from compose.serve.notify.notifier import Notifier
 from compose.serve.notify.service import NotifyService
 from compose.serve.notify.stored import StoredNotifications, decoded
 from compose.serve.sending.threads import repeat_in_thread
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import KeptFile
 from compose.settings.file import Settings
+from telemetry.shared.formats import Format
 from telemetry.shared.region_log import log_for
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 from telemetry.watching.exporter import RegionExporter
 
@@ -53,12 +54,13 @@ class RegionNotifications:
 
     def __init__(self, exporter: RegionExporter, state: RegionFiles, settings: Settings) -> None:
         self._state = state
-        stored = read_state(state.notifications_file, decoded, "the notifications") or StoredNotifications()
+        file = StateFile(state.notifications_file, Format.NOTIFICATIONS)
+        stored = file.read(decoded) or StoredNotifications()
         if self._take_stop_mark():
             stored.running_at = 0.0
         table = IncidentTable(self._messages(settings), stored.incidents, own_group)
         self._feed = IncidentFeed(table=table, region_state=exporter.region_state, clock=exporter.clock)
-        self.file = KeptFile(state.notifications_file)
+        self.file = KeptFile(file)
         self.notifier = Notifier(self._feed, stored, self.file.write, self._request, socket.gethostname())
         self._senders: dict[str, threading.Thread] = {}
         self._writer: threading.Thread | None = None

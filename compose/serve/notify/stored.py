@@ -1,4 +1,6 @@
-"""The file of `--notify`. Version 2 is written; version 1 is read too."""
+"""The file of `--notify`. Format 3 has more fields than format 2."""
+
+from typing import Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -10,9 +12,11 @@ from compose.serve.incidents.notifications import Notification, NotificationStat
 from compose.serve.incidents.stored import packed, unpacked
 from compose.serve.notify.audience import own_group
 from compose.serve.notify.reminders import PAGE_GAPS
+from telemetry.nomad.masking import without_logins
+from telemetry.shared.formats import Format, stamp_in
 
 
-class StoredNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=2):
+class StoredNotifications(msgspec.Struct, kw_only=True):
     """One write stores the incidents with their records, their answers and what each service was told."""
 
     incidents: list[Incident] = []
@@ -40,9 +44,10 @@ class _Notified(NotifiedIncident, kw_only=True):
     run_causes: tuple[str, ...] = ()
 
 
-class _FormerNotifications(msgspec.Struct, kw_only=True, tag_field="version", tag=1):
+class _FormerNotifications(msgspec.Struct, kw_only=True):
     """Releases 0.5.0 and 0.6.0 stored the last message of each group, and a queue of written messages."""
 
+    version: Literal[1]
     entries: list[FormerEntry] = []
     open_groups: dict[str, Notification] = {}
     unsent: list[_Unsent] = []
@@ -52,20 +57,24 @@ class _FormerNotifications(msgspec.Struct, kw_only=True, tag_field="version", ta
     link_secret: bytes = b""
 
 
-_DECODER = msgspec.json.Decoder(StoredNotifications | _FormerNotifications)
+_DECODER = msgspec.json.Decoder(StoredNotifications)
+_FORMER_DECODER = msgspec.json.Decoder(_FormerNotifications)
 _FORMER_HOLDER = "notify"
 
 
 def encoded(stored: StoredNotifications) -> bytes:
     """Return the content of the file."""
-    return msgspec.json.encode(replace(stored, incidents=packed(stored.incidents)))
+    return Format.NOTIFICATIONS.encoded(replace(stored, incidents=packed(stored.incidents)))
 
 
 def decoded(content: bytes) -> StoredNotifications:
     """Return what *content* has. Raises msgspec.MsgspecError."""
-    stored: StoredNotifications | _FormerNotifications = _DECODER.decode(content)
-    if isinstance(stored, _FormerNotifications):
-        return _migrated(stored)
+    number = stamp_in(content).number
+    if number <= 2:
+        content = without_logins(content)
+    if number == 1:
+        return _migrated(_FORMER_DECODER.decode(content))
+    stored = _DECODER.decode(content)
     return replace(stored, incidents=unpacked(stored.incidents))
 
 

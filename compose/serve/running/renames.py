@@ -12,9 +12,10 @@ from pathlib import Path
 import msgspec
 
 from compose.serve.running.plan import Key, ServePlan
-from compose.serve.storage.damaged_state import read_state
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.state_folder import KeptFile
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
@@ -44,7 +45,7 @@ class KnownRegion(msgspec.Struct, kw_only=True, omit_defaults=True):
         return self.cluster, self.region
 
 
-class _RegionsFile(msgspec.Struct, tag_field="version", tag=1):
+class _RegionsFile(msgspec.Struct):
     regions: list[KnownRegion] = []
 
 
@@ -76,10 +77,9 @@ class KnownRegions:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._file = KeptFile(folder / FILE)
-        stored = (
-            read_state(folder / FILE, msgspec.json.Decoder(_RegionsFile).decode, "the known regions") or _RegionsFile()
-        )
+        file = StateFile(folder / FILE, Format.REGIONS)
+        self._file = KeptFile(file)
+        stored = file.read(msgspec.json.Decoder(_RegionsFile).decode) or _RegionsFile()
         self._regions = stored.regions
         self.present_names: dict[str, str] = {}
         """The present name of each renamed cluster, by a former name that no cluster has now."""
@@ -200,7 +200,7 @@ class KnownRegions:
         return next(name for name in unknown if not RegionFiles(self._folder, name, region).files())
 
     def _save(self) -> None:
-        self._file.write(msgspec.json.encode(_RegionsFile(self._regions)))
+        self._file.write(Format.REGIONS.encoded(_RegionsFile(self._regions)))
 
 
 def _present_names(matches: dict[Key, KnownRegion]) -> dict[str, str]:

@@ -22,6 +22,7 @@ from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
 from compose.serve.running.plan import ClusterLogin, Key, RegionPlan, ServePlan, discovery_of, token_from
 from compose.serve.running.renames import KnownRegions
+from compose.serve.storage.later_state import report_later_state
 from compose.serve.storage.state import RegionFiles
 from compose.serve.storage.writable import StateDisk
 from compose.settings.file import Settings
@@ -255,6 +256,7 @@ class WatchedRegions:
         self._disk = StateDisk(folder)
         self.local_key = LocalKey(folder) if plan.standalone else None
         self.alertmanagers = AlertmanagerDiscovery(folder, plan.settings)
+        self._later_state = report_later_state(folder)
         self.follow(plan)
         if not plan.standalone:
             self.alertmanagers.start()
@@ -359,12 +361,15 @@ class WatchedRegions:
                 watched.month.renew()
 
     def note_troubles(self, refusal: str, unwatched: Mapping[str, str] | None) -> None:
-        """Let the first region warn of refused settings, of the *unwatched* regions and of the state disk."""
+        """Let the first region warn of refused settings, of the *unwatched* regions and of the state folder."""
         failures = sum(watched.exporter.failed_saves for watched in self.regions.values())
         write_error = self._disk.error(failures, self._clock.monotonic())
+        later_state = self._later_state
         for watched in self.regions.values():
             troubles = watched.exporter.region_state.troubles
             troubles.regions = {region for _, region in self.regions}
+            troubles.later_state = later_state
+            later_state = ""
             troubles.refusal, troubles.write_error, troubles.unwatched = refusal, write_error, unwatched
             refusal, write_error, unwatched = "", "", {}
 

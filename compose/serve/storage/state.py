@@ -11,12 +11,12 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from compose.serve.storage.damaged_state import read_state
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import RegionRole
 from telemetry.scrape.members import KnownTargets
 from telemetry.shared.compiled import compiled
-from telemetry.shared.whole_files import File, Way, write_files
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from telemetry.watching.state.saved_state import BYTES_MAX, SavedState, decoded
 
 _REGION_FILE = re.compile(r"[a-z]+@([^@]+)@([^@]+)\.(?:json|sqlite)")
@@ -61,35 +61,35 @@ class RegionFiles:
     @property
     def checks_file(self) -> Path:
         """The file that the exporter writes."""
-        return self._file("checks")
+        return self._file(Format.CHECKS)
 
     @property
     def history_file(self) -> Path:
         """The SQLite file with the failures."""
-        return self._file("history").with_suffix(".sqlite")
+        return self._file(Format.HISTORY)
 
     @property
     def incidents_file(self) -> Path:
         """The file with the ended alerts."""
-        return self._file("incidents")
+        return self._file(Format.INCIDENTS)
 
     @property
     def outbox_file(self) -> Path:
         """The file with the incidents for Alertmanager, and their posts."""
-        return self._file("outbox")
+        return self._file(Format.OUTBOX)
 
     @property
     def notifications_file(self) -> Path:
         """The file with the incidents, links and silences of `--notify`."""
-        return self._file("notifications")
+        return self._file(Format.NOTIFICATIONS)
 
     @property
     def stop_mark(self) -> Path:
         """An empty file that exists while `notifications_file` has all that was sent, because `serve` has stopped."""
-        return self.notifications_file.with_suffix(".json.stopped")
+        return Path(f"{Format.NOTIFICATIONS.path_in_use(self.notifications_file)}.stopped")
 
     def files(self) -> list[Path]:
-        """Return the files that exist, with the history's backup and journals, and the damaged files that were kept."""
+        """Return the files that exist, with the history's backup and journals, and the copies that were kept."""
         return sorted(path for kind in ("json", "sqlite") for path in self.folder.glob(f"*{self.suffix}.{kind}*"))
 
     def move_to(self, other: RegionFiles) -> None:
@@ -104,24 +104,41 @@ class RegionFiles:
     @property
     def acls_file(self) -> Path:
         """The file that says whether the region has ACLs."""
-        return self._file("acls")
+        return self._file(Format.ACLS)
 
     def saved_state(self) -> SavedState:
         """Return the stored alerts and jobs."""
-        return read_state(self.checks_file, decoded, "the saved alerts", BYTES_MAX) or SavedState()
+        return StateFile(self.checks_file, Format.CHECKS).read(decoded, BYTES_MAX) or SavedState()
 
     def agents(self) -> dict[RegionRole, KnownTargets]:
         """Return the agents that were found before the restart."""
-        decoder = msgspec.json.Decoder(compiled(dict[AgentRole, list[Target]]))
-        saved = read_state(self._file("agents"), decoder.decode, "the saved list of agents", BYTES_MAX) or {}
+        saved = self._agents_file.read(_decoded_agents, BYTES_MAX) or {}
         return {
             RegionRole(self.cluster, self.region, role): KnownTargets.of(targets) for role, targets in saved.items()
         }
 
     def save_agents(self, known: Mapping[RegionRole, KnownTargets]) -> None:
         """Write the agents if they have changed. Raises NotWritten."""
-        content = msgspec.json.encode({place.role: list(each.targets.values()) for place, each in known.items()})
-        write_files([File(self._file("agents"), content, Way.REPLACE, mode=0o600)])
+        agents = {place.role.value: list(each.targets.values()) for place, each in known.items()}
+        self._agents_file.write(Format.AGENTS.encoded(agents))
 
-    def _file(self, subject: str) -> Path:
-        return self.folder / f"{subject}{self.suffix}.json"
+    @property
+    def _agents_file(self) -> StateFile:
+        return StateFile(self._file(Format.AGENTS), Format.AGENTS)
+
+    def _file(self, form: Format) -> Path:
+        return self.folder / f"{form.stem}{self.suffix}{form.extension}"
+
+
+class _StoredAgents(msgspec.Struct):
+    """Its fields are the values of `AgentRole`."""
+
+    server: list[Target] | None = None
+    client: list[Target] | None = None
+    exporter: list[Target] | None = None
+
+
+def _decoded_agents(content: bytes) -> dict[AgentRole, list[Target]]:
+    stored = msgspec.json.decode(content, type=compiled(_StoredAgents))
+    by_role = {AgentRole.SERVER: stored.server, AgentRole.CLIENT: stored.client, AgentRole.EXPORTER: stored.exporter}
+    return {role: targets for role, targets in by_role.items() if targets is not None}

@@ -5,7 +5,9 @@ import logging
 import os
 import threading
 from pathlib import Path
+from typing import NamedTuple
 
+from telemetry.shared.state_files import StateFile
 from telemetry.shared.whole_files import File, NotWritten, Way, is_missing, write_files
 
 log = logging.getLogger("outrider.serve")
@@ -90,11 +92,26 @@ class FolderLock:
         self._problem = str(error)
 
 
+class PlainFile(NamedTuple):
+    """A file without a format, which no later process reads."""
+
+    path: Path
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the file exists."""
+        return not is_missing(self.path)
+
+    def write(self, content: bytes) -> None:
+        """Replace the file. Raises NotWritten."""
+        write_files([File(self.path, content, Way.REPLACE, mode=0o600)])
+
+
 class KeptFile:
     """A state file that is written only when something changes. It remembers its content for `restore`. Thread-safe."""
 
-    def __init__(self, path: Path, content: bytes | None = None) -> None:
-        self.path = path
+    def __init__(self, file: StateFile | PlainFile, content: bytes | None = None) -> None:
+        self._file = file
         self._content = content
         self._has_failed = False
         self._lock = threading.RLock()
@@ -104,14 +121,14 @@ class KeptFile:
         with self._lock:
             self._content = content
             self._has_failed = True
-            write_files([File(self.path, content, Way.REPLACE, mode=0o600)])
+            self._file.write(content)
             self._has_failed = False
 
     def restore(self) -> None:
-        """Write the file again if it is missing, or if the last write has failed."""
+        """Write the file again if it is missing or older, or if the last write has failed."""
         with self._lock:
             had_failed = self._has_failed
-            if self._content is None or not (had_failed or is_missing(self.path)):
+            if self._content is None or (self._file.is_current and not had_failed):
                 return
             try:
                 self.write(self._content)

@@ -16,7 +16,7 @@ from telemetry.scrape.endpoint import query_of
 from telemetry.watching.polling.readers import Reading
 from telemetry.watching.region_state import RegionState
 from telemetry.watching.state.merging import merged
-from telemetry.watching.state.saved_state import SavedState, decoded, encoded
+from telemetry.watching.state.saved_state import SavedState, decoded, encoded_for_peer
 from telemetry.watching.state.settings import ExporterSettings
 
 log = logging.getLogger(__name__)
@@ -33,14 +33,14 @@ TIMEOUT_SECONDS = 1.0
 def state_for_peer(region_state: RegionState, query: Mapping[str, str]) -> bytes:
     """Return the body of `/state`: the whole saved state, or with `only=records` the records."""
     if query.get("only") == "records":
-        return encoded(
+        return encoded_for_peer(
             SavedState(
                 region_state.alert_store.records_for_peer(region_state.started_at),
                 started_at=region_state.started_at,
                 standing=region_state.peers.standing(),
             )
         )
-    return encoded(msgspec.structs.replace(region_state.saved_state(), started_at=region_state.started_at))
+    return encoded_for_peer(msgspec.structs.replace(region_state.saved_state(), started_at=region_state.started_at))
 
 
 def with_peers(settings: ExporterSettings) -> SavedState:

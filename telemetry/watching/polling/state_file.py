@@ -3,7 +3,9 @@
 import logging
 from pathlib import Path
 
-from telemetry.shared.whole_files import File, NotWritten, Way, is_missing, write_files
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
+from telemetry.shared.whole_files import NotWritten
 from telemetry.watching.polling.readers import Reading
 from telemetry.watching.state.saved_state import SavedState, encoded
 
@@ -21,7 +23,7 @@ class StateWriter:
     task = "state"
 
     def __init__(self, path: Path, reading: Reading) -> None:
-        self._path = path
+        self._file = StateFile(path, Format.CHECKS)
         self._reading = reading
         self._written: SavedState | None = None
         self._has_failed = False
@@ -34,10 +36,10 @@ class StateWriter:
         """Write the file if the state has changed, or the file is missing."""
         saved_state = self._reading.region_state.saved_state()
         pause = min(max(SAVE_SECONDS, len(saved_state.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
-        if saved_state == self._written and not is_missing(self._path):
+        if saved_state == self._written and self._file.is_current:
             return pause
         try:
-            write_files([File(self._path, encoded(saved_state), Way.REPLACE, mode=0o600)])
+            self._file.write(encoded(saved_state))
         except NotWritten as error:
             if not self._has_failed:
                 log.warning("cannot write the state file error=%r", str(error))

@@ -20,6 +20,8 @@ class OwnTroubles:
     """Why the last reload was refused, or ""."""
     write_error: str | None = None
     """Why the state cannot be saved, or ""."""
+    later_state: str | None = None
+    """Which state files a later release has written, or ""."""
     unwatched: Mapping[str, str] | None = None
     """Why each federated region is not watched."""
     regions: Collection[str] = ()
@@ -32,6 +34,7 @@ def of_process(troubles: OwnTroubles, alert_store: AlertStore) -> Results:
     """Evaluate the alerts that every installation has."""
     return {
         alerts.SETTINGS_REFUSED: _of_error(troubles.refusal),
+        alerts.STATE_TOO_NEW: _of_error(troubles.later_state),
         alerts.STATE_UNSAVED: _of_error(troubles.write_error),
         alerts.REGION_UNWATCHED: _of_regions(troubles, alert_store),
     }

@@ -1,6 +1,7 @@
-"""What an exporter keeps across a restart, and its formats. Version 2 is written; version 1 is read too."""
+"""What an exporter keeps across a restart, and its formats. Format 3 has more fields than format 2."""
 
 from collections import defaultdict
+from typing import Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -16,12 +17,14 @@ from telemetry.jobs.policies.page import GroupState, GroupStatus
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import FailingService, StoredGroup
 from telemetry.jobs.vanished import VanishedGroup
+from telemetry.nomad.masking import without_logins
+from telemetry.shared.formats import PEER_NUMBER, Format, stamp_in, stamped
 from telemetry.watching.state.peer_views import Standing
 
 BYTES_MAX = 64 * 1024 * 1024
 
 
-class SavedState(msgspec.Struct, frozen=True, tag_field="version", tag=2):
+class SavedState(msgspec.Struct, frozen=True):
     """The alert records, and the evaluators' state that cannot be recovered from Nomad."""
 
     records: list[AlertRecord] = []
@@ -43,13 +46,14 @@ class SavedState(msgspec.Struct, frozen=True, tag_field="version", tag=2):
     """The IDs of the cluster's public keys."""
 
 
-class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
+class _Version1(msgspec.Struct, frozen=True):
     """Version 1 of the state file.
 
     Each entry begins with namespace, job and group. An entry of *served* ends with the Raft index of a job version that
     has served.
     """
 
+    version: Literal[1]
     passed: list[tuple[str, str, str, str]] = []
     served: list[tuple[str, str, str, int]] = []
     failing: list[tuple[str, str, str, str, str, float]] = []
@@ -69,22 +73,33 @@ class _Version1(msgspec.Struct, frozen=True, tag_field="version", tag=1):
         )
 
 
-_DECODER = msgspec.json.Decoder(SavedState | _Version1)
+_DECODER = msgspec.json.Decoder(SavedState)
+_FORMER_DECODER = msgspec.json.Decoder(_Version1)
 
 
 def encoded(saved_state: SavedState) -> bytes:
-    """Return *saved_state* as JSON."""
-    return msgspec.json.encode(replace(saved_state, records=packed(saved_state.records)))
+    """Return the content of the state file."""
+    return Format.CHECKS.encoded(_packed(saved_state))
+
+
+def encoded_for_peer(saved_state: SavedState) -> bytes:
+    """Return a body of `/state`."""
+    return stamped(_packed(saved_state), PEER_NUMBER)
+
+
+def _packed(saved_state: SavedState) -> SavedState:
+    return replace(saved_state, records=packed(saved_state.records))
 
 
 def decoded(content: bytes) -> SavedState:
     """Return the state in *content*. Raises ValueError."""
     try:
-        found: SavedState | _Version1 = _DECODER.decode(content)
+        number = stamp_in(content).number
+        if number == 1:
+            return _FORMER_DECODER.decode(content).migrated()
+        found = _DECODER.decode(without_logins(content) if number == 2 else content)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise ValueError(str(error)) from None
-    if isinstance(found, _Version1):
-        return found.migrated()
     return _with_indexes(replace(found, records=unpacked(found.records)))
 
 

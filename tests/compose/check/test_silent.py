@@ -27,6 +27,7 @@ OF_THE_EXPORTER = {
     "OutriderConsulUnwatched",
     "OutriderRegionUnwatched",
     "OutriderSettingsRefused",
+    "OutriderStateTooNew",
     "OutriderStateUnsaved",
 }
 

@@ -7,9 +7,10 @@ from msgspec.structs import replace
 
 from compose.serve.alertmanager import stored
 from compose.serve.alertmanager.stamps import STAMP
-from compose.serve.storage.damaged_state import read_state
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.records import AlertEvidence
+from telemetry.shared.formats import Format
+from telemetry.shared.state_files import StateFile
 from tests.compose.delivery.world import PAGE_SECONDS, SETTINGS, TURN, World, from_prometheus
 
 
@@ -132,6 +133,6 @@ def test_a_stored_alert_that_has_lost_its_member_stops_no_page(damage, tmp_path)
     file = tmp_path / "outbox.json"
     file.write_bytes(world.serve.saved().replace(*damage))
 
-    world.serve.start(file=stored.encoded(read_state(file, stored.decoded, "the sent alerts")))
+    world.serve.start(file=stored.encoded(StateFile(file, Format.OUTBOX).read(stored.decoded)))
 
     assert ["a/", "b/", "/a"] == world.down("b").wait(30).up("a").wait(30).got()

@@ -70,7 +70,8 @@ DAMAGES = {
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_without_its_servers_it_watches_nomad_addr_under_the_stored_names(tmp_path, damage):
     (tmp_path / "checks@home@eu.json").touch()
-    DAMAGES[damage](save_roster(tmp_path, roster("abc")).path)
+    save_roster(tmp_path, roster("abc"))
+    DAMAGES[damage](tmp_path / "servers.json")
 
     assert ("home", "eu", ["a.invalid:4646"]) == watched(plans_in(tmp_path))
     assert read_roster(tmp_path) is None

@@ -22,8 +22,9 @@ from telemetry.alerting.records import AlertRecord
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.history.job_history import SLOW_SECONDS, HistoryProblem
 from telemetry.history.records import KEPT_SECONDS
-from telemetry.history.store import FORMAT, ROWS_EACH_MAX, HistoryStore, StoreError
+from telemetry.history.store import ROWS_EACH_MAX, HistoryStore, StoreError
 from telemetry.shared.clock import ManualClock
+from telemetry.shared.formats import Format
 from tests.compose.why.bodies import NOW, allocation, crash, event, unplaced
 from tests.harness.waiting import wait_until
 from tests.telemetry.watching.fake_nomad import FakeNomad
@@ -71,14 +72,14 @@ def test_the_file_is_bounded_and_the_oldest_records_go_first(store):
     assert [0, 1] == [len(small.read("prod", job, NOW).allocations) for job in ("web", "j299")]
 
 
-def test_a_file_of_a_newer_format_is_left_alone(store):
+def test_a_later_file_that_replaces_the_history_is_left_alone(store):
     """A downgrade must not destroy it."""
     store.save([FAILED], NOW)
     with closing(sqlite3.connect(store.path)) as database:
-        database.execute(f"PRAGMA user_version = {FORMAT + 1}")
+        database.execute(f"PRAGMA user_version = {Format.HISTORY.number + 1}")
     before = store.path.read_bytes()
 
-    with pytest.raises(StoreError, match="upgrade Outrider, or move the file aside"):
+    with pytest.raises(StoreError, match="replaced by the file of a later release"):
         store.save([FAILED], NOW)
     assert before == store.path.read_bytes()
 

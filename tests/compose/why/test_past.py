@@ -120,10 +120,11 @@ def test_failures_and_availability_do_not_evict_each_other(store):
     assert 5_000 == job_history.availability(NOW - DAY, NOW)[1].down_seconds
 
 
-def test_a_file_of_format_1_stays_whole_and_keeps_its_format(store):
+def test_a_file_of_format_1_stays_whole(store):
     def content():
         with closing(sqlite3.connect(store.path)) as database:
-            return [database.execute(each).fetchall() for each in ("SELECT * FROM records", "PRAGMA user_version")]
+            rows = database.execute("SELECT namespace, family, kind, id, at, log FROM records").fetchall()
+        return rows, [store.read(namespace, job, 0) for namespace, job, *_ in rows]
 
     shutil.copy(RELEASED, store.path)
     before = content()

@@ -415,6 +415,11 @@ def settings_have_a_typo(region, network, name):
     return _trouble(network, "refusal", "outrider.yaml:3: `rule` is unknown; write `rules`")
 
 
+@case("OutriderStateTooNew", opens=85, ends=15)
+def release_is_rolled_back(region, network, name):
+    return _trouble(network, "later_state", "Release 9.0.0 wrote the state, but this is 0.8.0")
+
+
 @case("OutriderStateUnsaved", opens=85, ends=15)
 def state_disk_fills(region, network, name):
     return _trouble(network, "write_error", "Folder /var/lib/outrider: No space left on device")

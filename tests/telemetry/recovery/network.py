@@ -58,7 +58,13 @@ class Network:
         self.hides_indexes = False
         self.prometheus_stores = True
         self.more_consul_checks = []
-        self.troubles = {"refusal": "", "write_error": "", "unwatched": {}, "regions": ("global", "eu")}
+        self.troubles = {
+            "refusal": "",
+            "write_error": "",
+            "later_state": "",
+            "unwatched": {},
+            "regions": ("global", "eu"),
+        }
         """What the process around the first region notes in `OwnTroubles`."""
         self.token_ends_at = None
         self.reported_consul = CONSUL

@@ -59,6 +59,7 @@ SHOWN = {
     "OutriderJobsSkipped": ("WARNING: Some jobs in shop are not watched", "is skipped"),
     "OutriderConsulUnwatched": ("WARNING: Checks in Consul are not watched", "A failing check of shop/web"),
     "OutriderRegionUnwatched": ("WARNING: Region eu is not watched", "none of its servers answers"),
+    "OutriderStateTooNew": ("WARNING: Outrider's state is too new", "Release 9.0.0 wrote"),
     "OutriderStateUnsaved": ("WARNING: Outrider cannot save its state", "No space left on device"),
     "OutriderSettingsRefused": ("WARNING: Outrider refused its new settings", "outrider.yaml:3"),
     "OutriderCredentialExpiring": ("WARNING: Outrider's token will expire", "expires in 10 days"),
