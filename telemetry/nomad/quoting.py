@@ -40,10 +40,11 @@ _CREDENTIAL = (
 )
 _LABELLED_VALUE = re.compile(
     rf"((?:{_CREDENTIAL}\"?(?: ?=|:(?= |\"))|\bbearer )\s*(?!\s|{_PROSE}|(?:Get|Put|Post) \"|\{{\{{|\$\{{))"
-    r"(?:\"[^\"]*\"|'[^']*'|(?:bearer |basic )?[^\s\"]*[^\s\":,;])",
+    rf"(?:[^\s\"']{{0,64}}?(?:{_LABEL}|bearer|basic)(?::|\s?=)?\s+(?!\s|{_PROSE})){{0,8}}"
+    r"(?:\"[^\"]*\"?|'[^']*'?|`[^`]*`?|[^\s\"]*[^\s\":,;])",
     re.IGNORECASE,
 )
-"""Only a label that names a secret, and only the word that follows it."""
+"""Only a label that names a secret, and only the word that follows it. If that word is a label too, its value goes with it."""
 _PRIVATE_KEY = re.compile(r"-----BEGIN.*", re.DOTALL)
 _URL = re.compile(r"(?<![\w+])[\w+]+://(?:[^\s\"`]*[^\s\"`:,;])?")
 _NESTED = re.compile(r'(?:\{"message":|(?<=caused ))"((?:[^"\\]|\\.)*)"\}?')

@@ -26,6 +26,8 @@ ERRORS = (
     'failed to start command path="/bin/db" --- args=["/bin/db" "-p{0}"]: fork/exec /bin/db: permission denied',
     'binary "db --api-key={0}" could not be found',
     "invalid environment variable: DB_PASSWORD={0}",
+    "cannot read the token: db_password: {0}",
+    "a cut message, password: 'my own: {0}",
 )
 SETTINGS = (
     ("GetterSource", "git::https://ci:{}@host/a.git"),
