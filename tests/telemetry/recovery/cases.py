@@ -429,6 +429,11 @@ def address_is_behind_nat(region, network, name):
     return _trouble(network, "listen_error", "203.0.113.7:4650 is no address of this machine")
 
 
+@case("OutriderStateTooNew", opens=85, ends=15)
+def release_is_rolled_back(region, network, name):
+    return _trouble(network, "later_state", "Release 9.0.0 wrote the state, but this is 0.8.0")
+
+
 @case("OutriderStateUnsaved", opens=85, ends=15)
 def state_disk_fills(region, network, name):
     return _trouble(network, "write_error", "Folder /var/lib/outrider: No space left on device")

@@ -62,6 +62,7 @@ class Network:
             "refusal": "",
             "write_error": "",
             "listen_error": "",
+            "later_state": "",
             "unwatched": {},
             "regions": ("global", "eu"),
         }
