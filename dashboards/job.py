@@ -29,6 +29,7 @@ from dashboards.selecting import (
     restarts,
     running,
     task_memory,
+    versions_note,
     wanted,
 )
 from dashboards.state import job_is_down, jobs_are_seen
@@ -398,6 +399,7 @@ JOB = Dashboard(
             "{{namespace}}",  # not the job's name: Grafana reads this text as HTML
             Color.PLAIN,
         ),
+        versions_note(_OF),
     ),
     rows=(_SUMS, _GROUPS, _TIME, _ALLOCATIONS, _DETAILS),
 )

@@ -28,6 +28,7 @@ from dashboards.selecting import (
     oom_kills,
     restarts,
     running,
+    versions_note,
     wanted,
 )
 from dashboards.state import job_is_down, jobs_are_seen, unless_outage
@@ -282,6 +283,6 @@ JOBS = Dashboard(
         REGION,
         Choice("namespace", "Namespace", f"nomad_nomad_job_summary_running{{{SERVERS}}}", "namespace", has_all=True),
     ),
-    notes=(alerts_note(f'exported_job!="", {_ALL}'),),
+    notes=(alerts_note(f'exported_job!="", {_ALL}'), versions_note(_ALL)),
     rows=(_SUMS, _TABLE, _TIME, _CAUSES),
 )

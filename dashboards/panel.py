@@ -318,6 +318,10 @@ class Note:
     title: str
     text: str
     color: Color = Color.BAD
+    tag: str = "severity"
+    """A label that is shown as plain text. Grafana reads *text* as HTML."""
+    is_timestamp: bool = False
+    """Whether the value of *expr* is the time of the annotation, in milliseconds."""
 
     def __post_init__(self) -> None:
         try:

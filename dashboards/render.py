@@ -252,8 +252,8 @@ def _note(note: Note, dialect: Dialect) -> dict[str, Any]:
         "expr": dialect.expression(note.expr),
         "iconColor": note.color.value,
         "step": "15s",
-        "tagKeys": "severity",
+        "tagKeys": dialect.label(note.tag) or note.tag,
         "textFormat": legend(note.text, dialect),
         "titleFormat": legend(note.title, dialect),
-        "useValueForTime": False,
+        "useValueForTime": note.is_timestamp,
     }

@@ -78,6 +78,20 @@ def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
     return Note("Alerts", marked_alerts(f"{NOTIFYING}, {matchers}"), "{{alertname}}", text)
 
 
+def versions_note(matchers: str) -> Note:
+    """Return the annotation for the new versions of the jobs that *matchers* select."""
+    deployed = f"max_over_time(outrider_job_deployed_timestamp_seconds{{{matchers}}}[$__interval])"
+    return Note(
+        "New versions",
+        f"1000 * max by (namespace, exported_job, version) ({deployed})",
+        "Version {{version}}",
+        "{{namespace}}",
+        Color.PLAIN,
+        tag="exported_job",
+        is_timestamp=True,
+    )
+
+
 def concerning(rows: tuple[Row, ...]) -> str:
     """Return a matcher for the alerts that have a panel in *rows*, their inhibitors, and the `OUTAGE` alerts."""
     titles = {panel.title for row in rows for panel in row.panels}

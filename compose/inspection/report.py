@@ -5,6 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from telemetry.changes.change import Change
 from telemetry.cluster.leadership import LeaderChange
 from telemetry.history.availability import KEPT_SECONDS, FailedRuns, JobAvailability, Times
 from telemetry.scrape.duration import parse_duration
@@ -87,7 +88,7 @@ class Noise(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """Each list has the worst entry first, but *incidents* and *leader_changes* have the newest first.
+    """Each list has the worst entry first, but *incidents* and both lists of changes have the newest first.
 
     *notes* explain any gaps. *leader_changes* is None if the caller may not see them, or asked only about jobs.
     """
@@ -104,6 +105,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     jobs: list[JobAvailability]
     failed_runs: list[FailedRuns]
     alerts: list[AlertCount]
+    changes: list[Change] = []
     leader_changes: list[LeaderChange] | None = None
     noise: Noise | None = None
     """None in the answer of an older `outrider serve`."""

@@ -128,6 +128,11 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         ("Alert", "Times", "Firing"),
         [(each.alert, str(each.count), short_duration(each.firing_seconds)) for each in report.alerts],
     )
+    yield ReportTable(
+        "Changes",
+        ("Time", "Subject", "Change"),
+        [(date_of(each.at), each.subject, each.description) for each in report.changes],
+    )
     if report.leader_changes is not None:
         yield _leader_table(report.leader_changes)
     if report.noise is not None:

@@ -234,6 +234,14 @@ DEPLOYMENT_SECONDS = _trouble(
     "status",
     "reverted_to",
 )
+DEPLOYED_AT = _gauge(
+    "outrider_job_deployed_timestamp_seconds",
+    Unit.UNIX_SECONDS,
+    "When a job got a version with other settings, or was reverted. Exported for the five minutes after that, if the"
+    " history is enabled. Scaling, stops and routine runs have no series.",
+    *_JOB,
+    "version",
+)
 
 # Runs of batch jobs.
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from telemetry.changes.change import Change
 from telemetry.jobs.owner import Default
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.bodies import Node
@@ -65,6 +66,8 @@ class JobEvidence:
     """The namespace and name of the failing job through which *culprit* reaches this one."""
     open_alerts: tuple[str, ...] = ()
     """The names of the alerts about the job that `outrider serve` has open."""
+    changes: tuple[Change, ...] = ()
+    """The changes to the job and to what it needs, from the history."""
     notes: tuple[str, ...] = ()
 
     @property

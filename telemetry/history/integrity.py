@@ -5,6 +5,7 @@ from typing import Literal
 
 import msgspec
 
+from telemetry.changes.change import ChangeKind
 from telemetry.history.availability import IntervalKind, Outcome
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 
@@ -19,6 +20,11 @@ _ROW_TYPES = {
     "SELECT job, launched_at, ended_at, result, reason FROM runs": tuple[int, float, float | None, Outcome, str],
     "SELECT namespace, start, stop FROM seen": tuple[str, float, float],
     "SELECT id, mark FROM last_write": tuple[int, str],
+    "SELECT id, at, kind, namespace, name, identity, text, version, origin FROM changes": (
+        tuple[int, float, ChangeKind, str, str, str, str, int | None, str]
+    ),
+    "SELECT provider, namespace, name, change FROM topics": tuple[str, str, str, int],
+    "SELECT kind, namespace, name, mark FROM marks": tuple[ChangeKind, str, str, str],
 }
 """SQLite checks its pages and indexes, but not the names of the columns or the values in them."""
 _ROWS_AT_ONCE = 200

@@ -5,7 +5,8 @@ import sqlite3
 import threading
 import uuid
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import Enum
@@ -16,7 +17,8 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
-from telemetry.history import queries, tables
+from telemetry.changes.change import Change, FoundChange, Marks
+from telemetry.history import change_tables, queries, tables
 from telemetry.history.availability import FailedRuns, JobAvailability, JobPeriod, JobRuns, Outage
 from telemetry.history.buffer import HistoryBuffer, HistoryWrite
 from telemetry.history.records import History, Log, merged
@@ -24,6 +26,7 @@ from telemetry.history.store import Damaged, HistoryStore, StoreError
 from telemetry.jobs.evaluated import EvaluatedJobs
 from telemetry.jobs.intervals import Interval
 from telemetry.jobs.jobs import line_of
+from telemetry.jobs.offers import Offer
 from telemetry.metrics import exposition
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation, Evaluation
@@ -39,6 +42,8 @@ TIDY_SECONDS = 60.0
 """How often to open the file even without new failures, to expire old records and detect damage."""
 WAITING_MAX = 20_000
 """Maximum records buffered while writes fail or lag. This fits every allocation of a large cluster, about 15 MB."""
+ROUNDS_MAX = 1_000
+"""How many rounds of the list of changes are buffered while writes fail."""
 BATCH = 500
 CHANGES_SECONDS = 3.0
 """How often availability and runs are written. After a crash, the time since the last write is unknown."""
@@ -105,6 +110,7 @@ class JobHistory:
         self._keeps_logs = False
         self._waiting: dict[object, _Packed] = {}
         self._without_log: dict[str, Allocation] = {}
+        self._found: deque[tuple[list[FoundChange], Marks]] = deque(maxlen=ROUNDS_MAX)
         self._reported_until: dict[HistoryProblem, float] = {}
         self._saving_since: float | None = None
         self._tidy_at = 0.0
@@ -170,6 +176,26 @@ class JobHistory:
             self._report(
                 HistoryProblem.SLOW, f"more than {CHANGES_MAX} changes wait for {self._store.path}", SLOW_SECONDS
             )
+
+    def keep_changes(self, found: list[FoundChange], marks: Marks) -> None:
+        """Queue new entries of the list of changes."""
+        if found or marks:
+            self._found.append((found, marks))
+
+    def marks(self) -> Marks:
+        """Return the marks of the list of changes."""
+        with self._reading() as database:
+            return change_tables.marks(database)
+
+    def changes_known_since(self) -> float:
+        """Return from when the list of changes is complete; infinity if it has not begun."""
+        with self._reading() as database:
+            return change_tables.known_since(database, self.now())
+
+    def changes(self, since: float, until: float, topics: Collection[Offer] | None = None) -> list[Change]:
+        """Return the changes of a period, the newest first: all, or only those with one of *topics*."""
+        with self._reading() as database:
+            return change_tables.changes(database, since, until, topics)
 
     def now(self) -> float:
         """Return the time of the Nomad servers. Availability and runs are recorded in that time."""
@@ -259,6 +285,10 @@ class JobHistory:
             if self._clock.monotonic() >= self._tidy_at:
                 self._tidy()
             self._save_changes()
+            while self._found:
+                with self._store.past() as database:
+                    change_tables.write(database, *self._found[0])
+                self._found.popleft()
             while self._waiting:
                 self._save_batch()
             if self._clock.monotonic() >= self._backup_at:
@@ -329,6 +359,7 @@ class JobHistory:
             self._prune_at = now + PRUNE_SECONDS
             with self._store.past() as database:
                 tables.prune(database, self.now())
+                change_tables.prune(database, self.now())
 
     def _save_batch(self) -> None:
         with self._lock:

@@ -5,6 +5,7 @@ import re
 import msgspec
 from msgspec.structs import replace
 
+from telemetry.changes.change import Change
 from telemetry.jobs.stored_groups import StoredGroup
 from telemetry.nomad.job_bodies import Allocation, Evaluation, TaskState
 
@@ -38,6 +39,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     """What `outrider serve` knows about the job's groups and Nomad has forgotten, such as when a check began to fail."""
     open_alerts: tuple[str, ...] = ()
     """The names of the open alerts about the job."""
+    changes: list[Change] = []
+    """The recent changes to the job and to what it needs, the newest first."""
 
 
 def family_of(job: str) -> str:

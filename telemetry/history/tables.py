@@ -4,6 +4,7 @@ import sqlite3
 from bisect import bisect_right
 from collections.abc import Iterator
 
+from telemetry.history import change_tables
 from telemetry.history.availability import FAILURES, KEPT_SECONDS, AvailabilityState, IntervalKind
 from telemetry.history.buffer import HistoryWrite
 from telemetry.history.intervals import WHOLE_JOB
@@ -19,7 +20,8 @@ FAILED_EACH_MAX = 1_000
 GONE_MAX = 20_000
 SEEN_MAX = 50_000
 
-SCHEMA = """
+SCHEMA = (
+    """
 CREATE TABLE IF NOT EXISTS jobs (
   id INTEGER PRIMARY KEY, namespace TEXT NOT NULL, job TEXT NOT NULL, team TEXT NOT NULL, type TEXT NOT NULL,
   state TEXT NOT NULL, last_success REAL NOT NULL, next_launch REAL NOT NULL, running_since REAL NOT NULL,
@@ -42,6 +44,8 @@ CREATE TABLE IF NOT EXISTS seen (
 ) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS last_write (id INTEGER PRIMARY KEY CHECK (id = 1), mark TEXT NOT NULL);
 """
+    + change_tables.SCHEMA
+)
 """`last_seen` and `stop` are infinite while the job exists and while the interval lasts.
 
 `planned` has the names of its jobs: in a file of release 0.6.0, a job's ID can have passed to another job.

@@ -114,10 +114,16 @@ class JobTable:
         with self._lock:
             return list(self._vanished)
 
-    def of_jobs[T](self, read: Callable[[JobKey, JobState], Iterable[T]], *, only_restless: bool = False) -> list[T]:
-        """Return all that *read* yields for each job, or only for those that are changing, unhealthy or batch jobs."""
+    def of_jobs[T](
+        self,
+        read: Callable[[JobKey, JobState], Iterable[T]],
+        *,
+        only_restless: bool = False,
+        only: Iterable[JobKey] = (),
+    ) -> list[T]:
+        """Return all that *read* yields for each job. The restless ones are changing, unhealthy or batch jobs."""
         with self._lock:
-            keys = self._restless if only_restless else self._jobs
+            keys = self._jobs.keys() & only if only else self._restless if only_restless else self._jobs
             return [item for key in keys for item in read(key, self._jobs[key])]
 
     def stored(self) -> list[StoredGroup]:

@@ -36,8 +36,13 @@ def offers_of(job: JobKey, spec: TaskGroup, registered: Iterable[tuple[str, str]
 
 
 def needs_of(namespace: str, spec: TaskGroup, declared: Iterable[str]) -> Iterator[Offer]:
-    """Yield what a group needs. Each *declared* name is a job, a service, or NAMESPACE/JOB."""
+    """Yield what a group needs, with the *declared* needs of its job."""
     yield from (_service(namespace, *service) for service in spec.upstreams)
+    yield from declared_needs(namespace, declared)
+
+
+def declared_needs(namespace: str, declared: Iterable[str]) -> Iterator[Offer]:
+    """Yield what a job says that it needs. Each *declared* name is a job, a service, or NAMESPACE/JOB."""
     for name in declared:
         yield from (_service(namespace, provider, name) for provider in ("nomad", "consul"))
         yield Offer(WHOLE_JOB, namespace, name)

@@ -322,14 +322,10 @@ class Workload(JobTable):
                 key for key, known in self._jobs.items() if any(group.counts.asked for group in known.groups.values())
             ]
 
-    def submitted(self, since: float = 0.0) -> dict[JobKey, float]:
-        """Return when each job was last submitted, in Unix seconds, if that was after *since*."""
+    def submitted(self) -> dict[JobKey, float]:
+        """Return when each job was last submitted, in Unix seconds."""
         with self._lock:
-            return {
-                key: known.submitted / NANOSECONDS
-                for key, known in self._jobs.items()
-                if known.submitted >= since * NANOSECONDS
-            }
+            return {key: known.submitted / NANOSECONDS for key, known in self._jobs.items()}
 
     def evaluate(
         self, now: float, visibility: Visibility | None = None, evidence: ClusterEvidence | None = None

@@ -15,6 +15,7 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
+from telemetry.nomad.drain_bodies import DrainDetails
 from telemetry.shared.compiled import compiled
 
 OTHER = "other"
@@ -134,6 +135,8 @@ class ListedClient(NamedTuple):
     """The detected drivers that are unhealthy."""
     is_eligible: bool = True
     modified_index: int = 0
+    version: str = ""
+    drain: DrainDetails | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,7 +259,7 @@ def http_address(body: Any) -> str:
 
 
 def _drains(nodes: list[Node]) -> tuple[Client, ...]:
-    draining = (((node.LastDrain or _Drain()).StartedAt, node.client) for node in nodes if node.Drain)
+    draining = (((node.LastDrain or DrainDetails()).StartedAt, node.client) for node in nodes if node.Drain)
     return tuple(client for _, client in sorted(draining))
 
 
@@ -511,11 +514,6 @@ class _Driver(msgspec.Struct, frozen=True, gc=False):
     HealthDescription: str = ""
 
 
-class _Drain(msgspec.Struct, frozen=True):
-    StartedAt: str = ""
-    Status: str = ""
-
-
 class Node(msgspec.Struct, frozen=True, gc=False):
     """A client in the node list."""
 
@@ -526,11 +524,12 @@ class Node(msgspec.Struct, frozen=True, gc=False):
     Name: str = ""
     CreateIndex: int = 0
     Drivers: dict[str, _Driver | None] | None = None
-    LastDrain: _Drain | None = None
+    LastDrain: DrainDetails | None = None
     Address: str = ""
     Datacenter: str = ""
     NodePool: str = "default"
     ModifyIndex: int = 0
+    Version: str = ""
 
     @property
     def takes_work(self) -> bool:
@@ -552,7 +551,7 @@ class Node(msgspec.Struct, frozen=True, gc=False):
         is_eligible = self.SchedulingEligibility != "ineligible"
         where = *self.client, self.Address, zone, self.NodePool
         state = self.Status, self.takes_work, detected, undetected, unhealthy, is_eligible
-        return ListedClient(*(where + state), modified_index=self.ModifyIndex)
+        return ListedClient(*(where + state), self.ModifyIndex, intern(self.Version), self.LastDrain)
 
     @property
     def client(self) -> Client:

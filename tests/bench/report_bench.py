@@ -75,7 +75,7 @@ def main():
             timed("write", partial(tables.write, database, changes, "", "mark"))
             timed("prune", lambda: tables.prune(database, NOW))
         changes = None
-        IncidentHistory(state.incidents_file).take(records, {}, NOW)
+        IncidentHistory(state.incidents_file).take(records, NOW)
         print(figure("report.file", store.path.stat().st_size / 1e6, "MB"))
         job_history = JobHistory(store, ManualClock(NOW))
         assert JOBS == len(timed("strips", lambda: job_history.availability(NOW - KEPT_SECONDS, NOW, slices=30), 1.0))

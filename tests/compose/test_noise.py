@@ -220,11 +220,11 @@ def test_messages_and_the_pool_outlast_the_client_and_a_restart(tmp_path):
     opened = AlertRecord("NomadClientDown", ("spot-1",), START, 1)
     ended = AlertRecord("NomadClientDown", ("spot-1",), START, 1, ended_at=START + 100)
     history = IncidentHistory(tmp_path / "incidents.json")
-    history.take([opened], {}, START, sent=[opened], pools={("spot-1",): "spot"})
-    history.take([ended], {}, START + 100, sent=[ended])
+    history.take([opened], START, sent=[opened], pools={("spot-1",): "spot"})
+    history.take([ended], START + 100, sent=[ended])
 
     history = IncidentHistory(tmp_path / "incidents.json")
 
     assert [(2, "spot")] == [(tally.messages, tally.pool) for tally in history.tallies.values()]
-    history.take([], {}, START + 31 * DAY)
+    history.take([], START + 31 * DAY)
     assert {} == history.tallies

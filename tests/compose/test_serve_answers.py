@@ -179,7 +179,7 @@ def test_with_alertmanager_the_command_asks_for_the_settings(start):
 def test_the_agents_page_lists_each_change_of_leader_once(start):
     serve = start()
     for seconds, leader in enumerate(("s1", "s1", None, "", "s2", "s2")):
-        serve.watched.incident_history.take([], {}, time.time() + seconds, leader=leader)
+        serve.watched.incident_history.take([], time.time() + seconds, leader=leader)
 
     page = requests.get(f"{serve.url}/agents", timeout=10).text
 

@@ -237,7 +237,7 @@ def test_stored_commands_without_an_address_get_one(company):
     record = down(lasted=10)
     stored = f"nomad job revert {arguments}", "outrider why", with_place
     snapshot = JobSnapshot(record.job, (record.opened_at,), NOW, next=stored)
-    company.service.regions[US].incident_history.take([record], {}, NOW, [snapshot])
+    company.service.regions[US].incident_history.take([record], NOW, [snapshot])
     company.sign_in("production")
 
     evidence = section(company.get(f"{LINK}&at={record.opened_at:.0f}"), "evidence")

@@ -98,14 +98,14 @@ def test_a_snapshot_survives_a_restart_expires_with_its_incident_and_drops_disab
         about(record, problem="no answer"),
         about(record, cause="exit 1", stderr=("secret",), details=CauseDetails()),
     )
-    IncidentHistory(file).take([record], {}, 200.0, [failed, snapshot], keeps_logs=True)
+    IncidentHistory(file).take([record], 200.0, [failed, snapshot], keeps_logs=True)
 
     incident_history = IncidentHistory(file)
 
     assert ([snapshot], []) == (incident_history.evidence([record]), incident_history.evidence([down("web", 900.0)]))
-    incident_history.take([replace(record, ended_at=300.0)], {}, 300.0)
+    incident_history.take([replace(record, ended_at=300.0)], 300.0)
     assert (True, False) == ("exit 1" in file.read_text(), "secret" in file.read_text())
-    incident_history.take([], {}, 301.0 + KEPT_SECONDS)
+    incident_history.take([], 301.0 + KEPT_SECONDS)
     assert "exit 1" not in file.read_text()
 
 
@@ -117,7 +117,7 @@ def test_a_file_of_an_earlier_release_is_read_whole(tmp_path, caplog):
     ]
     file.write_text(json.dumps(old))
 
-    IncidentHistory(file).take([down("web", at)], {}, at, [about(down("web", at))])
+    IncidentHistory(file).take([down("web", at)], at, [about(down("web", at))])
 
     new = json.loads(file.read_text())
     old["ended"] = [each | {"facts": {}} for each in old["ended"]]

@@ -25,7 +25,7 @@ FAILOVER = {"at": NOW - 60, "leader": "s2", "previous": "s1", "leaderless_second
 def pages(serve):
     started = serve()
     for age, leader in ((9_000, "s3"), (7_200, "s1"), (65, ""), (60, "s2")):
-        started.watched.incident_history.take([], {}, NOW - age, leader=leader)
+        started.watched.incident_history.take([], NOW - age, leader=leader)
     return started
 
 
@@ -76,7 +76,7 @@ def test_the_report_of_an_older_serve_claims_nothing_about_leaders(pages):
 def test_the_history_keeps_more_changes_than_the_servers_page_shows(tmp_path):
     (tmp_path / "f").write_text('{"version": 1, "leaders": [[1.0, "s0"]]}')
     for number in range(1, 31):
-        IncidentHistory(tmp_path / "f").take([], {}, 1.0 + number, leader=f"s{number}")
+        IncidentHistory(tmp_path / "f").take([], 1.0 + number, leader=f"s{number}")
 
     assert [f"s{number}" for number in range(31)] == [name for _, name in IncidentHistory(tmp_path / "f").leaders]
 

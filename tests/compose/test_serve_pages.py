@@ -24,7 +24,9 @@ from telemetry.alerting.causes import Cause, CauseKind
 from telemetry.alerting.records import AlertRecord, Ending, SharedIncident
 from telemetry.alerting.stored import unpacked
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.changes.change import Change, ChangeKind, FoundChange, job_topic
 from telemetry.cluster.quorum import Server, quorum_of
+from telemetry.history import change_tables
 from telemetry.history.availability import (
     AvailabilityState,
     JobAvailability,
@@ -48,6 +50,11 @@ NOW, DAY = float(int(time.time())), 86_400.0
 ODD = "a\"b'/<script>{{7*7}}&c"
 LINK = "incident?alert=NomadJobDown&namespace=default&exported_job=bad"
 DENIED = 403, {}, b"Permission denied"
+
+
+def submission(namespace, name, at=NOW - 200):
+    change = Change(at=at, kind=ChangeKind.VERSION, namespace=namespace, name=name, text="Version 7 changed the image")
+    return FoundChange(change, str(at), frozenset({job_topic(namespace, name)}))
 
 
 class AclNomad(FakeNomad):
@@ -80,11 +87,15 @@ class Pages:
         )
         self.watched, self.site = self.service.regions["c", "global"], Site()
 
-    def store(self, *records, snapshots=(), submitted=None):
+    def store(self, *records, snapshots=()):
         """Store ended records. The alert store gets the open ones, and no snapshot is taken of them."""
         self.watched._snapshot_collector.stop()
         self.watched.exporter.region_state.alert_store.learn([each for each in records if not each.ended_at], NOW)
-        self.watched.incident_history.take(records, submitted or {}, NOW, snapshots, keeps_logs=True)
+        self.watched.incident_history.take(records, NOW, snapshots, keeps_logs=True)
+
+    def changed(self, *found):
+        with self.watched.history._store.past() as database:
+            change_tables.write(database, found, {})
 
     def answer(self, link, visitor="root"):
         form = {"cluster": "c", "token": visitor}
@@ -231,16 +242,16 @@ def test_an_incident_begins_with_its_culprit_and_lists_only_its_own_changes(serv
         down(shared_incident=shared_incident, cause="It needs data/db."),
         down("db", 99, 0, "data", shared_incident, cause="Disk error."),
     )
-    submitted = dict.fromkeys((("data", "db"), ("default", "bad"), ("default", "unrelated")), NOW - 200)
+    pages.changed(*(submission(*job) for job in (("default", "bad"), ("data", "db"), ("default", "unrelated"))))
     snapshots = [
         JobSnapshot(each.job, (each.opened_at,), NOW, f"State of {each.job[1]}", each.cause) for each in records
     ]
-    pages.store(*records, snapshots=snapshots, submitted=submitted)
+    pages.store(*records, snapshots=snapshots)
 
     page, partly = (pages.get(f"{LINK}&incident=1f", each) for each in ("root", "default"))
 
     assert re.search(r"(?s)Disk error.*>data/db<.*>bad<.*Next command.*Runbook<.*<details.*State of db", page)
-    assert {"data/db", "bad"} == set(re.findall(r"Job (\S+) was submitted", page))
+    assert ["data/db", "bad"] == re.findall(r">([^<>]+)</a>: Version 7 changed", page)
     assert (True, None) == ("State of bad" in partly, re.search(r"\bdb\b|Disk error", partly))
 
 
@@ -480,10 +491,10 @@ def test_an_unreachable_region_has_a_record_with_its_last_jobs(serve, tmp_path):
     silent, back = (quorum_of([Server("s1", answer)]) for answer in (Answer.SILENT, Answer.LEADER))
     region = Reachability("global", lambda: [("default", ODD)], None)
     assert [] == region.follow(silent, NOW - 100, has_paged=False) == region.follow(silent, NOW - 90, has_paged=False)
-    pages.watched.incident_history.take(region.follow(silent, NOW - 80, has_paged=False), {}, NOW)
+    pages.watched.incident_history.take(region.follow(silent, NOW - 80, has_paged=False), NOW)
 
     restarted = Reachability("global", list, IncidentHistory(tmp_path / "incidents@c@global.json").unreachable)
-    pages.watched.incident_history.take(restarted.follow(back, NOW, has_paged=False), {}, NOW)
+    pages.watched.incident_history.take(restarted.follow(back, NOW, has_paged=False), NOW)
     link = f"incident?alert=NomadQuorumLost&fired={NOW - 70:.0f}"
 
     assert re.search(

@@ -71,11 +71,12 @@ def test_ended_incidents_and_their_changes_outlive_a_restart_for_30_days(tmp_pat
     """Two groups of one job are one incident, and the job's next outage is another."""
     first = AlertRecord("NomadJobDown", ("ns", "web", "a"), 5_000.0, 1, ended_at=5_100.0)
     records = [first, replace(first, subject=("ns", "web", "b")), replace(first, opened_at=6_000.0, ended_at=6_100.0)]
-    IncidentHistory(tmp_path / "f").take(records, {("ns", "web"): 4_900.0, ("ns", "old"): 10.0}, 7_000.0)
+    (tmp_path / "f").write_text('{"version": 1, "submissions": [[10.0, ["ns", "old"]], [4900.0, ["ns", "web"]]]}')
+    IncidentHistory(tmp_path / "f").take(records, 7_000.0)
 
     incident_history = IncidentHistory(tmp_path / "f")
 
     assert [1, 2] == [len(each.records) for each in incident_history.incidents([])]
-    assert [(4_900.0, ("ns", "web"))] == incident_history.before(5_000.0)
-    incident_history.take([], {}, 6_000.0 + KEPT_SECONDS)
+    assert [(4_900.0, ("ns", "web"))] == [(each.at, each.job) for each in incident_history.before(5_000.0)]
+    incident_history.take([], 6_000.0 + KEPT_SECONDS)
     assert (1, []) == (len(incident_history.incidents([])), incident_history.before(5_000.0))

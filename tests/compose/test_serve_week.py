@@ -56,7 +56,7 @@ def strips(page):
 def test_the_week_begins_with_what_was_down_for_how_long_and_what_was_noisy(pages):
     write(pages, [(WEB, 5 * HOUR, 600), (WEB, 50 * HOUR, 120), (API, HOUR, 60), (CALM, 7.5 * DAY, 900)])
     noisy = [down("api", ago, 40, ending=Ending.RECOVERED) for ago in (9_000, 6_000, 3_000)]
-    pages.watched.incident_history.take(noisy, {}, NOW, sent=noisy * 2)
+    pages.watched.incident_history.take(noisy, NOW, sent=noisy * 2)
 
     assert [
         "web and api were down.",
@@ -144,8 +144,8 @@ def test_an_outage_is_planned_only_if_a_silence_covered_all_of_it(pages, tmp_pat
     history = pages.watched.incident_history
     answers = [Exchange([record], AnswerKind.QUIET, record.opened_at + 3, "Ann")] if is_answered else []
     for seconds, until in zip((5, 300), is_silenced, strict=True):
-        history.take([record], {}, record.opened_at + seconds, exchanges=answers, quiet_until=lambda _, at=until: at)
-    history.take([replace(record, ended_at=record.opened_at + 600)], {}, NOW, quiet_until=lambda _: 0.0)
+        history.take([record], record.opened_at + seconds, exchanges=answers, quiet_until=lambda _, at=until: at)
+    history.take([replace(record, ended_at=record.opened_at + 600)], NOW, quiet_until=lambda _: 0.0)
     pages.watched.incident_history = IncidentHistory(tmp_path / "incidents@c@global.json")
 
     assert {"web": {41: style}} == strips(pages.get("week"))
@@ -154,6 +154,6 @@ def test_an_outage_is_planned_only_if_a_silence_covered_all_of_it(pages, tmp_pat
 def test_alertmanager_is_not_asked_about_an_alert_that_began_without_a_silence(tmp_path):
     asked = []
 
-    IncidentHistory(tmp_path / "f").take([down("web", HOUR)], {}, NOW, quiet_until=asked.append)
+    IncidentHistory(tmp_path / "f").take([down("web", HOUR)], NOW, quiet_until=asked.append)
 
     assert [] == asked

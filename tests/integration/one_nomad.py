@@ -38,6 +38,7 @@ class OneNomad:
         http, rpc, serf = free_ports(3)
         self.address = f"127.0.0.1:{http}"
         self.url = f"http://{self.address}"
+        self._rpc = rpc
         config = AGENT.replace("HTTP", str(http)).replace("RPC", str(rpc)).replace("SERF", str(serf))
         (folder / "agent.hcl").write_text(config)
         self.start([newest_nomad(), "agent", "-dev", "-bind=127.0.0.1", f"-config={folder}/agent.hcl"])
@@ -52,6 +53,28 @@ class OneNomad:
         )
         self._stack.callback(process.terminate)
         return process
+
+    def add_client(self, name):
+        """Start another client, and return its ID."""
+        http, rpc, serf = free_ports(3)
+        config = AGENT.replace("HTTP", str(http)).replace("RPC", str(rpc)).replace("SERF", str(serf))
+        file = self.folder / f"{name}.hcl"
+        file.write_text(config.replace("nuc", name) + 'plugin "raw_exec" { config { enabled = true } }\n')
+        options = ["-bind=127.0.0.1", "-network-interface=lo", f"-servers=127.0.0.1:{self._rpc}", f"-data-dir={self.folder / name}"]
+        advertise = self.folder / f"{name}-advertise.hcl"
+        advertise.write_text('advertise { http = "127.0.0.1", rpc = "127.0.0.1", serf = "127.0.0.1" }\n')
+        self.start([newest_nomad(), "agent", "-client", f"-config={file}", f"-config={advertise}", *options])
+
+        def ready():
+            return [node["ID"] for node in self.get("/v1/nodes") if (node["Name"], node["Status"]) == (name, "ready")]
+
+        wait_until(ready, 60, f"client {name} is ready")
+        return ready()[0]
+
+    def get(self, path):
+        answer = requests.get(self.url + path, headers={"X-Nomad-Token": ROOT}, timeout=30)
+        assert answer.ok, answer.text
+        return answer.json()
 
     def put(self, path, body):
         answer = requests.put(self.url + path, json=body, headers={"X-Nomad-Token": ROOT}, timeout=30)

@@ -240,7 +240,7 @@ def test_past_incidents_lose_the_login_although_nothing_else_changes(file):
     record = json.loads(with_login("unseen-checks.json"))["records"][0]
     file.path.write_text(json.dumps({"version": 1, "ended": [record | {"ended_at": NOW}]}))
 
-    IncidentHistory(file.path).take([], {}, NOW)
+    IncidentHistory(file.path).take([], NOW)
 
     assert b"https://wiki/web" in file.path.read_bytes()
 

@@ -1,7 +1,6 @@
 """Finds the jobs that a drain may have harmed, after Nomad has garbage-collected the drained allocations."""
 
 from collections.abc import Sequence
-from datetime import datetime
 
 from compose.inspection.servers.leader import Leader
 from telemetry.alerting.causes import JobKey
@@ -23,14 +22,7 @@ def drained_since(leader: Leader, node: Node, allocations: Sequence[Allocation])
     # A second drain overwrites `LastDrain`, although the first one has moved the allocations.
     events = leader.details_of(node.ID).Events or ()
     starts = [seconds_of(event.Timestamp) for event in events if event.Message == _DRAIN_BEGAN]
-    return min([_last_start(node.LastDrain.StartedAt), *(start for start in starts if start >= int(last_placement))])
-
-
-def _last_start(text: str) -> float:
-    try:
-        return seconds_of(datetime.fromisoformat(text))
-    except ValueError:
-        return 0.0
+    return min([node.LastDrain.start, *(start for start in starts if start >= int(last_placement))])
 
 
 def unsettled_jobs(leader: Leader, since: float) -> set[JobKey]:

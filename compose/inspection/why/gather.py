@@ -195,6 +195,7 @@ class Gatherer:
             culprit=history.culprit,
             needed_job=history.needed_job,
             open_alerts=history.open_alerts,
+            changes=tuple(history.changes),
             logs={(log.allocation, log.task): log.text for log in history.logs},
         )
 

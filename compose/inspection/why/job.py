@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from compose.inspection.why.answer import Answer, clock_time, moment
+from compose.inspection.why.changed import changed_lines
 from compose.inspection.why.headline import headline, main_tasks, starting_allocations
 from compose.inspection.why.outlook import retry_of, risks_of, skipped_runs
-from telemetry.explaining.changes import changes_of
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import GroupReport, reports_of
 from telemetry.explaining.placement import unplaced
@@ -16,10 +16,8 @@ from telemetry.nomad.diagnosis import Fault, Kind, faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation
 from telemetry.nomad.nearest_miss import nearest_miss
 from telemetry.shared.commands import Place, command
-from telemetry.shared.durations import short_duration
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
-CHANGES_MAX = 4
 GROUPS_MAX = 2
 """How many other groups to show besides the explained group. These limits keep an answer to about 24 lines."""
 
@@ -74,7 +72,7 @@ def explain(
             *answer.also,
             *(f'Group "{each.group}": {each.fault.text}' for each in others[:GROUPS_MAX] if each.fault),
         ),
-        changed=tuple(_changed(evidence, report)),
+        changed=tuple(changed_lines(evidence, report)),
         events=tuple(_events(evidence, *subject)) if subject else (),
         stderr=stderr,
         notes=(
@@ -170,30 +168,6 @@ def _subject(evidence: JobEvidence, report: GroupReport) -> tuple[Allocation, st
     states = allocation.TaskStates
     main = main_tasks(evidence)
     return allocation, (fault and fault.task) or max(sorted(states), key=lambda task: task in main)
-
-
-def _changed(evidence: JobEvidence, report: GroupReport) -> Iterator[str]:
-    """Yield lines that describe the last job version submitted before the failures, and its changes."""
-    began = report.since or evidence.now
-    earlier = (job for job in evidence.versions if job.SubmitTime / NANOSECONDS <= began)
-    version = report.blamed or next(earlier, evidence.job)
-    if version is None:
-        return
-    submitted, place = version.SubmitTime / NANOSECONDS, evidence.versions.index(version)
-    text = f"Version {version.Version} was submitted at {moment(submitted, evidence.now)}"
-    gap = short_duration(began - submitted) if began - submitted >= 1 else "immediately"
-    failure = "failure" if report.is_since_exact else "oldest known failure"
-    text += f", {gap} before the {failure}." if submitted <= report.since else "."
-    text += f" The current version is {evidence.versions[0].Version}." if place else ""
-    if place >= len(evidence.diffs):
-        yield f"{text} Nomad has no earlier version."
-        return
-    changes = sorted(changes_of(evidence.diffs[place]), key=lambda change: change.group != report.group)
-    before = evidence.versions[place + 1].Version
-    yield f"{text} Changes from version {before}:" if changes else f"{text} The job is unchanged from version {before}."
-    yield from (f"  {change}" for change in changes[:CHANGES_MAX])
-    if len(changes) > CHANGES_MAX:
-        yield f"  and {len(changes) - CHANGES_MAX} more; the job's history in Nomad lists them all"
 
 
 def _events(evidence: JobEvidence, allocation: Allocation, task: str) -> Iterator[str]:

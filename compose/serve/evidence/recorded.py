@@ -22,6 +22,7 @@ from compose.serve.incidents.sent import Exchange
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.records import AlertRecord, RecordKey, Subject
 from telemetry.alerting.stored import former_details, packed, renamed_key, unpacked
+from telemetry.changes.change import Change, ChangeKind
 from telemetry.cluster.leadership import Sighting, with_sighting
 from telemetry.nomad.masking import without_logins
 from telemetry.shared.compiled import compiled
@@ -30,9 +31,9 @@ from telemetry.shared.state_files import StateFile
 
 KEPT_SECONDS = 30 * 86_400.0
 KEPT_MAX = 10_000
-"""The maximum number of resolved alerts, and of job submissions, to keep."""
+"""The maximum number of resolved alerts to keep."""
 BEFORE_SECONDS = 900.0
-"""How long before an alert a submission counts as "just before"."""
+"""How long before an alert a change counts as "just before"."""
 SERVER_LOGS_MAX = 500
 """The file is written whole. The server logs of one alert have up to 1 kB."""
 
@@ -42,6 +43,7 @@ Submission = tuple[float, JobKey]
 class _StoredIncidents(msgspec.Struct, frozen=True):
     ended: list[AlertRecord] = []
     submissions: list[Submission] = []
+    """From format 1. They stay as long as their incidents, and the history has the later changes."""
     snapshots: list[JobSnapshot] = []
     unreachable: AlertRecord | None = None
     server_logs: list[ServerLogs] = []
@@ -106,7 +108,6 @@ class IncidentHistory:
     def take(
         self,
         records: Iterable[AlertRecord],
-        submitted: Mapping[JobKey, float],
         now: float,
         snapshots: Iterable[JobSnapshot] = (),
         *,
@@ -130,7 +131,6 @@ class IncidentHistory:
         def is_needed(at: float) -> bool:
             return starts[min(bisect_left(starts, at), len(starts) - 1)] - at <= BEFORE_SECONDS
 
-        submissions = {*self._stored.submissions, *((at, job) for job, at in submitted.items())}
         openings = set(map(log_opening_of, known))
         ended = [each for each in known if each.ended_at][-KEPT_MAX:]
         still_open = [each for each in known if not each.ended_at]
@@ -148,7 +148,7 @@ class IncidentHistory:
 
         self._stored = _StoredIncidents(
             ended=ended,
-            submissions=sorted(each for each in submissions if is_needed(each[0]))[-KEPT_MAX:],
+            submissions=[each for each in self._stored.submissions if is_needed(each[0])],
             snapshots=kept((*self._stored.snapshots, *snapshots), known, keeps_logs=keeps_logs),
             unreachable=next((each for each in still_open if each.is_of_unreachable_region), None),
             server_logs=all_logs[-SERVER_LOGS_MAX:],
@@ -172,9 +172,13 @@ class IncidentHistory:
             latest[key].records.append(each)
         return found[::-1]
 
-    def before(self, at: float) -> list[Submission]:
-        """Return the submissions just before *at*, the newest first."""
-        return [each for each in reversed(self._stored.submissions) if 0 <= at - each[0] <= BEFORE_SECONDS]
+    def before(self, at: float) -> list[Change]:
+        """Return the stored submissions just before *at*, the newest first."""
+        return [
+            Change(at=submitted_at, kind=ChangeKind.VERSION, namespace=job[0], name=job[1], text="It was submitted")
+            for submitted_at, job in reversed(self._stored.submissions)
+            if 0 <= at - submitted_at <= BEFORE_SECONDS
+        ]
 
     @property
     def snapshots(self) -> list[JobSnapshot]:

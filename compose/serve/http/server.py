@@ -190,7 +190,8 @@ class ServePort(HttpServer):
         if path == "/state":
             return Response(HTTPStatus.OK, *found[0].exporter.state(request.query))
         discovery = found[0].discovery
-        more = found[0].history.metrics() + found[0].delivery.metrics() + (discovery.metrics() if discovery else b"")
+        parts = found[0].history, found[0].change_collector, found[0].delivery, discovery
+        more = b"".join(part.metrics() for part in parts if part is not None)
         body = found[0].exporter.metrics(more, can_deliver=not found[0].delivery.is_cut_off)
         return Response(HTTPStatus.OK, body, exposition.CONTENT_TYPE)
 

@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
@@ -13,14 +14,17 @@ from compose.inspection.why.history import HistorySource, noted
 from compose.locating.local_serve import SOCKET_PARAMETER
 from compose.serve.access.last_verified import NO_ACLS, own_token
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, introduction, unclear_region
+from compose.serve.queries.changes import changes_around
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import CANNOT_RESTART
 from telemetry.alerting.causes import sentence
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
-from telemetry.history.records import History
+from telemetry.changes.change import OF_AGENTS
+from telemetry.history.records import KEPT_SECONDS, History
 from telemetry.history.store import StoreError
+from telemetry.jobs.intervals import Interval
 from telemetry.nomad.reader import Reader, stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.http_server import PLAIN
@@ -44,7 +48,11 @@ class HistoryEndpoint:
         if not self._slots.acquire(blocking=False):
             return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for the history; try again\n", PLAIN
         try:
-            found = introduction(service, query) if SOCKET_PARAMETER in query else _history(service, query, token)
+            found = (
+                introduction(service, query)
+                if SOCKET_PARAMETER in query
+                else _history(service, query, token, with_changes=True)
+            )
             return HTTPStatus.OK, msgspec.json.encode(found), "application/json"
         except CallerRefused as error:
             return error.status, f"{error}\n".encode(), PLAIN
@@ -77,7 +85,7 @@ class KeptHistory(HistorySource):
             return noted(f"The job history was not read: {error}")
 
 
-def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> History:
+def _history(service: WatchedRegions, query: Mapping[str, str], token: str, *, with_changes: bool = False) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
         raise CallerRefused(
@@ -105,6 +113,10 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     if history.logs and (note := why_no_logs(theirs, namespace)):
         history.logs.clear()
         history.notes.append(note)
+    if with_changes:
+        now = watched.history.now()
+        period = Interval(now - KEPT_SECONDS, now)
+        history.changes.extend(changes_around(watched, [(namespace, job)], period, partial(_may_read, theirs, path)))
     records = watched.exporter.region_state.alert_store.records()
     open_alerts = {record.alert for record in records if record.job == (namespace, job) and not record.ended_at}
     history = msgspec.structs.replace(history, open_alerts=tuple(sorted(open_alerts)))
@@ -117,14 +129,22 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     culprit = workload.cause((namespace, job))
     if culprit is None:
         return history
+    if not all(_may_read(theirs, path, other) for other in set(culprit.namespaces) - {namespace}):
+        return msgspec.structs.replace(history, culprit=HIDDEN_CAUSE)
+    return msgspec.structs.replace(history, culprit=sentence(culprit), needed_job=culprit.job or culprit.through)
+
+
+def _may_read(theirs: Reader, path: str, namespace: str) -> bool:
+    """Return whether Nomad lets the caller read *path* in *namespace*, or the clients. Raises ApiFailure."""
     try:
-        for other in set(culprit.namespaces) - {namespace}:
-            theirs.get(path, list[object], {"namespace": other, "per_page": 1})
+        theirs.get(
+            "/v1/nodes" if namespace == OF_AGENTS else path, list[object], {"namespace": namespace, "per_page": 1}
+        )
     except ApiFailure as error:
         if not is_refusal(error):
             raise
-        return msgspec.structs.replace(history, culprit=HIDDEN_CAUSE)
-    return msgspec.structs.replace(history, culprit=sentence(culprit), needed_job=culprit.job or culprit.through)
+        return False
+    return True
 
 
 def region_of_caller(service: WatchedRegions, query: Mapping[str, str], token: str) -> Key:

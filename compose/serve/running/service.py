@@ -13,10 +13,11 @@ from compose.serve.alertmanager.discovery import AlertmanagerDiscovery
 from compose.serve.alertmanager.region import RegionDelivery
 from compose.serve.alertmanager.statuses import Statuses
 from compose.serve.answering.answers import Answers
+from compose.serve.evidence.change_collector import ChangeCollector
 from compose.serve.evidence.collector import SnapshotCollector
 from compose.serve.evidence.log_reader import ServerLogCollector
 from compose.serve.evidence.month import MonthReader
-from compose.serve.evidence.recorded import BEFORE_SECONDS, IncidentHistory
+from compose.serve.evidence.recorded import IncidentHistory
 from compose.serve.evidence.unreachable import Reachability
 from compose.serve.notify.heartbeat import FAILING_SECONDS, Heartbeat
 from compose.serve.notify.region import RegionNotifications
@@ -32,6 +33,7 @@ from telemetry.alerting.alerts import CLIENT_DOWN, JOB, NO_LEADER, QUORUM_LOST
 from telemetry.alerting.records import Subject
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import HistoryStore
+from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, RegionRole
 from telemetry.scrape.lookup import HttpLookup
@@ -113,6 +115,7 @@ class WatchedRegion:
             self.exporter, self.history, self.incident_history.snapshots, clock
         )
         self._log_collector = ServerLogCollector(self.exporter, self.incident_history.server_logs, clock)
+        self.change_collector = ChangeCollector(self.exporter, self.history, clock)
         self._is_unsaved = False
         self.state = state
         self._clock = clock
@@ -130,7 +133,8 @@ class WatchedRegion:
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self._snapshot_collector.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self._log_collector.follow(plan.exporter if history.enabled else None)
-        observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
+        self.change_collector.follow(plan.exporter if history.enabled else None)
+        observed = replace(plan.exporter, observer=self._observe, recorder=self.history.note)
         self.exporter.watch(replace(observed, state_file=self.state.checks_file))
         before = self._following
         if before is not None:
@@ -143,6 +147,10 @@ class WatchedRegion:
         earlier = self.state.agents() if before is None else before.known
         discovery = discovery_of(description, logins, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self.state, self.exporter.count_unsaved_state)
+
+    def _observe(self, item: Allocation | Evaluation) -> None:
+        self.history.offer(item)
+        self.change_collector.offer(item)
 
     def deliver(self, plan: ServePlan, alertmanagers: Sequence[str]) -> None:
         """Send the alerts as *plan* says: to its services, or else to the *alertmanagers*."""
@@ -173,6 +181,7 @@ class WatchedRegion:
         self.history.stop()
         self._snapshot_collector.stop()
         self._log_collector.stop()
+        self.change_collector.stop()
         self.last_verified.stop()
         if self._following is not None:
             self._following.stop()
@@ -187,8 +196,6 @@ class WatchedRegion:
         """Save the resolved alerts. The alert store keeps only the latest per subject, and only for a day."""
         region_state, was_unsaved, self._is_unsaved = self.exporter.region_state, self._is_unsaved, False
         now = self._clock.wall()
-        # Pass only recent job submissions. The incident history has already stored the older submissions that it needs.
-        submitted = region_state.workload.submitted(now - 2 * BEFORE_SECONDS) if region_state.workload else {}
         snapshots = self._snapshot_collector.hand_over()
         has_paged = (
             bool(region_state.alert_store.notified(QUORUM_LOST, NO_LEADER))
@@ -200,7 +207,6 @@ class WatchedRegion:
         try:
             self.incident_history.take(
                 records,
-                submitted,
                 now,
                 snapshots,
                 keeps_logs=self._snapshot_collector.keeps_logs,

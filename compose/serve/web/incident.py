@@ -1,8 +1,9 @@
 """What one visitor sees of one incident: what is down now, and apart from that, what was known when it fired."""
 
 import json
+import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from urllib.parse import quote, urlencode
 
@@ -12,20 +13,23 @@ from alert_rules.alerts import BY_NAME as SPECS
 from alert_rules.texts.views import dashboard_address
 from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
-from compose.serve.evidence.recorded import RecordedIncident, Submission
+from compose.serve.evidence.recorded import BEFORE_SECONDS, RecordedIncident
 from compose.serve.evidence.snapshots import JobSnapshot
 from compose.serve.messages.fields import began_at
+from compose.serve.queries.changes import changes_around
 from compose.serve.queries.history import HIDDEN_CAUSE
+from compose.serve.web.jobs import Past
 from compose.serve.web.summaries import Summary
 from compose.serve.web.timeline import TimelineEntry, ending_words, timeline_of
 from compose.serve.web.views import RegionView
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.records import AlertRecord, IncidentDetails, Subject
+from telemetry.changes.change import Change, ChangeKind
+from telemetry.jobs.intervals import Interval
 from telemetry.nomad.diagnosis import Kind
 from telemetry.shared.commands import SUBCOMMAND, Place, command
 
-CHANGES_MAX = 8
 _MATCHED = ("namespace", "exported_job", "instance", "datacenter", "server", "client", "plugin")
 _MORE_CHANGES = re.compile(r"\A(  and \d+ more); `nomad job history -p` lists them all\Z")
 
@@ -101,14 +105,6 @@ class IncidentView:
         return [job for job in sorted(jobs) if self._view.rights.reads_jobs(job[0])]
 
     @property
-    def variable(self) -> IncidentDetails | None:
-        """The cause, if it is a changed variable in a namespace that the visitor may read."""
-        details = self._details
-        if details.kind == CauseKind.VARIABLE.name and self._view.rights.reads_jobs(details.namespace):
-            return details
-        return None
-
-    @property
     def _details(self) -> IncidentDetails:
         shared = self.incident.first.shared_incident if self.incident else None
         return shared.details if shared and shared.details else IncidentDetails()
@@ -182,7 +178,7 @@ class IncidentView:
         return any(record.ended_at and record.job in self._down for record in self._records)
 
     @property
-    def leading_jobs(self) -> tuple[Subject, ...]:
+    def _leading_jobs(self) -> tuple[Subject, ...]:
         """The job that caused the incident, and the one that the page explains."""
         return (self.incident.first.culprit, self.job) if self.incident else ()
 
@@ -225,15 +221,41 @@ class IncidentView:
         has_own = self.summary is not None and bool(self.summary.message.example) and not self._is_over(record)
         return self._view.cause(record) if has_own else ""
 
-    @property
-    def changes(self) -> list[Submission]:
-        """The submissions of the incident's jobs just before it."""
+    @cached_property
+    def _changes(self) -> list[Change]:
+        """The changes from just before the incident until its end, the newest first."""
         if self.incident is None:
             return []
         first, view = self.incident.first, self._view
-        jobs = {first.culprit, *self.unalerted, *(each.job for each in self.jobs)}
-        before = view.watched.incident_history.before(first.opened_at)
-        return [(at, job) for at, job in before if job in jobs and view.rights.reads_jobs(job[0])][:CHANGES_MAX]
+        named = {first.culprit, *self.unalerted, *(each.job for each in self.jobs)}
+        jobs = {(job[0], job[1]) for job in named if job and view.rights.reads_jobs(job[0])}
+        period = Interval(first.opened_at - BEFORE_SECONDS, self.incident.ended_at or math.inf)
+        found = Past(view).read(lambda _: changes_around(view.watched, jobs, period, view.rights.reads_changes)) or []
+        found += (each for each in view.watched.incident_history.before(first.opened_at) if each.job in jobs)
+        return sorted([*found, *self._blamed_variable(found)], key=lambda each: -each.at)
+
+    def _blamed_variable(self, known: Sequence[Change]) -> Iterator[Change]:
+        """Yield the change of the variable that caused the incident, unless the history has it."""
+        details, shared = self._details, self.incident.first.shared_incident if self.incident else None
+        if not (shared and details.kind == CauseKind.VARIABLE.name and self._view.rights.reads_jobs(details.namespace)):
+            return
+        kind = ChangeKind.VARIABLE
+        if all((each.kind, each.namespace, each.name) != (kind, details.namespace, details.name) for each in known):
+            yield Change(
+                at=shared.since, kind=kind, namespace=details.namespace, name=details.name, text="It was changed"
+            )
+
+    @cached_property
+    def changes_before(self) -> list[Change]:
+        """The changes just before the incident. Those of the jobs that it has only affected come last."""
+        opened_at = self.incident.first.opened_at if self.incident else 0.0
+        affected = {*self.unalerted, *(each.job for each in self.jobs)} - set(self._leading_jobs)
+        return sorted((each for each in self._changes if each.at <= opened_at), key=lambda each: each.job in affected)
+
+    @property
+    def changes_during(self) -> list[Change]:
+        """The changes after the incident opened."""
+        return [each for each in self._changes if self.incident and each.at > self.incident.first.opened_at]
 
     @property
     def time_line(self) -> list[TimelineEntry]:

@@ -11,11 +11,13 @@ from msgspec.structs import replace
 from compose.serve.evidence.month import RANKS, Month, rank_of
 from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.queries.callers import in_parallel
+from compose.serve.queries.changes import changes_around
 from compose.serve.web.strip import WeekStrip
 from compose.serve.web.views import RegionView
 from compose.serve.web.week import strips_of
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN
 from telemetry.alerting.records import Subject
+from telemetry.changes.change import Change
 from telemetry.explaining.changes import changes_of
 from telemetry.history.availability import (
     KEPT_SECONDS,
@@ -27,6 +29,7 @@ from telemetry.history.availability import (
 )
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
+from telemetry.jobs.intervals import Interval
 from telemetry.nomad.job_bodies import NANOSECONDS
 
 PAGE_JOBS = 50
@@ -176,6 +179,7 @@ class JobView:
         _, entries = self.past.entries(1, only=job)
         self.entry = next(iter(self.past.with_weeks(entries)), None)
         self.why, self._evidence = view.why(job)
+        self.changes = self.past.read(self._changes)
         self.runs: JobRuns | None = self.past.read(lambda job_history: job_history.runs(*job))
         found = self.past.read(
             lambda job_history: job_history.outages(job[0], job[1], view.now - KEPT_SECONDS, job_history.now())
@@ -199,6 +203,11 @@ class JobView:
             ),
             None,
         )
+
+    def _changes(self, job_history: JobHistory) -> list[Change]:
+        view, now = self._view, job_history.now()
+        jobs = [(self.job[0], self.job[1])]
+        return changes_around(view.watched, jobs, Interval(now - KEPT_SECONDS, now), view.rights.reads_changes)
 
     @property
     def versions(self) -> list[ShownVersion] | None:

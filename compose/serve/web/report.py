@@ -28,6 +28,7 @@ from compose.inspection.report_formats import date_of
 from compose.serve.evidence.recorded import KEPT_MAX, RecordedIncident
 from compose.serve.evidence.tallies import record_id
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
+from compose.serve.queries.changes import notes_on, with_listed_variables
 from compose.serve.running.plan import Key, ServePlan
 from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.web.strip import WEEK_SECONDS
@@ -36,11 +37,13 @@ from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.causes import counted
 from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
+from telemetry.changes.change import OF_AGENTS, Change, ChangeKind
 from telemetry.cluster.leadership import leader_changes
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
 from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
+from telemetry.jobs.intervals import Interval
 from telemetry.shared.http_server import PLAIN
 from telemetry.watching.state.settings import ExporterSettings
 
@@ -196,6 +199,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
     failed = [runs for runs in job_history.failed_runs(since, until) if choice.has_job(runs.namespace, runs.team)]
     incidents = watched.incident_history.incidents(watched.delivery.feed.records())
     chosen = _chosen_incidents(incidents, choice, since, now)
+    changes, notes_on_changes = _changes(watched, choice, jobs, Interval(since, now))
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
 
     notes = [
@@ -203,6 +207,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
         *_notes(choice, everything, jobs, failed),
         *(problem.text for problem in job_history.problems()),
         *_note_on_dropped_alerts(incidents, since),
+        *notes_on_changes,
         *(f"At present, {problem}." for problem in watched.exporter.problems()),
     ]
     records = [record for incident in chosen for record in incident.records if not record.is_of_unreachable_region]
@@ -220,6 +225,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
         jobs=jobs,
         failed_runs=failed,
         alerts=_alerts(records, since, now),
+        changes=changes,
         leader_changes=leader_changes(watched.incident_history.leaders, since) if choice.has_servers else None,
         noise=_noise(watched, settings, records, readable, max(since, kept.start)),
     )
@@ -234,6 +240,28 @@ def _availability(job_history: JobHistory, since: float, until: float, choice: _
         text = f"slices is {choice.slices}, which is too many for this region; ask for fewer"
         raise CallerRefused(HTTPStatus.BAD_REQUEST, text)
     return job_history.availability(since, until, slices=choice.slices)
+
+
+def _changes(
+    watched: WatchedRegion, choice: _Choice, jobs: list[JobAvailability], period: Interval
+) -> tuple[list[Change], list[str]]:
+    """Return the changes, and notes on what they lack. A drain is listed once, for its client."""
+    of_team = {(job.namespace, job.job) for job in jobs}
+
+    def is_chosen(change: Change) -> bool:
+        if change.namespace == OF_AGENTS:
+            return choice.has_servers
+        is_of_team = not choice.team or change.job in of_team
+        return is_of_team and choice.has_job(change.namespace, choice.team) and change.kind is not ChangeKind.MIGRATION
+
+    everything = watched.history.changes(*period)
+    chosen = list(filter(is_chosen, everything))
+    if not choice.rights.is_management():
+        chosen = with_listed_variables(chosen, None if choice.rights.is_unverified else choice.rights.nomad)
+    return chosen, [
+        *watched.change_collector.gaps,
+        *notes_on(everything, watched.history.changes_known_since(), period),
+    ]
 
 
 def _chosen_incidents(

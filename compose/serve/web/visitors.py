@@ -19,6 +19,7 @@ from compose.serve.running.service import WatchedRegions
 from telemetry.alerting.alerts import BY_NAME
 from telemetry.alerting.records import AlertRecord, CauseDetails
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
+from telemetry.changes.change import OF_AGENTS
 from telemetry.cluster.figures import FIGURES
 from telemetry.nomad.refusals import is_refusal
 from telemetry.nomad.write_rights import WriteRights, write_rights
@@ -177,6 +178,10 @@ class Rights:
         The request names a job that does not exist. Nomad returns an empty list if the token has the capability.
         """
         return self._allows(Right(_READ_JOB, namespace))
+
+    def reads_changes(self, namespace: str) -> bool:
+        """Return whether the visitor may see the changes in *namespace*, which may be `OF_AGENTS`."""
+        return self.reads_agents if namespace == OF_AGENTS else self.reads_jobs(namespace)
 
     def readable(self, namespaces: Collection[str]) -> set[str]:
         """Return the *namespaces* in which the token has `read-job`."""

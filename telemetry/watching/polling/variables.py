@@ -87,7 +87,7 @@ class VariablesReader:
         }
         self._seen = (self._seen | listed).intersection(needed)
         missing = set(needed) - listed
-        if missing and not _lists_everything(reader):
+        if missing and not lists_everything(reader):
             self._report("the token of `serve` may lack `list` on variables")
             # If the whole list has become empty, the token has probably lost that right.
             missing = missing & self._seen if listed else set()
@@ -99,7 +99,7 @@ class VariablesReader:
         self._problem = problem
 
 
-def _lists_everything(reader: Reader) -> bool:
+def lists_everything(reader: Reader) -> bool:
     """Return True only if the token is known to list every variable. Raises ApiFailure."""
     try:
         token = reader.get("/v1/acl/token/self", _Token)

@@ -227,7 +227,7 @@ def test_the_history_keeps_a_job_in_the_incident_that_has_notified_it(tmp_path):
     assert 1 == len(history.incidents(feed.records()))
 
     world.up("a", "b").wait(1_000)
-    history.take(feed.records(), {}, world.now)
+    history.take(feed.records(), world.now)
     world.serve.start()
 
     assert ["a b/", "/a b"] == world.got()

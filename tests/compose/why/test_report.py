@@ -50,7 +50,7 @@ def serving(tmp_path, monkeypatch):
     jobs[BACKUP] = JobRow("data", "periodic", AvailabilityState.FAILED)
     runs = [(BACKUP, StoredRun(NOW - 90, NOW - 80, Outcome.FAILED, "exit code 3"))]
     write(HistoryStore(state.history_file), [(WEB, IntervalKind.DOWN, NOW - 1_000, NOW - 136)], runs, jobs=jobs)
-    IncidentHistory(state.incidents_file).take([down(WEB, "shop"), down(SECRET, "money")], {}, NOW)
+    IncidentHistory(state.incidents_file).take([down(WEB, "shop"), down(SECRET, "money")], NOW)
     with ExitStack() as stack:
         serving = Serving(tmp_path, stack)
         serving.readable, answer = {"default", "prod", "hidden", "odd"}, serving.nomad.answer
@@ -201,7 +201,7 @@ def test_the_noise_has_only_what_the_token_may_read(serving):
         for key in (WEB, SECRET)
         for at in range(int(NOW) - 9_000, int(NOW) - 1_000, 1_000)
     ]
-    watched.incident_history.take(records, {}, NOW, sent=records * 2)
+    watched.incident_history.take(records, NOW, sent=records * 2)
     serving.readable = {"prod"}
 
     text = report(serving)

@@ -1,0 +1,1 @@
+"""Finds what people and Nomad have changed in a region. Pure."""
