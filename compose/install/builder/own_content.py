@@ -1,0 +1,141 @@
+"""Reads and checks the operator's own rules and dashboards.
+
+The rules join ours in one file. So every way of installing, reloading and removing that file also covers them.
+"""
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+import yaml
+
+from alert_rules.alerts import BY_NAME
+from alert_rules.model.groups import Group
+from alert_rules.queries.parsing import check_syntax
+from alert_rules.rule_set import GROUP
+from compose.settings.own_files import OwnFile
+from compose.settings.yaml_lists import as_written, items_at, node_at, text_at
+from compose.settings.yaml_reader import SettingsError, read_nodes
+from dashboards.render import DASHBOARDS, FOLDER, TAG
+from telemetry.scrape.duration import parse_duration
+
+Document = dict[str, Any]
+
+_GROUP_KEYS = ("name", "rules", "interval", "limit", "query_offset", "labels")
+_RULE_KEYS = ("alert", "record", "expr", "for", "keep_firing_for", "labels", "annotations")
+_DURATIONS = ("interval", "query_offset", "for", "keep_firing_for")
+_UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
+
+
+def own_groups(files: Iterable[OwnFile]) -> list[Document]:
+    """Return the groups of the rule *files*. Raises SettingsError, because one bad rule would stop all of ours."""
+    owners = dict.fromkeys((GROUP, *(group.title for group in Group)), "Outrider")
+    groups = []
+    for file in files:
+        top = read_nodes(file.text(), str(file.path))
+        if not isinstance(node_at(top, "groups"), yaml.SequenceNode):
+            raise SettingsError(f"{file.path}:1: this is no rule file of Prometheus; it needs a list `groups`")
+        for node in items_at(top, "groups"):
+            name = text_at(node, "name")
+            if not name or name in owners:
+                problem = f"{owners[name]} also has a group {name!r}; rename this one" if name else "name this group"
+                raise _error(file, node, problem)
+            owners[name] = str(file.path)
+            groups.append(_group(file, node))
+    return groups
+
+
+def _group(file: OwnFile, node: yaml.Node) -> Document:
+    group = _fields(file, node, _GROUP_KEYS)
+    if "limit" in group:
+        if not str(group["limit"]).isdecimal():
+            raise _error(file, node, f"limit is {group['limit']!r}; write a whole number")
+        group["limit"] = int(group["limit"])
+    if not isinstance(group.get("rules", []), list):
+        raise _error(file, node, "`rules` must be a list; begin each rule with `- alert:` or `- record:`")
+    return group | {"rules": [_rule(file, rule) for rule in items_at(node, "rules")]}
+
+
+def _rule(file: OwnFile, node: yaml.Node) -> Document:
+    rule = _fields(file, node, _RULE_KEYS)
+    name = text_at(node, "alert") or text_at(node, "record")
+    if not name or rule.keys() >= {"alert", "record"}:
+        raise _error(file, node, "a rule needs either `alert` or `record`; write one of them")
+    if name in BY_NAME or name.startswith("outrider:"):
+        raise _error(file, node, f"Outrider uses the name {name!r}; rename this rule")
+    try:
+        check_syntax(text_at(node, "expr"))
+    except ValueError as error:
+        raise _error(file, node, f"the expr of {name} is not valid PromQL: {error}; correct it") from None
+    return rule
+
+
+def _fields(file: OwnFile, node: yaml.Node, allowed: Sequence[str]) -> Document:
+    """Return the fields that have a value, as they are written: the label `1.10` must not become `1.1`."""
+    if not isinstance(node, yaml.MappingNode):
+        raise _error(file, node, f"this entry has no fields; write one such as `{allowed[0]}: ...`")
+    fields = {key: value for key, value in as_written(node).items() if value not in ("", "null", "~")}
+    for key, value in fields.items():
+        if key not in allowed:
+            raise _error(file, node, f"Prometheus knows no field {key!r} here; use one of {', '.join(allowed)}")
+        if key in {"labels", "annotations"} and not _has_only_texts(value):
+            raise _error(file, node, f"`{key}` must map names to texts; quote a text that begins with {{{{")
+        if key in _DURATIONS and not _is_duration(str(value)):
+            raise _error(file, node, f"{key} is {value!r}; write a duration such as 5m")
+    return fields
+
+
+def _has_only_texts(value: object) -> bool:
+    return isinstance(value, dict) and all(isinstance(text, str) for text in value.values())
+
+
+def _is_duration(text: str) -> bool:
+    try:
+        parse_duration(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _error(file: OwnFile, node: yaml.Node, problem: str) -> SettingsError:
+    return SettingsError(f"{file.path}:{node.start_mark.line + 1}: {problem}")
+
+
+def own_dashboards(files: Iterable[OwnFile]) -> dict[str, Document]:
+    """Return the dashboards by uid. Each gets our tag, which lets a later import replace it. Raises SettingsError."""
+    owners = dict.fromkeys((dashboard.uid for dashboard in DASHBOARDS), "Outrider")
+    found = {}
+    for file in files:
+        document = _dashboard(file)
+        uid = document["uid"]
+        if uid in owners:
+            raise SettingsError(f"{file.path}: {owners[uid]} also has a dashboard with the uid {uid!r}; change this uid")
+        owners[uid] = str(file.path)
+        document.pop("id", None)  # It belongs to the Grafana from which the file was exported.
+        found[uid] = document | {"tags": list(dict.fromkeys([*(document.get("tags") or ()), TAG]))}
+    return found
+
+
+def _dashboard(file: OwnFile) -> Document:
+    try:
+        document = json.loads(file.text())
+    except json.JSONDecodeError as error:
+        raise SettingsError(f"{file.path}:{error.lineno}: this is not JSON: {error.msg}; export it again") from None
+    match document:
+        case {"__inputs": [_, *_]}:
+            raise SettingsError(
+                f"{file.path}: only Grafana's page \"Import\" can fill in its `__inputs`; export the dashboard without"
+                " the option for sharing it with another instance"
+            )
+        case {"uid": str(uid), "title": str()} if _UID.fullmatch(uid):
+            return dict(document)
+    raise SettingsError(
+        f"{file.path}: this is no dashboard; it needs a `title`, and a `uid` of up to 40 letters, digits, - and _"
+    )
+
+
+def own_dashboard_files(files: Iterable[OwnFile]) -> Iterator[tuple[str, str]]:
+    """Yield the name of each dashboard in the output folder, and its text. Raises SettingsError."""
+    for uid, document in own_dashboards(files).items():
+        yield f"{FOLDER}/{uid}.json", json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
