@@ -22,6 +22,8 @@ class OwnTroubles:
     """Why the state cannot be saved, or ""."""
     listen_error: str | None = None
     """Why the process does not listen at `serve.address`, or ""."""
+    later_state: str | None = None
+    """Which state files a later release has written, or ""."""
     unwatched: Mapping[str, str] | None = None
     """Why each federated region is not watched."""
     regions: Collection[str] = ()
@@ -34,6 +36,7 @@ def of_process(troubles: OwnTroubles, alert_store: AlertStore) -> Results:
     """Evaluate the alerts that every installation has."""
     return {
         alerts.SETTINGS_REFUSED: _of_error(troubles.refusal),
+        alerts.STATE_TOO_NEW: _of_error(troubles.later_state),
         alerts.STATE_UNSAVED: _of_error(troubles.write_error),
         alerts.NOT_LISTENING: _of_error(troubles.listen_error),
         alerts.REGION_UNWATCHED: _of_regions(troubles, alert_store),

@@ -28,6 +28,7 @@ OF_THE_EXPORTER = {
     "OutriderRegionUnwatched",
     "OutriderSettingsRefused",
     "OutriderNotListening",
+    "OutriderStateTooNew",
     "OutriderStateUnsaved",
 }
 
