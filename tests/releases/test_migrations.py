@@ -187,7 +187,7 @@ def run_serve(folder, is_done):
     try:
         plans.remember()
         service.tend()
-        service.note_troubles("", {})
+        service.note_troubles("", {}, "")
         wait_until(is_done, 30, "the files are written")
     finally:
         service.stop()
