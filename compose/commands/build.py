@@ -342,7 +342,10 @@ def _undo(
             for line in undo.remove(settings, planned, say):
                 say(line)
     if not dry_run:
-        say("next: stop `outrider serve`, and delete its token and the policy `outrider` in each cluster")
+        say(
+            "next: stop `outrider serve`. To remove Outrider for good, also delete its token and the policy `outrider`"
+            " in each cluster. A rollback needs both"
+        )
 
 
 def _apply(settings: Settings, merges: Sequence[Merged], *, verifies: bool) -> None:
