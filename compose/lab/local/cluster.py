@@ -28,6 +28,8 @@ from telemetry.shared.clock import Clock, SystemClock
 
 READY_SECONDS = 90.0
 """Timeout from a cluster's start until it is monitored. Prometheus alone takes up to 10 s by design."""
+_RECEIVER_SECONDS = 30.0
+"""How long Prometheus's start waits for the receiver. `wait_ready` reports one that never answers."""
 _END_SECONDS = 60.0
 _LOG_LINES_SHOWN = 15
 _TASK_VARIABLE = "NOMAD_ALLOC_DIR"
@@ -105,12 +107,22 @@ class LocalCluster:
             started: list[str] = []
             try:
                 for name in missing:
+                    if name == LocalRole.PROMETHEUS.value and LocalRole.RECEIVER.value in started:
+                        self._await_receiver()
                     self._table.start(name, commands[name], {_MARK: str(self.settings.directory)})
                     started.append(name)
             except BaseException:
                 self._table.stop(started)
                 raise
             return started
+
+    def _await_receiver(self) -> None:
+        """On a busy machine, Watchdog could come first, and its failed delivery would fire a warning."""
+        deadline = self._clock.monotonic() + _RECEIVER_SECONDS
+        while self._table.state(LocalRole.RECEIVER.value) is Running.RUNNING and self._clock.monotonic() < deadline:
+            if self.probes.is_alive(LocalRole.RECEIVER):
+                return
+            self._sleep(POLL_SECONDS)
 
     def stop(self) -> list[str]:
         """Stop every process and every leftover task. Return the names of the processes that were alive."""
