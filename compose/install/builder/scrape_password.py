@@ -27,7 +27,7 @@ def scrape_password_of(settings: Settings) -> str:
 
 
 def write_beside_password(settings: Settings) -> Iterator[str]:
-    """Write the file that the generated scrape jobs name, and yield a line about it. Whoever reads the password may read it."""
+    """Write the scrape password beside the password of `serve`, for the same readers. Yield any warning."""
     if settings.serve is None or not settings.serve.password_file:
         return
     path, source = Path(settings.description.scrape_password_file), Path(settings.serve.password_file)
