@@ -8,6 +8,7 @@ from alert_rules.model.spec import Number, decided
 from alert_rules.texts.causes import CAUSE
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
+from telemetry.jobs.alerts.overdue import GRACE_SECONDS
 from telemetry.jobs.owner import STREAK_MAX
 from telemetry.jobs.runs import SETTLED_SECONDS
 
@@ -75,6 +76,18 @@ MISSED = decided(
     description=CAUSE,
     panels=("Last run",),
     fault="periodic-job-missed",
+)
+
+OVERDUE = decided(
+    alerts.RUN_OVERDUE,
+    group=Group.BATCH,
+    onset=Onset(scrapes=1, seconds=GRACE_SECONDS),
+    promise=Promise(30),
+    hold_why="The job's `outrider_succeeds_within` has passed already.",
+    summary=job_summary("{job} has not succeeded in time"),
+    description=CAUSE,
+    panels=("Last run",),
+    no_fault="Only a job with `outrider_succeeds_within` has it. tests/integration/test_batch_expectations.py fires it.",
 )
 
 SLOW = decided(
@@ -146,4 +159,4 @@ BLOCKED = decided(
     fault="periodic-job-blocked",
 )
 
-ALERTS = (FAILED, MISSED, SLOW, NOT_STARTING, BLOCKED)
+ALERTS = (FAILED, MISSED, OVERDUE, SLOW, NOT_STARTING, BLOCKED)

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-4ce440cc
+- name: outrider/demo/built-474ac625
   time_intervals: []

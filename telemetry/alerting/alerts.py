@@ -387,6 +387,13 @@ RUN_MISSED = _of_runs(
     numbers={"patience": 120.0},
     advice=(CAUSE, WHY, RUNS),
 )
+RUN_OVERDUE = _of_runs(
+    "NomadBatchJobOverdue",
+    titles=Titles("{name} {is} overdue", "{name} succeeded again"),
+    step="Check the schedule or the program that starts the job.",
+    phrase="is overdue",
+    advice=(CAUSE, WHY, RUNS),
+)
 RUN_SLOW = _of_runs(
     "NomadBatchJobSlow",
     titles=Titles("{name} run{s} for too long", "The slow run of {name} has ended"),

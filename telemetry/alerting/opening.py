@@ -175,6 +175,8 @@ def _phrase_of(record: AlertRecord) -> str:
     evidence = record.evidence
     if evidence.usual_share is not None:
         return "is failing"
+    if evidence.is_summary and evidence.each:
+        return f"{record.definition.phrase} as of {datetime.fromtimestamp(record.opened_at, UTC):%Y-%m-%d %H:%M:%S} UTC"
     if evidence.is_summary:
         return f"had a failed run at {datetime.fromtimestamp(evidence.at, UTC):%Y-%m-%d %H:%M:%S} UTC"
     return record.definition.phrase

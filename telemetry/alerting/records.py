@@ -106,6 +106,8 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """The sources that show a server's fault which the leader probes do not show. They must be read to end the record."""
     reported: tuple[str, ...] | None = None
     """The servers that the text of NomadQuorumAtRisk names. None for every other alert."""
+    each: str = ""
+    """The job's `outrider_each`, if *names* are values of that key."""
 
     def has_expired(self, now: float) -> bool:
         """Return whether the time to recover is over."""
@@ -135,6 +137,8 @@ class Brief(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """Whether the job has no other group, so that the group's name would tell the reader nothing."""
     has_only_exit_code: bool = False
     """Whether *cause* says no more than that, although the task's stderr might."""
+    recovery: str = ""
+    """Replaces the alert's usual title of a recovery."""
 
 
 NO_BRIEF = Brief()

@@ -1,6 +1,7 @@
 """Chooses the dispatched jobs to read. Nomad's list lacks their input, which tells a repeat from other work. Pure."""
 
 import heapq
+from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 
 from telemetry.jobs.runs import Runs
@@ -8,6 +9,8 @@ from telemetry.nomad.job_bodies import JobStub
 
 DISPATCHES_MAX = 200
 """The newest of a region. Each takes one request, unless an event has shown it."""
+VALUES_READ_MAX = 2_000
+"""How many more are read with each list, for the jobs with `outrider_each`."""
 _DISPATCHED = "/dispatch-"
 
 
@@ -23,4 +26,20 @@ def with_unknown_input(
         runs = runs_of(stub.Namespace, stub.ParentID)
         return runs.lacks_work_of(stub.ID) if runs else (stub.Namespace, stub.ParentID) in parents
 
-    return [stub for stub in reversed(newest) if not stub.Periodic and is_unknown(stub)]
+    unknown = [stub for stub in reversed(newest) if not stub.Periodic and is_unknown(stub)]
+    chosen = {(stub.Namespace, stub.ID) for stub in unknown}
+    return unknown + [stub for stub in _without_value(stubs, runs_of) if (stub.Namespace, stub.ID) not in chosen]
+
+
+def _without_value(stubs: Sequence[JobStub], runs_of: Callable[[str, str], Runs | None]) -> list[JobStub]:
+    """Return the newest runs whose value of `outrider_each` is not known."""
+    children = defaultdict[tuple[str, str], list[JobStub]](list)
+    for stub in stubs:
+        if stub.ParentID and not stub.Periodic:
+            children[stub.Namespace, stub.ParentID].append(stub)
+    unread: list[JobStub] = []
+    for parent, own in children.items():
+        runs = runs_of(*parent)
+        if runs is not None and runs.values is not None:
+            unread += (stub for stub in own if runs.values.value_of(stub.ID) is None)
+    return heapq.nlargest(VALUES_READ_MAX, unread, key=lambda stub: stub.SubmitTime)[::-1]

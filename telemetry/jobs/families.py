@@ -59,7 +59,8 @@ class FamilySettings(NamedTuple):
         """
         namespace, job_id = key
         owner = owner_of(namespace, job_id, meta, self.defaults)
-        if owner.family == NO_FAMILY:
+        is_named = any(default.expects_a_success and default.holds_for(*key) for default in self.defaults)
+        if owner.family == NO_FAMILY or is_named:
             return ""
         if owner.family:
             pattern: str | None = owner.family if WILDCARD in owner.family else f"{owner.family}-{WILDCARD}"

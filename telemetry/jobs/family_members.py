@@ -7,6 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from telemetry.alerting.alerts import RETENTION_SECONDS
+from telemetry.alerting.records import Ending
 from telemetry.jobs.attempts import Run
 from telemetry.jobs.failure_log import FailureLog
 from telemetry.jobs.families import FamilySettings
@@ -87,6 +88,21 @@ class FamilyMembers:
             runs.family_log = memory.failures
             if earlier is not None:
                 runs.take_over(earlier)
+
+    def ending_of(self, family: JobKey, last_member: str, meta: Mapping[str, str]) -> Ending | None:
+        """Return why no further job of a *family* is to be expected. None for a job that is no family."""
+        if not last_member:
+            return None
+        member = family[0], last_member
+        if self._has_left(member, family[1], meta) or not self.settings.family_of(member, "batch", meta):
+            return Ending.REPLACED
+        known = self._jobs.get(family)
+        memory = self._memories.get(family)
+        if known is None or known.runs is None or memory is None:
+            return None
+        # A pipeline purges its jobs one by one, and goes on.
+        is_purged = len(memory.created) == 1 and known.runs.withdrawn.get(last_member) is Ending.PURGED
+        return Ending.PURGED if is_purged else None
 
     def _has_left(self, key: JobKey, family: str, meta: Mapping[str, str]) -> bool:
         memory = self._memories.get((key[0], family))

@@ -11,6 +11,7 @@ from telemetry.alerting import alerts
 from telemetry.alerting.records import Ending
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs import auto_reverts, dispatched, skipped
+from telemetry.jobs.alerts.expected_jobs import Expectations
 from telemetry.jobs.allocation_owners import AllocationOwners
 from telemetry.jobs.consul_results import ConsulResults
 from telemetry.jobs.deployments import as_intended, versions_as_intended
@@ -67,6 +68,7 @@ class JobTable:
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, JobState] = {}
         self._members = FamilyMembers(self._jobs, FamilySettings(defaults), self._stored_runs.values())
+        self._expected = Expectations(self._stored_runs.values(), self._members)
         self._owners = AllocationOwners(self._jobs)
         self._restless: set[JobKey] = set()
         self._left_out: dict[JobKey, Skip] = {}
@@ -140,7 +142,7 @@ class JobTable:
         with self._lock:
             jobs = ((key, self._jobs[key]) for key in self._restless)
             watched = (job.runs.stored(key, job.owner) for key, job in jobs if job.runs)
-            return self._members.with_memories([*self._stored_runs.values(), *watched])
+            return self._expected.added_to(self._members.with_memories([*self._stored_runs.values(), *watched]))
 
     # Updates from Nomad.
 

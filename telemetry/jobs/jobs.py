@@ -141,6 +141,8 @@ class JobState:
     def choose(self, key: JobKey, defaults: tuple[Default, ...], elastic_pools: Container[str] = ()) -> None:
         """Apply the alert settings from the job's `meta` on top of *defaults*."""
         self.owner = owner_of(key[0], self.last_member or key[1], self.meta, defaults)
+        if self.runs is not None:
+            self.runs.judge_each(self.owner.each if self.owner.alerts else "")
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
             placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)

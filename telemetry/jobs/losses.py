@@ -44,7 +44,8 @@ def seen_jobs(
     dated = (group for group in groups if group.index or group.floor)
     seen = {group.key[:2]: SeenJob(group.floor or group.index, group.index or group.floor) for group in dated}
     for runs in batches:
-        if runs.owner and not runs.vanished_at:
+        is_expected = runs.expected is not None and not runs.expected.may_vanish and runs.index > 0
+        if (runs.owner or is_expected) and not runs.vanished_at:
             seen[runs.key] = SeenJob(runs.index, runs.index)
     for key, known in jobs.items():
         if not known.may_vanish:

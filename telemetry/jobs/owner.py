@@ -22,6 +22,7 @@ DEPENDENCIES_MAX = 50
 STREAK_MAX = 50
 NO_FAMILY = "none"
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}
+_LIST_ITEM = r"""[^\s,;"'\[\]]+"""
 _NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
 """Characters that a URL must percent-encode. In a notification they would end the link and begin other mark-up."""
 
@@ -46,6 +47,8 @@ class Owner:
     """How recently a batch job must have succeeded, or 0."""
     each: str = ""
     """The key of a dispatch's `meta` whose values are judged separately."""
+    retired: tuple[str, ...] = ()
+    """The values of that key for which no run is expected any more."""
     target_percent: float = 0.0
     """The availability that each calendar month must reach, or 0."""
     quotes_stderr: bool = False
@@ -81,6 +84,11 @@ class Default:
     def quotes_stderr(self) -> bool:
         """Whether it lets messages quote the stderr of its jobs."""
         return _with(Owner(), self.settings)[0].quotes_stderr
+
+    @property
+    def expects_a_success(self) -> bool:
+        """Whether it gives one job, which it names without a wildcard, a time within which that must succeed."""
+        return "succeeds_within" in self.settings and not set(self.job) & set("*?[")
 
     def holds_for(self, namespace: str, job: str) -> bool:
         """Return whether this default applies to the job."""
@@ -177,6 +185,8 @@ def _understood(name: str, value: str) -> dict[str, Any]:
             return {"succeeds_within_seconds": expectations.success_seconds_in(value)}
         case "each":
             return {"each": expectations.meta_key_in(value)}
+        case "retired":
+            return {"retired": tuple(re.findall(_LIST_ITEM, value))}
         case "target":
             return {"target_percent": expectations.target_in(value)}
         case _:
@@ -185,7 +195,7 @@ def _understood(name: str, value: str) -> dict[str, Any]:
 
 def _names_in(value: str) -> tuple[str, ...]:
     """`meta` has only strings, so people write a list with commas, with spaces, or with `jsonencode`."""
-    names = tuple(re.findall(r"""[^\s,;"'\[\]]+""", value))
+    names = tuple(re.findall(_LIST_ITEM, value))
     if len(names) > DEPENDENCIES_MAX or any(len(name) > LETTERS_MAX for name in names):
         raise ValueError(f'write up to {DEPENDENCIES_MAX} jobs or services, such as "postgres, cache/redis"')
     return names
@@ -215,5 +225,6 @@ SETTINGS = (
     "streak",
     "quote_stderr",
     *expectations.KEYS,
+    "retired",
 )
 """The names of the settings, without `PREFIX`."""

@@ -24,7 +24,9 @@ from telemetry.jobs.attempts import (
     RunDelay,
     RunError,
 )
+from telemetry.jobs.dispatch_values import DispatchValues
 from telemetry.jobs.failure_log import FailureLog, StoredFailures
+from telemetry.jobs.outcomes import StoredExpectation
 from telemetry.jobs.owner import Owner
 from telemetry.jobs.work import SAME_WORK, Work, dispatched_work, member_work
 from telemetry.metrics.registry import Sampled
@@ -83,6 +85,7 @@ class StoredRuns(msgspec.Struct, frozen=True, omit_defaults=True):
     vanished_at: float = 0.0
     log: StoredFailures | None = None
     family: StoredFamily | None = None
+    expected: StoredExpectation | None = None
 
 
 class Timing(NamedTuple):
@@ -157,6 +160,8 @@ class Runs:
     log: FailureLog = field(default_factory=FailureLog)
     family_log: FailureLog | None = None
     """Of a job that has left its family, because it was submitted again. Its first run stays a run of the family."""
+    values: DispatchValues | None = None
+    """Set for a parameterized job with `outrider_each`."""
     _new_results: list[_NewResult] = field(default_factory=list)
     _kept: tuple[Result, ...] = ()
     _children: int = 0
@@ -209,6 +214,14 @@ class Runs:
             self.log = FailureLog(stored.log)
         self.begun(stored.started_at)
         self._digest(now)
+
+    def judge_each(self, key: str) -> None:
+        """Follow the values of this `meta` *key*, or none. With a new key, all runs are read again."""
+        if not key or not self._is_parameterized:
+            self.values = None
+        elif self.values is None or self.values.key != key:
+            self.values = DispatchValues(key)
+            self.open |= self._runs
 
     def has(self, job: str) -> bool:
         """Return whether *job* is this job, or descends from it by `ParentID`."""
@@ -298,6 +311,8 @@ class Runs:
         run = self._runs.get(job.ID)
         if run is not None and self._is_parameterized and isinstance(job, Job):
             run.work = dispatched_work(job)
+            if self.values is not None:
+                self.values.note_job(job)
         if run is not None and run.status(job):
             self.open[job.ID] = run
 
@@ -326,6 +341,8 @@ class Runs:
     def keep_only(self, child_ids: Container[str], allocation_ids: Container[str]) -> None:
         """Forget children and allocations that Nomad no longer has. Both arguments may include other jobs' IDs."""
         self._launchers = {job for job in self._launchers if job in child_ids}
+        if self.values is not None:
+            self.values.keep_only(child_ids, self.open)
         for job, run in list(self._runs.items()):
             if job != self.name and job not in child_ids:
                 self.deregistered(job, _LAST_INDEX)
@@ -507,6 +524,8 @@ class Runs:
             after = [run.never_placed(min(groups))]
         if (family_log := self.family_log) is not None:
             after = [result for result in after if not (result.failures and family_log.has(run.job, result.started_at))]
+        if self.values is not None and after:
+            self.values.note_result(run.job, after[-1])
         if after != before:
             self._results[run.job] = after
             work = run.work if self.is_dispatched else SAME_WORK

@@ -38,7 +38,7 @@ SAME_WORK = Work("same")
 def dispatched_work(job: Job) -> Work:
     """Return the work of a dispatched job, which its `meta` and its payload decide."""
     given = repr((sorted((job.Meta or {}).items()), job.Payload or ""))
-    return Work(_digest(given), tuple(_meta_traits(job))[:_TRAITS_MAX])
+    return Work(digest_of(given), tuple(_meta_traits(job))[:_TRAITS_MAX])
 
 
 def member_work(job: Job) -> Work:
@@ -52,11 +52,17 @@ def _meta_traits(job: Job) -> Iterator[Trait]:
         if key.startswith(PREFIX) or names_secret(key):
             continue
         name = key[:_KEY_LETTERS_MAX]
-        if _PLAIN_VALUE.fullmatch(value):
+        if is_plain(value):
             yield Trait(f"the meta value {name}={value}")
         else:
-            yield Trait(f"the same meta value for {name}", _digest(value))
+            yield Trait(f"the same meta value for {name}", digest_of(value))
 
 
-def _digest(text: str) -> str:
+def is_plain(value: str) -> bool:
+    """Return whether a message may show a `meta` value, unless its key names a secret."""
+    return _PLAIN_VALUE.fullmatch(value) is not None
+
+
+def digest_of(text: str) -> str:
+    """Return a short name that tells texts apart."""
     return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:16]

@@ -27,6 +27,7 @@ from telemetry.jobs.alerts.causes import last_break
 from telemetry.jobs.alerts.dependencies import upstream_causes
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.missed import MissedOutages
+from telemetry.jobs.alerts.overdue import evaluate_overdue, follow_expectations
 from telemetry.jobs.alerts.pages import evaluate_pages, follow_pages, page_samples
 from telemetry.jobs.alerts.present import present_page, present_warning
 from telemetry.jobs.alerts.restarts import Container, needs_docker
@@ -60,10 +61,7 @@ from telemetry.jobs.visibility import StaleReason, Visibility
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.group_bodies import TaskGroup
-from telemetry.nomad.job_bodies import (
-    NANOSECONDS,
-    Registration,
-)
+from telemetry.nomad.job_bodies import NANOSECONDS, Registration
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Progress", "Workload"]
 
@@ -382,9 +380,10 @@ class Workload(JobTable):
         down = evaluate_pages(cases, register, moment, self.alert_store, is_complete=is_warm, lost=lost_groups)
         lost_schedules = vanished_schedules(self._stored_runs.values(), now)
         is_complete = is_warm or not self.alert_store.awaits_peer
-        evaluate_warnings(
-            cases, register, moment, self.alert_store, down=down, lost=lost_schedules, is_complete=is_complete
-        )
+        store, expected = self.alert_store, self._expected
+        follow_expectations(expected, unhealthy, register, store, now)
+        evaluate_warnings(cases, register, moment, store, down=down, lost=lost_schedules, is_complete=is_complete)
+        evaluate_overdue(expected, register, moment, store, is_complete=is_complete)
         self._ends = {}
 
         fully_seen = frozenset[str]()
@@ -427,6 +426,7 @@ class Workload(JobTable):
             schedules,
             last_ended=self.alert_store.last_ended,
             job_of=self._owners.job_of,
+            expectations=self._expected.by_job,
         )
 
     def _register_of(self, visibility: Visibility | None) -> Register:

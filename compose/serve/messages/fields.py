@@ -130,6 +130,8 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
         effect = first.title or headline(titles.effect, first, name, is_plural=is_plural, still=still)
         return AlertEnd(ending.word, effect, ending.explanation)
     outcome = headline(titles.recovery, first, name, is_plural=is_plural)
+    if first.brief.recovery and not is_plural:
+        outcome = first.brief.recovery
     if first.definition.is_notice:
         return AlertEnd(ending.word, f"{LATE_AND_OVER} {outcome}", _END_OF_NOTICE)
     start = min(map(began_at, records))

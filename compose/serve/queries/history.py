@@ -1,7 +1,7 @@
 """The path /history of `outrider serve`. Nomad decides what a caller may read: it is asked with the caller's token."""
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any
@@ -15,8 +15,9 @@ from compose.serve.access.last_verified import NO_ACLS, own_token
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, introduction, unclear_region
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from telemetry.alerting.alerts import CANNOT_RESTART
+from telemetry.alerting.alerts import CANNOT_RESTART, RUN_OVERDUE
 from telemetry.alerting.causes import sentence
+from telemetry.alerting.records import AlertRecord, Subject
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.history.records import History
@@ -108,6 +109,7 @@ def _history(service: WatchedRegions, query: Mapping[str, str], token: str) -> H
     records = watched.exporter.region_state.alert_store.records()
     open_alerts = {record.alert for record in records if record.job == (namespace, job) and not record.ended_at}
     history = msgspec.structs.replace(history, open_alerts=tuple(sorted(open_alerts)))
+    history.notes.extend(_unmet_expectations(records, (namespace, job)))
     workload = watched.exporter.region_state.workload
     if workload is None:
         return history
@@ -187,3 +189,11 @@ def _has_no_acls(api: NomadApi) -> bool:
     except ApiError as error:
         return NO_ACLS in error.body
     return False
+
+
+def _unmet_expectations(records: Iterable[AlertRecord], job: Subject) -> Iterator[str]:
+    """Nomad's own data shows neither a late success nor which values are failing."""
+    for record in records:
+        is_expectation = record.alert == RUN_OVERDUE.name or bool(record.evidence.each)
+        if is_expectation and record.job == job and not record.ended_at:
+            yield f"{record.title}. {record.evidence.cause} {record.brief.evidence}".strip()

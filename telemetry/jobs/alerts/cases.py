@@ -15,6 +15,7 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.briefs import brief_of, never_worked
 from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.alerts.hosts import HostFigures, figures_of
+from telemetry.jobs.expected_runs import Expectation
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
@@ -45,6 +46,7 @@ class Moment:
     """Whether the cause of a group's failure has passed. Updates then omit it, but a first message names it."""
     job_of: Callable[[str, str], str] = lambda _namespace, _allocation: ""
     """Returns the job of an allocation if it is in that namespace, or else ""."""
+    expectations: Mapping[JobKey, Expectation] = field(default_factory=dict)
 
 
 class GroupCause(NamedTuple):
@@ -76,7 +78,7 @@ class JobCase:
     @property
     def name_in_titles(self) -> str:
         """The job's ID, with its namespace unless that is the default one."""
-        return f"{self.key[0]}/{self.key[1]:.100}".removeprefix("default/")
+        return name_in_titles(self.key)
 
     @property
     def thresholds(self) -> Thresholds:
@@ -286,6 +288,11 @@ class GroupCase(JobCase):
         if version:
             texts.append(never_worked(version))
         return GroupCause(" ".join(texts), cause, version)
+
+
+def name_in_titles(key: JobKey) -> str:
+    """Return a job's ID, with its namespace unless that is the default one."""
+    return f"{key[0]}/{key[1]:.100}".removeprefix("default/")
 
 
 def _last_preemptor_of(allocations: Iterable[ObservedAllocation]) -> str:

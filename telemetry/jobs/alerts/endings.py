@@ -42,7 +42,7 @@ class Register:
         job = self.jobs.get(key)
         if job is None:
             return self._of_absent_job(key, record, moment)
-        if ending := self._ending_of_job(job, record) or _ending_by_severity(job, record):
+        if ending := self._ending_of_job(job, record) or ending_by_severity(job, record):
             return Clear(subject, ending)
         if len(subject) == len(key):
             return JobCase(key, job, moment)
@@ -90,7 +90,7 @@ class Register:
         return record.evidence.may_vanish or (record.opened_at < self.lost_data_at and not was_purged)
 
 
-def _ending_by_severity(job: JobState, record: AlertRecord) -> Ending | None:
+def ending_by_severity(job: JobState, record: AlertRecord) -> Ending | None:
     """The labels of a record never change, so a job that goes to or from `info` needs a new one.
 
     A record that opened after the change stays. Otherwise two processes with different settings would take turns.

@@ -116,7 +116,7 @@ def _outage(case: JobCase, record: AlertRecord | None) -> Finding | None:
     outage = frequent_runs.outage_of(runs.recent, case.thresholds.number(RUN_FAILED, "streak"), reported_until)
     if outage is None:
         return None
-    finding = _run_failure(case, runs.last_failure, runs.failed_at, before=_extent(outage))
+    finding = run_failure(case, runs.last_failure, runs.failed_at, before=_extent(outage))
     cause = " ".join(filter(None, (_extent(outage), finding.brief.cause, _usual(outage))))
     brief = replace(finding.brief, title=f"{case.name_in_titles} is failing", cause=cause, evidence="")
     evidence = replace(finding.evidence, cause=cause, usual_share=outage.usual_share or 0.0, began_at=outage.began_at)
@@ -141,7 +141,7 @@ def _unnamed_runs(case: JobCase, record: AlertRecord | None) -> Finding | None:
     is_frequent = _is_frequent(case)
     after = "Further failed runs are summed up once an hour." if is_frequent else _NO_RETRY
     last = max(failures, key=lambda failure: failure.ended_at)
-    finding = _run_failure(case, last.run, last.ended_at, before=_flapping_note(case), after=after)
+    finding = run_failure(case, last.run, last.ended_at, before=_flapping_note(case), after=after)
     began_at = min(failure.ended_at for failure in failures)
     finding = dataclasses.replace(finding, evidence=replace(finding.evidence, is_stray=is_frequent, began_at=began_at))
     if len(failures) > 1 or _follows_a_record(case, record):
@@ -251,12 +251,13 @@ def _usual(outage: RunOutage) -> str:
 
 def _last_failure(case: JobCase) -> Finding:
     runs = runs_of(case)
-    finding = _run_failure(case, runs.last_failure, runs.failed_at, before=_flapping_note(case), after=_NO_RETRY)
+    finding = run_failure(case, runs.last_failure, runs.failed_at, before=_flapping_note(case), after=_NO_RETRY)
     finding = dataclasses.replace(finding, evidence=replace(finding.evidence, began_at=runs.failed_at))
     return with_trait(finding, runs.log.shared_trait())
 
 
-def _run_failure(case: JobCase, run: FailedRun, at: float, *, before: str = "", after: str = "") -> Finding:
+def run_failure(case: JobCase, run: FailedRun, at: float, *, before: str = "", after: str = "") -> Finding:
+    """Return the finding about one failed *run*."""
     return _failure(case, f"Run {run.job} failed in group {run.group}", run, at, before=before, after=after)
 
 

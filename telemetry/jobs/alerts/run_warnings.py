@@ -8,9 +8,10 @@ from telemetry.alerting import alerts
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import JobCase, WarningEvaluator
-from telemetry.jobs.alerts.failed_runs import failed, until_success
+from telemetry.jobs.alerts.failed_runs import until_success
+from telemetry.jobs.alerts.failed_values import failed, is_repaired
 from telemetry.jobs.alerts.group_warnings import over
-from telemetry.jobs.alerts.run_ends import has_succeeded, is_repaired, runs_of
+from telemetry.jobs.alerts.run_ends import has_succeeded, runs_of
 from telemetry.jobs.attempts import RunDelay
 from telemetry.jobs.statements import Sentence, Statement, first_line
 from telemetry.nomad.nearest_miss import nearest_miss

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from telemetry.alerting.store import AlertStore
 from telemetry.cluster.known_clients import KnownClient
 from telemetry.jobs.family_memory import joined_ids
+from telemetry.jobs.outcomes import StoredExpectation
 from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.runs import StoredRuns
 from telemetry.jobs.stored_groups import StoredGroup
@@ -59,14 +60,24 @@ def _group(mine: StoredGroup | None, theirs: StoredGroup) -> StoredGroup:
 
 
 def _runs(mine: StoredRuns | None, theirs: StoredRuns) -> StoredRuns:
-    if mine is None or mine.vanished_at:
+    if mine is None:
         return theirs
+    if mine.vanished_at:
+        return replace(theirs, expected=_expected(mine, theirs))
     results = {each.started_at: each for each in (*mine.results, *theirs.results)}
     log = mine.log.joined(theirs.log) if mine.log and theirs.log else theirs.log or mine.log
     family = theirs.family or mine.family
     if mine.family and theirs.family:
         family = replace(theirs.family, created=joined_ids(mine.family.created, theirs.family.created))
-    return replace(theirs, results=tuple(sorted(results.values())), log=log, family=family)
+    expected = _expected(mine, theirs)
+    return replace(theirs, results=tuple(sorted(results.values())), log=log, family=family, expected=expected)
+
+
+def _expected(mine: StoredRuns, theirs: StoredRuns) -> StoredExpectation | None:
+    """The next evaluation ends an expectation that the job no longer has."""
+    if mine.expected and theirs.expected:
+        return mine.expected.joined(theirs.expected)
+    return theirs.expected or mine.expected
 
 
 def _client(mine: KnownClient | None, theirs: KnownClient) -> KnownClient:

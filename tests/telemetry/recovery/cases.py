@@ -323,6 +323,21 @@ def periodic_job_is_lost_in_a_restore(region, network, name):
     return _restore_loses(Job(region, name, "batch", period=60.0, run_seconds=5.0))
 
 
+@case("NomadBatchJobOverdue", opens=150, ends=45)
+def dispatches_stop(region, network, name):
+    job = Job(region, name, "batch", is_parameterized=True, run_seconds=5.0).submit()
+    job.run()
+    yield job
+    job.configure(outrider_succeeds_within="2m")
+    yield
+    _keep_running(region, job)
+
+
+def _keep_running(region, job):
+    job.run()
+    region.after(60.0, lambda: _keep_running(region, job))
+
+
 def _run_hangs(job):
     yield job
     run = job.run(run_seconds=0.0)

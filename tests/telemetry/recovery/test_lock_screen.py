@@ -49,6 +49,7 @@ SHOWN = {
     "NomadJobAtMaximum": ("WARNING: shop/web cannot scale up", "at its maximum count"),
     "NomadJobCannotRestart": ("WARNING: shop/web would not survive a restart", "Variable web does not exist"),
     "NomadBatchJobFailed": ("WARNING: shop/web has a failed run", "Exit code 1"),
+    "NomadBatchJobOverdue": ("WARNING: shop/web is overdue", "shop/web last succeeded"),
     "NomadPeriodicJobMissed": ("WARNING: shop/web missed a run", "should have started"),
     "NomadBatchJobSlow": ("WARNING: shop/web runs for too long", "This run has taken more than"),
     "NomadBatchJobNotStarting": ("WARNING: shop/web cannot start its run", "memory exhausted"),

@@ -108,11 +108,9 @@ def _kind(case):
     return next(kind for kind, prefix in PREFIXES.items() if case.alert.startswith(prefix))
 
 
-# A purged one-off job looks like a collected one.
-KINDS = {
-    kind: [each for each in OF_JOBS if _kind(each) == kind and each is not named("one_off_job_fails")]
-    for kind in PREFIXES
-}
+# A purged one-off job looks like a collected one, and a stopped job is still expected to succeed.
+_LASTING = (named("one_off_job_fails"), named("dispatches_stop"))
+KINDS = {kind: [each for each in OF_JOBS if _kind(each) == kind and each not in _LASTING] for kind in PREFIXES}
 
 
 @every_seed

@@ -85,7 +85,7 @@ class Batches:
         self.list()
 
     def list(self):
-        fields = ("Namespace", "ParentID", "JobModifyIndex", "ModifyIndex", "SubmitTime", "Status", "Type")
+        fields = ("Namespace", "ParentID", "JobModifyIndex", "ModifyIndex", "SubmitTime", "Status", "Type", "Stop")
         stubs = [bodies.JobStub(job.ID, **{name: getattr(job, name) for name in fields}) for job in self.jobs.values()]
         self.workload.indexed(self.index, stubs, START + self.now, lambda *_: True)
         read = [self.jobs[stub.ID] for stub in self.workload.changed(stubs, START + self.now)]
