@@ -122,7 +122,7 @@ def test_both_keys_fire_and_end_on_both_ways_of_delivery(tmp_path):
     ]
     ends = [
         "RESOLVED: backup succeeded again",
-        "RESOLVED: export for 2 values of customer succeeded again",
+        "RESOLVED: export succeeded again",
         "RESOLVED: invoice for customer 1044 succeeded again",
     ]
     with ExitStack() as stack:
@@ -151,7 +151,6 @@ def test_both_keys_fire_and_end_on_both_ways_of_delivery(tmp_path):
         scene.restart()
         scene.expect(*warnings[:3], meanwhile=others_succeed)
         explanations = [scene.why(name) for name in ("backup", "invoice", "export")]
-        print(*explanations, sep="\n")
         scene.dispatch("export", "1045", code=4)
         scene.expect(*warnings, meanwhile=others_succeed)
 
@@ -159,9 +158,10 @@ def test_both_keys_fire_and_end_on_both_ways_of_delivery(tmp_path):
         scene.dispatch("export", "1045")
         scene.expect(*ends, meanwhile=all_succeed)
 
-        print(*(f"{message.title}\n{message.text}\n" for message in scene.phone.messages), scene.titles(), sep="\n")
-        for received in scene.titles():
-            assert sorted(warnings + ends) == sorted(title for title in received if "Prometheus" not in title)
+        notified, mailed = scene.titles()
+        assert sorted(warnings + ends) == sorted(notified)
+        # Alertmanager also ends the group of the first warning about export.
+        assert sorted(warnings + ends) == sorted(title for title in mailed if not title.startswith("REPLACED: export"))
         assert "backup is overdue" in explanations[0]
         assert "invoice for customer 1044 is overdue" in explanations[1]
         assert "export for customer 1044 failed" in explanations[2]

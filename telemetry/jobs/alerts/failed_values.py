@@ -14,6 +14,7 @@ from telemetry.jobs.alerts.value_news import (
     ending_of_forgotten,
     newest_first,
     paced,
+    recovery_title,
     subject_in_words,
     values_in_words,
 )
@@ -97,7 +98,7 @@ def _finding(case: JobCase, expectation: Expectation, values: tuple[str, ...]) -
     brief = replace(
         finding.brief,
         title=f"{subject} failed",
-        recovery=f"{subject} succeeded again",
+        recovery=recovery_title(case.name_in_titles, expectation, values),
         cause=cause,
         evidence="" if len(values) > 1 else listed,
         since=min(times),

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from telemetry.alerting.records import AlertEvidence, Brief
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.cases import name_in_titles
-from telemetry.jobs.alerts.value_news import subject_in_words, values_in_words
+from telemetry.jobs.alerts.value_news import recovery_title, subject_in_words, values_in_words
 from telemetry.jobs.dispatch_values import UNTRACKED
 from telemetry.jobs.expected_runs import VALUES_MAX, Expectation
 from telemetry.jobs.jobs import JobKey, JobState
@@ -60,7 +60,7 @@ def _late(overdue: Overdue, late: list[Outcomes]) -> Brief:
     evidence = (f"It must succeed every {duration_in_words(limit)}.", _doubt(late[0], expectation))
     return Brief(
         title=f"{subject} is overdue",
-        recovery=f"{subject} succeeded again",
+        recovery=recovery_title(job, expectation, overdue.names),
         cause=" ".join(filter(None, cause)),
         step=_STOPPED_STEP if overdue.is_stopped else "",
         evidence=" ".join(filter(None, evidence)),

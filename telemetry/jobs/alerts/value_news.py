@@ -31,7 +31,9 @@ def paced(finding: Finding, record: AlertRecord | None, now: float) -> Finding |
     if has_new and age >= min(GAP_SECONDS * len(still), GAP_SECONDS_MAX):
         return dataclasses.replace(_as_news(finding), replaces_record=True)
     if not has_new and finding.brief.title != record.brief.title and age >= GAP_SECONDS:
-        return dataclasses.replace(finding, replaces_record=True)  # It corrects the title, and sends no message.
+        # This corrects the title, and sends no message. So the end still answers the last one.
+        brief = replace(finding.brief, recovery=record.brief.recovery)
+        return dataclasses.replace(finding, brief=brief, replaces_record=True)
     evidence = replace(finding.evidence, names=still, is_summary=record.evidence.is_summary)
     return dataclasses.replace(finding, evidence=evidence)
 
@@ -62,6 +64,12 @@ def subject_in_words(job: str, expectation: Expectation, names: Sequence[str]) -
     if name == UNTRACKED:
         return f"{job} for an untracked {key}"
     return f"{job} for one {key}" if name.startswith(HIDDEN) else f"{job} for {key} {name}"
+
+
+def recovery_title(job: str, expectation: Expectation, names: Sequence[str]) -> str:
+    """Return the title of the end. It counts no values, because some may be retired by then."""
+    subject = subject_in_words(job, expectation, names) if len(names) == 1 else job
+    return f"{subject} succeeded again"
 
 
 def values_in_words(expectation: Expectation, names: Sequence[str]) -> str:

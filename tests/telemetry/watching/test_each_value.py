@@ -46,6 +46,7 @@ def test_the_alert_stays_for_the_customer_that_still_fails():
     cluster.dispatch("1043", seconds=2 * MINUTE)
 
     assert ("ci/export for customer 1044 failed", 2) == (cluster.record(RUN_FAILED).title, len(cluster.news))
+    assert "ci/export succeeded again" == cluster.record(RUN_FAILED).brief.recovery
 
 
 def test_a_hundred_failing_customers_are_few_messages_and_the_last_has_all():
