@@ -142,7 +142,7 @@ class JobState:
         """Apply the alert settings from the job's `meta` on top of *defaults*."""
         self.owner = owner_of(key[0], self.last_member or key[1], self.meta, defaults)
         if self.runs is not None:
-            self.runs.judge_each(self.owner.each if self.owner.alerts else "")
+            self.runs.follow_values(self.owner.each if self.owner.alerts else "")
         for group in self.groups.values():
             group.down_after_seconds = self.owner.down_after_seconds
             placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)

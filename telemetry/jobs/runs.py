@@ -215,7 +215,7 @@ class Runs:
         self.begun(stored.started_at)
         self._digest(now)
 
-    def judge_each(self, key: str) -> None:
+    def follow_values(self, key: str) -> None:
         """Follow the values of this `meta` *key*, or none. With a new key, all runs are read again."""
         if not key or not self._is_parameterized:
             self.values = None

@@ -117,8 +117,10 @@ def test_a_retired_customer_ends_both_alerts_without_a_recovery():
 def test_a_customer_without_runs_expires_after_a_week():
     cluster = exporting()
     cluster.dispatch("1044", code=1)
-    cluster.leap(7 * DAY)
+    cluster.leap(6 * DAY)
+    assert "open" == cluster.state(RUN_FAILED)
 
+    cluster.leap(DAY)
     assert Ending.EXPIRED is cluster.state(RUN_FAILED)
 
 

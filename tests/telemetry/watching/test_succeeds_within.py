@@ -58,7 +58,7 @@ def test_a_restart_keeps_the_time_and_admits_that_a_success_may_be_unseen():
     assert "may have collected a successful run" in record.brief.evidence
 
 
-def test_a_success_while_serve_was_away_opens_nothing():
+def test_a_success_while_serve_was_away_counts():
     cluster = ExpectedBatches()
     cluster.run("backup", Meta=LIMIT)
     before = cluster.workload
@@ -67,9 +67,11 @@ def test_a_success_while_serve_was_away_opens_nothing():
     cluster.run("backup", Meta=LIMIT, seconds=2)
     cluster.workload = before
     cluster.restart()
-    cluster.wait(MINUTE)
-
+    cluster.wait(9 * MINUTE)
     assert [] == cluster.news
+
+    cluster.wait(2 * MINUTE)
+    assert [OVERDUE] == cluster.news
 
 
 def test_without_a_success_the_time_counts_from_the_first_sight():
@@ -246,9 +248,9 @@ def test_a_peer_gives_its_later_success_and_takes_no_expectation_away():
     [late] = cluster.workload.stored_runs()
     unaware = msgspec.structs.replace(early, expected=None)
 
-    for theirs in (early, unaware):
-        [both] = merged(SavedState(runs=[late]), SavedState(runs=[theirs])).runs
-        assert late.expected == both.expected
+    for mine, theirs in ((early, late), (late, early), (late, unaware)):
+        [both] = merged(SavedState(runs=[mine]), SavedState(runs=[theirs])).runs
+        assert late.expected.whole.succeeded_at == both.expected.whole.succeeded_at
 
 
 def test_a_job_without_the_keys_stores_nothing_more():
