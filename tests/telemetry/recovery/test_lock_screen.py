@@ -50,6 +50,7 @@ SHOWN = {
     "NomadJobExpectationInvalid": ("WARNING: shop/web has an invalid expectation", "outrider_min_serving is 'eight'"),
     "NomadJobCannotRestart": ("WARNING: shop/web would not survive a restart", "Variable web does not exist"),
     "NomadBatchJobFailed": ("WARNING: shop/web has a failed run", "Exit code 1"),
+    "NomadBatchJobOverdue": ("WARNING: shop/web is overdue", "shop/web last succeeded"),
     "NomadPeriodicJobMissed": ("WARNING: shop/web missed a run", "should have started"),
     "NomadBatchJobSlow": ("WARNING: shop/web runs for too long", "This run has taken more than"),
     "NomadBatchJobNotStarting": ("WARNING: shop/web cannot start its run", "memory exhausted"),
