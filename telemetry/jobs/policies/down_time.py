@@ -54,6 +54,9 @@ def account_of(last: Gap | None, status: GroupStatus, situation: Situation) -> A
             return Account(last)
         after = _known_gaps(None, status, situation, settled_at=situation.now)
         return Account(after.current, (last._replace(end=situation.now),))
+    if last is not None and _is_end_forgotten(last, situation.timeline) and unknown_since == OPEN:
+        after = _known_gaps(None, status, situation, settled_at=situation.now)
+        return Account(after.current, (last,))
     if unknown_since == OPEN:
         account = _known_gaps(last, status, situation, settled_at=last.settled_at if last else 0.0)
         was_forgiven = last is not None and last.rating is Rating.FORGIVEN
@@ -72,6 +75,21 @@ def abandoned(gap: Gap, now: float) -> Gap:
     if gap.rating is Rating.FORGIVEN and gap.end == OPEN:
         return gap._replace(rating=Rating.DOWN, end=now)
     return gap._replace(end=min(gap.end, now))
+
+
+def _is_end_forgotten(gap: Gap, timeline: Timeline) -> bool:
+    """Return whether the run that has ended *gap* is gone from Nomad's records. Only a failure may reopen a gap.
+
+    The run of a lost allocation is not forgotten: its end was moved back to when its client died.
+    """
+    if gap.end == OPEN:
+        return False
+    for allocation in timeline.allocations:
+        if any(run.start <= gap.end <= run.end for run in allocation.ran):
+            return False
+        if allocation.is_lost and allocation.created_at <= gap.end <= allocation.changed_at:
+            return False
+    return True
 
 
 def _known_gaps(last: Gap | None, status: GroupStatus, situation: Situation, *, settled_at: float) -> Account:
