@@ -275,6 +275,17 @@ _TIME = Row(
             when_empty="no batch job",
             height=6,
         ),
+        Panel(
+            title="Error budget left",
+            description=(
+                "Down time that the job's `outrider_target` still allows this month; below zero, the target is missed. "
+                "The job's page in `serve` lists the outages."
+            ),
+            series=(Series(f"min(outrider_job_error_budget_left_seconds{{{_OF}}})", "left"),),
+            when_empty="no target, or needs serve",
+            width=24,
+            height=6,
+        ),
     ),
 )
 

@@ -10,6 +10,7 @@ from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLE
 from alert_rules.texts.causes import CAUSE
 from alert_rules.texts.views import CLIENTS
 from telemetry.alerting import alerts
+from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.catalogue.metric import Unit
 from telemetry.watching.polling import variables
 
@@ -262,6 +263,18 @@ EXPECTATION_INVALID = decided(
     no_fault="The simulated region submits an invalid value.",
 )
 
+BUDGET_SPENT = decided(
+    alerts.BUDGET_SPENT,
+    group=Group.CAPACITY,
+    onset=budget.Onset(scrapes=1, seconds=RECOVERED_SECONDS),
+    promise=Promise(90),
+    hold_why="The history is a few seconds behind, and a late report can still correct the down time.",
+    summary=job_summary("has spent half or all of its error budget for this month"),
+    description=CAUSE,
+    panels=("Error budget left",),
+    no_fault="It needs a job with a target. A live test and the simulated region interrupt one.",
+)
+
 ALERTS = (
     NO_SPARE_CLIENT,
     DISK_FILLING,
@@ -271,4 +284,5 @@ ALERTS = (
     AT_MAXIMUM,
     CANNOT_RESTART,
     EXPECTATION_INVALID,
+    BUDGET_SPENT,
 )

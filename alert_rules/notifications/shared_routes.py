@@ -40,6 +40,7 @@ _SHARED_ROUTES = (
     {
         "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
         "NomadClientIdShared", "NomadClusterReplaced", "OutriderNotListening", "OutriderStateTooNew", "NomadJobExpectationInvalid",
+        "NomadJobErrorBudgetSpent",
     },
 )  # fmt: skip
 

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, nearby_source, url_option
-from compose.inspection.report import Reports, UnreadRegion, decode_reports, period_seconds
+from compose.inspection.report import Reports, UnreadRegion, decode_reports
 from compose.inspection.report_formats import FORMATS, as_text
+from compose.inspection.report_period import DEFAULT_SINCE, asked_period, days_of_month
 from compose.inspection.why.history import HistorySource
 from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
 from compose.locating.request import NotLocated, Request
@@ -35,12 +36,19 @@ class _NoReport(Exception):
     """The message says why, and what to do."""
 
 
-def _period(_context: click.Context, option: click.Parameter, text: str) -> str:
+def _period(month: str | None, since: str | None, until: str | None) -> dict[str, str]:
+    """Return the period as `serve` takes it. A month is sent as its days, which an older `serve` refuses."""
+    if month is not None and (since is not None or until is not None):
+        raise click.UsageError("--month is a whole period; leave out --since and --until")
     try:
-        period_seconds(text)
+        if month is not None:
+            since, until = days_of_month(month)
+        period = {"since": DEFAULT_SINCE if since is None else since, "until": until or ""}
+        asked_period(**period)
     except ValueError as error:
-        raise click.BadParameter(str(error), param=option) from None
-    return text
+        options = ["--month"] if month is not None else ["--since", "--until"] if until else ["--since"]
+        raise click.BadParameter(str(error), param_hint=options) from None
+    return period
 
 
 def _name(_context: click.Context, option: click.Parameter, text: str | None) -> str:
@@ -51,8 +59,12 @@ def _name(_context: click.Context, option: click.Parameter, text: str | None) ->
 
 @click.command("report", cls=DashedCommand)
 @click.option(
-    "--since", default="7d", metavar="DURATION", callback=_period, show_default=True, help="The length of the period."
+    "--since",
+    metavar="DURATION|DATE",
+    help=f"The length of the period, or its first day in UTC, such as 2026-12-01. [default: {DEFAULT_SINCE}]",
 )
+@click.option("--until", metavar="DATE", help="The last day of the period, in UTC. It needs a date for --since.")
+@click.option("--month", metavar="YYYY-MM", help="Report this calendar month, in UTC.")
 @click.option("--team", metavar="NAME", callback=_name, help="Report only the jobs of this team.")
 @click.option("--namespace", metavar="NAME", callback=_name, help="Report only the jobs of this namespace.")
 @click.option(
@@ -91,11 +103,12 @@ def _name(_context: click.Context, option: click.Parameter, text: str | None) ->
 def report_command(*, form: str, file: Path | None, **options: Any) -> None:
     """Report incidents, availability, failed runs and alerts.
 
-    The report has the jobs that you may read, in every cluster and region, for up to 30 days. It names the regions
-    that were not read. Time in which Outrider could not see a job is unknown, and counts neither as up nor as down.
+    The report has the jobs that you may read, in every cluster and region, with their availability for up to 400
+    days and the rest for 30. It names the regions that were not read. Time in which Outrider could not see a job is unknown, and counts neither as up nor as down.
 
     The exit code is 0 if the report was written, and 2 if it was not.
     """
+    options["period"] = _period(options["month"], options["since"], options["until"])
     request = Request(
         file=file, cluster=options["cluster"], region=options["region"] or "", credentials={"token": options["token"]}
     )
@@ -207,7 +220,7 @@ def _of_cluster(
     if settings and request.file and not (url or source.is_local or covered.has_personal_token):
         login = _login(settings)
     query = {
-        "since": options["since"],
+        **options["period"],
         "team": options["team"],
         "namespace": "" if options["namespace"] == "*" else options["namespace"],
         "cluster": covered.cluster,

@@ -6,10 +6,8 @@ from collections.abc import Iterable
 import msgspec
 
 from telemetry.cluster.leadership import LeaderChange
-from telemetry.history.availability import KEPT_SECONDS, FailedRuns, JobAvailability, Times
-from telemetry.scrape.duration import parse_duration
-
-PERIOD_SECONDS_MAX = 12 * KEPT_SECONDS
+from telemetry.history.availability import FailedRuns, JobAvailability, Times
+from telemetry.jobs.budget import Budget
 
 
 class UnrecoveredJob(msgspec.Struct, frozen=True):
@@ -102,6 +100,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     incidents: list[ReportedIncident]
     teams: list[Team]
     jobs: list[JobAvailability]
+    budgets: list[Budget] = []
+    """The jobs with a target, in the whole month in which the period ends."""
     failed_runs: list[FailedRuns]
     alerts: list[AlertCount]
     leader_changes: list[LeaderChange] | None = None
@@ -135,17 +135,6 @@ def decode_reports(body: bytes) -> Reports:
     """Return the reports in an answer about one region or several. Raises msgspec.DecodeError."""
     several = msgspec.json.decode(body, type=Reports)
     return several if several.regions else Reports(regions=[msgspec.json.decode(body, type=Report)])
-
-
-def period_seconds(text: str) -> float:
-    """Return the length of the period that *text* asks for. Raises ValueError."""
-    try:
-        seconds = parse_duration(text)
-    except ValueError:
-        seconds = 0.0
-    if not 1 <= seconds <= PERIOD_SECONDS_MAX:
-        raise ValueError(f"{text[:40]!r} is not a period; write a duration from 1s to 360d, such as 7d, 24h or 90m")
-    return seconds
 
 
 def worst_first(each: JobAvailability | Team) -> tuple[float, float]:

@@ -17,6 +17,7 @@ from compose.inspection.text_tables import table_lines, wrapped
 from telemetry.alerting.records import listed
 from telemetry.cluster.leadership import LeaderChange
 from telemetry.history.availability import SERVING_TYPES
+from telemetry.jobs.budget import Budget
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
@@ -27,7 +28,7 @@ _PLAIN_NAME = re.compile(
 """A spreadsheet reads any other name as a formula, a number, a date or a truth value."""
 _CSV_COLUMNS = (
     "namespace,job,team,availability,down_seconds,unknown_seconds,up_seconds,off_seconds,outages,failed_runs,type,state"
-    ",cluster,region"
+    ",cluster,region,planned_seconds,month,target_percent,verdict,budget_left_minutes"
 )
 PASTE = (
     "To quiet these sources, add the lines below to outrider.yaml. If the file has one of these sections, add the entries"
@@ -48,7 +49,7 @@ def date_of(at: float) -> str:
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M:%S")
 
 
-def _percent(share: float | None) -> str:
+def exact_percent(share: float | None) -> str:
     """Round down, so that a job with an outage never shows 100 %."""
     return "-" if share is None else f"{math.floor(round(share * 1e5, 6)) / 1e3:.3f}%"
 
@@ -88,7 +89,7 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
             (
                 each.team or "-",
                 str(each.jobs),
-                _percent(each.availability),
+                exact_percent(each.availability),
                 short_duration(each.down_seconds),
                 short_duration(each.unknown_seconds),
             )
@@ -100,7 +101,7 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         ("Job", "Team", *times, "Outages", "State"),
         [
             (
-                *(f"{each.namespace}/{each.job}", each.team or "-", _percent(each.availability)),
+                *(f"{each.namespace}/{each.job}", each.team or "-", exact_percent(each.availability)),
                 *(
                     short_duration(each.down_seconds),
                     short_duration(each.unknown_seconds),
@@ -112,6 +113,12 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
             if each.type in SERVING_TYPES
         ],
     )
+    if report.budgets:
+        yield ReportTable(
+            f"Targets for {report.budgets[0].month}",
+            ("Job", "Target", "Result", "Budget left", *times),
+            [_budget_row(budget) for budget in report.budgets],
+        )
     yield ReportTable(
         "Failed runs",
         ("Job", "Team", "Runs", "Last", "Reason"),
@@ -133,6 +140,23 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
     if report.noise is not None:
         header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
         yield ReportTable("Noise", header, [_noise_row(source) for source in report.noise.sources])
+
+
+def _budget_row(budget: Budget) -> tuple[str, ...]:
+    return (
+        f"{budget.namespace}/{budget.job}",
+        f"{budget.target_percent:.10g}%",
+        budget.verdict.value,
+        f"{_minutes_left(budget)} min",
+        exact_percent(budget.availability),
+        short_duration(budget.down_seconds),
+        short_duration(budget.unknown_seconds),
+    )
+
+
+def _minutes_left(budget: Budget) -> str:
+    """Round down, so that an overspent budget is always negative."""
+    return f"{math.floor(round(budget.left_seconds / 6, 6)) / 10:.1f}"
 
 
 def _noise_row(source: NoiseSource) -> tuple[str, ...]:
@@ -222,13 +246,21 @@ def as_csv(reports: Reports) -> str:
 
 def _csv_rows(report: Report) -> Iterator[tuple[object, ...]]:
     failed = {(each.namespace, each.job): each.count for each in report.failed_runs}
+    budgets = {(each.namespace, each.job): each for each in report.budgets}
     place = _as_text_cell(report.cluster), _as_text_cell(report.region)
     for each in report.jobs:
         seconds = (each.down_seconds, each.unknown_seconds, each.up_seconds, each.off_seconds)
         share = "" if each.availability is None else f"{math.floor(round(each.availability * 1e6, 6)) / 1e6:.6f}"
         names = map(_as_text_cell, (each.namespace, each.job, each.team))
         counts = each.outages, failed.get((each.namespace, each.job), 0)
-        yield (*names, share, *(f"{one:.1f}" for one in seconds), *counts, each.type, each.state.value, *place)
+        cells = (*names, share, *(f"{one:.1f}" for one in seconds), *counts, each.type, each.state.value, *place)
+        yield (*cells, f"{each.planned_seconds:.1f}", *_budget_cells(budgets.get((each.namespace, each.job))))
+
+
+def _budget_cells(budget: Budget | None) -> tuple[str, ...]:
+    if budget is None:
+        return "", "", "", ""
+    return budget.month, f"{budget.target_percent:.10g}", budget.verdict.value, _minutes_left(budget)
 
 
 def _as_text_cell(name: str) -> str:

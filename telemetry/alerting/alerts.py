@@ -14,6 +14,8 @@ from telemetry.catalogue import conditions, exporter, outrider, workload
 
 RETENTION_SECONDS = 86_400.0
 """How long an alert stays open while no process can evaluate it. OutriderBlind pages long before that."""
+MONTH_SECONDS = 31 * 86_400.0
+"""How long the ended record of a monthly alert is kept. It shows what has been reported in its month."""
 GONE_SECONDS = 3_600.0
 """How long an alert stays open after its subject has disappeared from Nomad."""
 STEADY = {"steady": 300.0}
@@ -319,6 +321,15 @@ EXPECTATION_INVALID = _of_job(
     step="Correct the job's meta.",
     phrase="has an invalid expectation",
     for_seconds=30.0,
+    advice=(CAUSE,),
+)
+BUDGET_SPENT = _of_job(
+    "NomadJobErrorBudgetSpent",
+    titles=Titles("{name} has spent much of its error budget", "the warning about the error budget of {name}"),
+    step="Look at the month's outages on the job's page, and fix their most common cause.",
+    phrase="has spent much of its error budget",
+    for_seconds=30.0,
+    is_monthly=True,
     advice=(CAUSE,),
 )
 NOT_STARTING = _of_group(

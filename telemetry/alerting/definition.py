@@ -83,6 +83,8 @@ class AlertDefinition:
     """Whether it is about the runs of a batch job. It ends if the job becomes a service."""
     is_notice: bool = False
     """Whether it reports the past. Its records have ended from the start, and its health is always good."""
+    is_monthly: bool = False
+    """Whether it reports a month's figures, and no present fault. It joins no incident, and its end is no news."""
     step: str = ""
     """What to do, unless the finding knows better. Without it, the spec's description must begin with what to do."""
     advice: tuple[str | Command, ...] = ("{cause}",)

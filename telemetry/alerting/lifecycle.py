@@ -276,7 +276,7 @@ def _with_clear(state: Open, clear: Clear, situation: AlertSituation) -> Subject
     asked_at = _asked_at(state, now)
     if not _is_read_since(record.subject, asked_at, situation):
         return Recovering(unconfirmed, state.is_adopted, good_since, asked_at)
-    brief = replace(record.brief, recovered_at=round(clear.since or good_since))
+    brief = replace(record.brief, recovered_at=round(clear.since or good_since), end_note=clear.note)
     return _resolved(record.with_brief(brief), Ending.RECOVERED, now)
 
 

@@ -106,6 +106,8 @@ class AlertEvidence(msgspec.Struct, frozen=True, omit_defaults=True):
     """The sources that show a server's fault which the leader probes do not show. They must be read to end the record."""
     reported: tuple[str, ...] | None = None
     """The servers that the text of NomadQuorumAtRisk names. None for every other alert."""
+    spent: int = 0
+    """How much of an error budget it reports: 1 for half, and 2 for all."""
 
     def has_expired(self, now: float) -> bool:
         """Return whether the time to recover is over."""
@@ -131,6 +133,8 @@ class Brief(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """When the trouble began. That is before the record opened."""
     recovered_at: float = 0.0
     """When the subject began to work again, if that was before the record ended."""
+    end_note: str = ""
+    """What the message about its recovery adds: how much of the job's error budget is left."""
     is_only_group: bool = False
     """Whether the job has no other group, so that the group's name would tell the reader nothing."""
     has_only_exit_code: bool = False

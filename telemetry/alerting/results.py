@@ -62,6 +62,8 @@ class Clear(NamedTuple):
     """When the subject began to work again, if that is known."""
     is_restarting: bool = False
     """Whether it is in the gap of a planned restart. That counts as health, but the record does not end during it."""
+    note: str = ""
+    """A sentence for the message about the recovery."""
 
 
 class Gone(NamedTuple):

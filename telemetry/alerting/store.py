@@ -75,7 +75,7 @@ class AlertStore:
         if not due:
             return
         incidents = {}
-        if alert.can_share:
+        if alert.can_share and not alert.is_monthly:
             candidates = [*early, *waiting_candidates(table, results)]
             records = [each for one in self._tables.values() for each in (*one.open.values(), *one.ended.values())]
             incidents = shared_incidents(table, due, candidates, records, self.thresholds, now)

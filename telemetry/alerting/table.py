@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from telemetry.alerting import lifecycle
-from telemetry.alerting.alerts import JOB, RETENTION_SECONDS
+from telemetry.alerting.alerts import JOB, MONTH_SECONDS, RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.lifecycle import (
     GAP_SECONDS,
@@ -60,6 +60,7 @@ class AlertTable:
         """The records of the open states."""
         self.ended: dict[Subject, AlertRecord] = {}
         """The last ended record of each subject, the oldest first."""
+        self._kept_seconds = MONTH_SECONDS if alert.is_monthly else RETENTION_SECONDS
         self.evaluated_at = -math.inf
         self._first_evaluated_at = math.inf
         self.is_complete = False
@@ -134,14 +135,14 @@ class AlertTable:
         last = self.ended.get(subject)
         if subject in self.open:
             self._advance(subject, PeerEnded(theirs, is_reopened), self._situation(now))
-        elif (last is None or last.ended_at < theirs.opened_at) and now - theirs.ended_at <= RETENTION_SECONDS:
+        elif (last is None or last.ended_at < theirs.opened_at) and now - theirs.ended_at <= self._kept_seconds:
             self._keep_ended(theirs)
 
     def pass_time(self, now: float, *, may_expire: bool) -> None:
         """Drop the ended records that are old or too many, and let the open ones age."""
         newest_first = sorted(self.ended.values(), key=lambda record: -record.ended_at)
         for place, record in enumerate(newest_first):
-            if place >= ENDED_MAX or now - record.ended_at > RETENTION_SECONDS:
+            if place >= ENDED_MAX or now - record.ended_at > self._kept_seconds:
                 del self.ended[record.subject]
         situation = self._situation(now)
         for subject in list(self.open):

@@ -29,6 +29,16 @@ LEFT_OUT = _gauge(
     "outrider_jobs_left_out", Unit.COUNT, "Jobs that have no series, because they exceed a limit or cannot be read."
 )
 
+# For each job with an availability target.
+
+BUDGET_LEFT = _gauge(
+    "outrider_job_error_budget_left_seconds",
+    Unit.SECONDS,
+    "Down time that the job's `outrider_target` still allows in this calendar month (UTC). Negative once the target is"
+    " missed. Unknown time spends none of it.",
+    *_JOB,
+)
+
 # What the exporter can see.
 
 NAMESPACE_SEEN = _gauge(

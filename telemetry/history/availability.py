@@ -79,6 +79,8 @@ class JobAvailability(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     unknown_seconds: float
     off_seconds: float
     availability: float | None
+    planned_seconds: float = 0.0
+    """The part of the up time in which a deployment or a drain replaced a group."""
     outages: int = 0
     slices: tuple[Times, ...] = ()
     """Equal parts of the period, the oldest first."""
@@ -164,6 +166,13 @@ class Period:
     def seen_seconds(self, start: float, end: float) -> float:
         """Return how much of the time from *start* to *end* was seen within the period."""
         return max(0.0, min(self._seen_before(end), self._marks[-1]) - max(self._seen_before(start), self._marks[0]))
+
+    def up_seconds_in(self, parts: Sequence[Interval], intervals: Iterable[StoredInterval]) -> float:
+        """Return how much of *parts* was up time for a job with these *intervals*."""
+        if not parts:
+            return 0.0
+        not_up = union(Interval(start, end) for _, start, end in intervals)
+        return sum(self.seen_seconds(*part) for part in without(union(parts), not_up))
 
     def existed_from(self, first_seen: float) -> float:
         """Return the earliest time in the period at which a job may have existed.

@@ -38,6 +38,7 @@ class JobRow(NamedTuple):
     last_success: float = 0.0
     next_launch: float = 0.0
     running_since: float = 0.0
+    target_percent: float = 0.0
 
 
 @dataclass(slots=True)
@@ -140,14 +141,15 @@ class HistoryBuffer:
             del self._jobs[key]
         elif isinstance(found, VanishedGroup):
             update = of_whole_job(IntervalKind.DOWN, job.current, found.since)
-            row = JobRow(found.owner[0], row.type, AvailabilityState.DOWN)
+            row = JobRow(found.owner[0], row.type, AvailabilityState.DOWN, target_percent=row.target_percent)
         elif isinstance(found, Skip):
             update = of_whole_job(IntervalKind.UNKNOWN, job.current, now)
             row = row._replace(state=AvailabilityState.UNKNOWN)
         elif found.runs is None:
             update = of_job(found, job.current, now)
             self._note_proven(key, job, proven_of(found))
-            row = JobRow(found.owner.team, found.kind, state_of(found, update.current))
+            state = state_of(found, update.current)
+            row = JobRow(found.owner.team, found.kind, state, target_percent=found.owner.target_percent)
         else:
             update = of_ended_job(job.current, now)
             row = self._note_runs(key, job, found, evaluated)

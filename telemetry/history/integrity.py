@@ -17,6 +17,12 @@ _ROW_TYPES = {
     "SELECT job, start, kind, task_group, stop FROM stretches": tuple[int, float, IntervalKind, str, float],
     "SELECT namespace, job, start, stop FROM planned": tuple[str, str, float, float],
     "SELECT job, launched_at, ended_at, result, reason FROM runs": tuple[int, float, float | None, Outcome, str],
+    "SELECT day, down, planned, unknown, off, outages FROM days": tuple[int, ...],
+    "SELECT id, namespace, job, team, type, first_day, last_day, known_from FROM day_jobs": (
+        tuple[int, str, str, str, str, int, int, int]
+    ),
+    "SELECT job, day, down, planned, unknown, off, outages FROM job_days": tuple[int, ...],
+    "SELECT namespace, job, month, percent FROM targets": tuple[str, str, str, float],
     "SELECT namespace, start, stop FROM seen": tuple[str, float, float],
     "SELECT id, mark FROM last_write": tuple[int, str],
 }

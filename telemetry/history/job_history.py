@@ -5,7 +5,7 @@ import sqlite3
 import threading
 import uuid
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import Enum
@@ -16,11 +16,13 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
-from telemetry.history import queries, tables
+from telemetry.catalogue.metric import Metric
+from telemetry.history import days, long_periods, queries, tables, targets
 from telemetry.history.availability import FailedRuns, JobAvailability, JobPeriod, JobRuns, Outage
 from telemetry.history.buffer import HistoryBuffer, HistoryWrite
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, HistoryStore, StoreError
+from telemetry.jobs.budget import NO_BUDGETS, Budget, Budgets
 from telemetry.jobs.evaluated import EvaluatedJobs
 from telemetry.jobs.intervals import Interval
 from telemetry.jobs.jobs import line_of
@@ -30,6 +32,7 @@ from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.nomad.reader import stderr_of
 from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.clock import Clock
+from telemetry.shared.months import CalendarMonth, midnight
 from telemetry.watching.state.settings import ExporterSettings
 
 log = logging.getLogger(__name__)
@@ -44,6 +47,9 @@ CHANGES_SECONDS = 3.0
 """How often availability and runs are written. After a crash, the time since the last write is unknown."""
 CHANGES_MAX = 200_000
 PRUNE_SECONDS = 600.0
+BUDGETS_SECONDS = 10.0
+BUDGETS_PAUSE = 20
+"""After reading the budgets for t seconds, pause for at least 20t. Thousands of jobs can have a target."""
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
 REPAIR_SECONDS = 30.0
@@ -117,6 +123,8 @@ class JobHistory:
         self._earlier: tables.Earlier | None = None
         self._mark = ""
         self._write_at = self._prune_at = 0.0
+        self._budgets = NO_BUDGETS
+        self._budgets_at = 0.0
         self._ahead_seconds = 0.0
         """How far the clock of the servers is ahead of this host's."""
         self._stop = threading.Event()
@@ -183,7 +191,24 @@ class JobHistory:
     def availability(self, since: float, until: float, *, slices: int = 0) -> list[JobAvailability]:
         """Return each job that existed in the period, by namespace and ID. Time after the end of `kept` is left out."""
         with self._reading() as database:
-            return queries.availability(database, self.now(), since, until, slices)
+            if slices:
+                return queries.availability(database, self.now(), since, until, slices)
+            return long_periods.availability(database, self.now(), Interval(since, until))
+
+    def totals_from(self) -> float | None:
+        """Return when the daily totals begin, if there are any."""
+        with self._reading() as database:
+            stored = days.stored_days(database)
+        return midnight(stored.start) if stored else None
+
+    def budgets(self, month: CalendarMonth, jobs: Collection[tuple[str, str]] | None = None) -> list[Budget]:
+        """Return the budget in *month* of each job with a target, or only of these *jobs*."""
+        with self._reading() as database:
+            return targets.budgets(database, self.now(), month, jobs)
+
+    def present_budgets(self) -> Budgets:
+        """Return the budgets of this month as they were last read. It does not touch the disk."""
+        return self._budgets
 
     def periods(self, jobs: Iterable[tuple[str, str]], period: Interval, slices: int) -> list[JobPeriod]:
         """Return the *period* of each of *jobs* that the history has."""
@@ -243,10 +268,10 @@ class JobHistory:
             return [each for each in HistoryProblem if self._settings and self._reported_until.get(each, now) > now]
 
     def metrics(self) -> bytes:
-        """Return the series about `problems` in Prometheus' text format."""
-        metric = workload.HISTORY_FAILING
-        lines = [line_of(metric, 1.0, (problem.value,)) for problem in self.problems()]
-        return "".join([exposition.header(metric, metric.name), *lines]).encode() if lines else b""
+        """Return the series about `problems` and the budgets in Prometheus' text format."""
+        failing = {(problem.value,): 1.0 for problem in self.problems()}
+        left = {job: round(budget.left_seconds) for job, budget in self._budgets.by_job.items()}
+        return _series(workload.HISTORY_FAILING, failing) + _series(workload.BUDGET_LEFT, left)
 
     def save(self) -> None:
         """Write the queued records. They stay queued if the write fails."""
@@ -259,6 +284,7 @@ class JobHistory:
             if self._clock.monotonic() >= self._tidy_at:
                 self._tidy()
             self._save_changes()
+            self._read_budgets()
             while self._waiting:
                 self._save_batch()
             if self._clock.monotonic() >= self._backup_at:
@@ -324,11 +350,27 @@ class JobHistory:
             self._earlier = self._earlier or tables.Earlier(database, self.now())
             if not tables.write(database, self._unwritten, self._mark, mark, self._earlier):
                 self._buffer.discard()  # The file was deleted or replaced.
+            targets.write(database, self._unwritten)
         self._unwritten, self._mark = None, mark
         if now >= self._prune_at:
             self._prune_at = now + PRUNE_SECONDS
             with self._store.past() as database:
+                days.roll_up(database, self.now())
                 tables.prune(database, self.now())
+
+    def _read_budgets(self) -> None:
+        """Wait for the first write, which ends the outages that an earlier process has left open."""
+        began = self._clock.monotonic()
+        if self._settings is None:
+            self._budgets = NO_BUDGETS
+        elif self._mark and began >= self._budgets_at:
+            with self._store.past(only_reads=True) as database:
+                now = self.now()
+                self._budgets = Budgets(
+                    targets.budgets(database, now, CalendarMonth.of(now)), tables.last_seen_at(database)
+                )
+            pause_seconds = BUDGETS_PAUSE * (self._clock.monotonic() - began)
+            self._budgets_at = began + max(BUDGETS_SECONDS, pause_seconds)
 
     def _save_batch(self) -> None:
         with self._lock:
@@ -378,6 +420,11 @@ class JobHistory:
             except Exception as error:
                 log.debug("task failed task=history", exc_info=True)
                 self._report(HistoryProblem.UNWRITABLE, repr(error), 2 * TIDY_SECONDS)
+
+
+def _series[Labels: tuple[str, ...]](metric: Metric, values: Mapping[Labels, float]) -> bytes:
+    lines = [line_of(metric, value, labels) for labels, value in values.items()]
+    return "".join([exposition.header(metric, metric.name), *lines]).encode() if lines else b""
 
 
 def _has_failed(allocation: Allocation) -> bool:

@@ -4,6 +4,7 @@ import sqlite3
 
 import msgspec
 
+from telemetry.history import days, tables
 from telemetry.nomad.job_bodies import Allocation
 from telemetry.shared.formats import RELEASE, Format
 
@@ -12,13 +13,16 @@ RELEASE_TABLE = "CREATE TABLE IF NOT EXISTS release (id INTEGER PRIMARY KEY CHEC
 
 
 def migrate(database: sqlite3.Connection) -> None:
-    """Migrate *database* in one transaction. Format 2 has the same rows as format 1 of release 0.7.0."""
+    """Migrate *database* in one transaction. Format 2 adds tables to format 1 of release 0.7.0."""
     with database:
         database.execute("BEGIN IMMEDIATE")
         mask_allocations(database)
         database.execute(RELEASE_TABLE)
         note_release(database)
         database.execute(f"PRAGMA user_version = {Format.HISTORY.number}")
+    # After a crash here, the next pruning adds up the days that are left.
+    database.executescript(tables.SCHEMA)
+    days.roll_up_earlier_release(database)
 
 
 def mask_allocations(database: sqlite3.Connection) -> None:

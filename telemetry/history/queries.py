@@ -35,6 +35,7 @@ _OWN = "job = (SELECT id FROM jobs WHERE namespace = ? AND job = ?)"
 _ALWAYS_OFF: list[StoredInterval] = [(IntervalKind.OFF, 0.0, OPEN)]
 _PROVEN = IntervalKind.PROVEN_DOWN.value
 _STATES = {each.value: each for each in AvailabilityState}
+_Planned = dict[tuple[str, str], list[Interval]]
 
 
 class SeenTimes:
@@ -81,10 +82,14 @@ def availability(
     rows = database.execute(
         "SELECT job, kind, start, stop FROM stretches WHERE stop > ? AND start < ? ORDER BY job, start", (since, until)
     ).fetchall()
+    replaced = database.execute("SELECT * FROM planned WHERE stop > ? AND start < ?", (since, until)).fetchall()
     database.rollback()
     intervals = {job: [each[1:] for each in own] for job, own in groupby(rows, itemgetter(0))}
+    planned: _Planned = {}
+    for namespace, job, start, stop in replaced:
+        planned.setdefault((namespace, job), []).append(Interval(start, stop))
     edges = _edges(since, until, max(slices, 1), seen)
-    return list(_divided(jobs, intervals, seen, edges, has_slices=bool(slices)))
+    return list(_divided(jobs, intervals, planned, seen, edges, has_slices=bool(slices)))
 
 
 def periods(
@@ -94,7 +99,7 @@ def periods(
     seen = SeenTimes(database, now)
     jobs = []
     intervals: dict[int, list[StoredInterval]] = {}
-    planned = []
+    planned: _Planned = {}
     for key in keys:
         query = "SELECT id, namespace, job, team, type, state, first_seen, last_seen FROM jobs"
         job = database.execute(f"{query} WHERE namespace = ? AND job = ?", key).fetchone()
@@ -104,11 +109,27 @@ def periods(
         query = "SELECT kind, start, stop FROM stretches WHERE job = ? AND stop > ? AND start < ? ORDER BY start"
         intervals[job[0]] = database.execute(query, (job[0], *period)).fetchall()
         query = "SELECT start, stop FROM planned WHERE namespace = ? AND job = ? AND stop > ? AND start < ?"
-        planned.append([Interval(*row) for row in database.execute(query, (*key, *period))])
+        planned[key] = [Interval(*row) for row in database.execute(query, (*key, *period))]
     database.rollback()
-    divided = _divided(jobs, intervals, seen, _edges(*period, slices, seen), has_slices=True)
+    divided = _divided(jobs, intervals, planned, seen, _edges(*period, max(slices, 1), seen), has_slices=bool(slices))
     down = [_down_intervals(intervals[job[0]]) for job in jobs]
-    return [JobPeriod(*parts) for parts in zip(divided, down, planned, strict=True)]
+    return [JobPeriod(job, own, planned[job.namespace, job.job]) for job, own in zip(divided, down, strict=True)]
+
+
+def availability_of(
+    database: sqlite3.Connection, now: float, keys: Iterable[tuple[str, str]], period: Interval
+) -> list[JobAvailability]:
+    """Return what `availability` has about a few jobs."""
+    query = "SELECT 1 FROM jobs WHERE namespace = ? AND job = ? AND last_seen > ? AND first_seen <= ?"
+    since = max(period.start, now - KEPT_SECONDS)
+    existing = [key for key in keys if database.execute(query, (*key, since, period.end)).fetchall()]
+    return [found.job for found in periods(database, now, existing, period, 0)]
+
+
+def states(database: sqlite3.Connection, now: float) -> dict[tuple[str, str], AvailabilityState]:
+    """Return the present state of each job that exists."""
+    present = availability(database, now, now - FRESH_SECONDS, now, 0)
+    return {(job.namespace, job.job): job.state for job in present}
 
 
 def _down_intervals(stored: Iterable[StoredInterval]) -> list[Interval]:
@@ -124,6 +145,7 @@ def _edges(since: float, until: float, parts: int, seen: SeenTimes) -> list[floa
 def _divided(
     jobs: list[Any],
     intervals: dict[int, list[StoredInterval]],
+    planned: _Planned,
     seen: SeenTimes,
     edges: list[float],
     *,
@@ -164,6 +186,7 @@ def _divided(
             unknown_seconds=times.unknown_seconds,
             off_seconds=times.off_seconds,
             availability=times.availability,
+            planned_seconds=period.up_seconds_in(planned.get((namespace, job), ()), own),
             outages=[each[0] for each in own].count(down) if times.down_seconds else 0,
             slices=slices if has_slices else (),
         )

@@ -37,6 +37,23 @@ CREATE TABLE IF NOT EXISTS runs (
   job INTEGER NOT NULL, launched_at REAL NOT NULL, ended_at REAL, result TEXT NOT NULL, reason TEXT NOT NULL,
   PRIMARY KEY (job, launched_at)
 ) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS days (
+  day INTEGER PRIMARY KEY, down INTEGER NOT NULL, planned INTEGER NOT NULL, unknown INTEGER NOT NULL,
+  off INTEGER NOT NULL, outages INTEGER NOT NULL
+);
+CREATE TABLE IF NOT EXISTS day_jobs (
+  id INTEGER PRIMARY KEY, namespace TEXT NOT NULL, job TEXT NOT NULL, team TEXT NOT NULL, type TEXT NOT NULL,
+  first_day INTEGER NOT NULL, last_day INTEGER NOT NULL, known_from INTEGER NOT NULL,
+  UNIQUE (namespace, job)
+);
+CREATE TABLE IF NOT EXISTS job_days (
+  job INTEGER NOT NULL, day INTEGER NOT NULL, down INTEGER NOT NULL, planned INTEGER NOT NULL, unknown INTEGER NOT NULL,
+  off INTEGER NOT NULL, outages INTEGER NOT NULL, PRIMARY KEY (job, day)
+) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS targets (
+  namespace TEXT NOT NULL, job TEXT NOT NULL, month TEXT NOT NULL, percent REAL NOT NULL,
+  PRIMARY KEY (namespace, job, month)
+) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS seen (
   namespace TEXT NOT NULL, start REAL NOT NULL, stop REAL NOT NULL, PRIMARY KEY (namespace, start)
 ) WITHOUT ROWID;
@@ -57,7 +74,7 @@ class Earlier:
     """
 
     def __init__(self, database: sqlite3.Connection, now: float) -> None:
-        self._until = min(now, _last_seen(database))
+        self._until = min(now, last_seen_at(database))
         rows = database.execute(
             "SELECT namespace, jobs.job, task_group, max(stop) FROM stretches JOIN jobs ON id = stretches.job"
             " WHERE kind = ? GROUP BY id, task_group",
@@ -90,7 +107,7 @@ def write(
         " team = iif(excluded.type = '', team, excluded.team), type = iif(excluded.type = '', type, excluded.type),"
         " state = excluded.state, last_success = max(last_success, excluded.last_success),"
         " next_launch = excluded.next_launch, running_since = excluded.running_since, last_seen = excluded.last_seen",
-        _job_rows(changes, _last_seen(database) if changes.created else 0.0),
+        _job_rows(changes, last_seen_at(database) if changes.created else 0.0),
     )
     intervals = [
         (*key, earlier.start_of((*key, group), start) if earlier else start, kind, group, end)
@@ -123,24 +140,25 @@ def write(
     return True
 
 
-def _job_rows(changes: HistoryWrite, last_seen_at: float) -> Iterator[tuple[object, ...]]:
+def _job_rows(changes: HistoryWrite, seen_until: float) -> Iterator[tuple[object, ...]]:
     """A new job that was submitted while nothing was seen gets the time of its submission as `first_seen`."""
     for key, (row, appeared_at, changed_at) in changes.jobs.items():
         first_seen = appeared_at
         if key in changes.created:
-            first_seen = min(appeared_at, max(changes.created[key], last_seen_at))
+            first_seen = min(appeared_at, max(changes.created[key], seen_until))
         last_seen = changed_at if row.state is AvailabilityState.GONE else OPEN
         times = row.last_success, row.next_launch, row.running_since, first_seen, last_seen
         yield *key, row.team, row.type, row.state.value, *times
 
 
-def _last_seen(database: sqlite3.Connection) -> float:
+def last_seen_at(database: sqlite3.Connection) -> float:
+    """Return the last moment at which any job was seen, or 0."""
     return float(database.execute("SELECT coalesce(max(stop), 0) FROM seen").fetchone()[0])
 
 
 def _close_the_past(database: sqlite3.Connection, changes: HistoryWrite) -> None:
     """End the stored intervals and the missing jobs at the last moment that was seen. *changes* reopens what lasts."""
-    last = _last_seen(database)
+    last = last_seen_at(database)
     database.execute("UPDATE stretches SET stop = max(start, ?) WHERE stop = ?", (last, OPEN))
     present = database.execute("SELECT id, namespace, job FROM jobs WHERE last_seen = ?", (OPEN,)).fetchall()
     database.executemany(
@@ -181,10 +199,10 @@ def prune(database: sqlite3.Connection, now: float) -> None:
         " WHERE own.job = runs.job ORDER BY launched_at DESC LIMIT 1 OFFSET ?)",
         (oldest, RUNS_EACH),
     )
-    for job, kept in _too_many(database, "runs", RUNS_MAX):
+    for job, kept in jobs_over_limit(database, "runs", RUNS_MAX):
         newest = "SELECT launched_at FROM runs WHERE job = ?1 ORDER BY launched_at DESC LIMIT 1 OFFSET ?2"
         database.execute(f"DELETE FROM runs WHERE job = ?1 AND launched_at <= ({newest})", (job, kept))  # noqa: S608
-    for job, kept in _too_many(database, "stretches", INTERVALS_MAX):
+    for job, kept in jobs_over_limit(database, "stretches", INTERVALS_MAX):
         newest = "SELECT stop FROM stretches WHERE job = ?1 ORDER BY stop DESC LIMIT 1 OFFSET ?2"
         surplus = f"FROM stretches WHERE job = ?1 AND stop < ?3 AND stop <= ({newest})"
         start, stop = database.execute(f"SELECT min(start), max(stop) {surplus}", (job, kept - 1, OPEN)).fetchone()
@@ -195,7 +213,7 @@ def prune(database: sqlite3.Connection, now: float) -> None:
             )
 
 
-def _too_many(database: sqlite3.Connection, table: str, limit: int) -> list[tuple[int, int]]:
+def jobs_over_limit(database: sqlite3.Connection, table: str, limit: int) -> list[tuple[int, int]]:
     """Return the jobs with the most rows, and how many each may keep. One flapping job must not evict the others."""
     counts = database.execute(f"SELECT job, count(*) FROM {table} GROUP BY job").fetchall()  # noqa: S608
     if sum(count for _, count in counts) <= limit:

@@ -33,6 +33,7 @@ from telemetry.jobs.alerts.restarts import Container, needs_docker
 from telemetry.jobs.alerts.suspects import Suspect, suspect_of
 from telemetry.jobs.alerts.symptoms import shared_symptoms
 from telemetry.jobs.alerts.warnings import evaluate_warnings, follow_crash_loops
+from telemetry.jobs.budget import Budgets, BudgetSource
 from telemetry.jobs.consul_coverage import CONSUL, ConsulCoverage, coverage_of, is_read
 from telemetry.jobs.consul_results import ByAllocation
 from telemetry.jobs.deployments import Progress
@@ -94,6 +95,7 @@ class Workload(JobTable):
         self.alert_store = alert_store or AlertStore()
         self.alert_store.rules_of = self._rules_of
         self.recorder: Recorder | None = None
+        self.budgets: BudgetSource = Budgets
         self.missed = MissedOutages()
         self._warm_up_seconds = 0.0 if any(each.status.since for each in self._stored.values()) else WARM_UP_SECONDS
         self._first_evaluated_at = math.inf
@@ -427,6 +429,7 @@ class Workload(JobTable):
             schedules,
             last_ended=self.alert_store.last_ended,
             job_of=self._owners.job_of,
+            budgets=self.budgets(),
         )
 
     def _register_of(self, visibility: Visibility | None) -> Register:

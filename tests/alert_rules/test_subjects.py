@@ -61,7 +61,7 @@ def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
 
 
 # `why` would only say that the jobs of these alerts are healthy.
-OF_HEALTHY_JOBS = {"NomadJobCannotRestart", "NomadJobExpectationInvalid"}
+OF_HEALTHY_JOBS = {"NomadJobCannotRestart", "NomadJobErrorBudgetSpent", "NomadJobExpectationInvalid"}
 EXPLAINED = [spec for spec in SPECS if "exported_job" in spec.summary_labels and spec.alert not in OF_HEALTHY_JOBS]
 
 

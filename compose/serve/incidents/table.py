@@ -239,7 +239,7 @@ def _with_end(record: AlertRecord, ended: AlertRecord | None) -> AlertRecord:
         return record
     if ended.opened_at < record.opened_at and ended.ended_at < (record.ended_at or record.opened_at):
         return record
-    brief = replace(record.brief, recovered_at=ended.brief.recovered_at)
+    brief = replace(record.brief, recovered_at=ended.brief.recovered_at, end_note=ended.brief.end_note)
     return replace(record.with_brief(brief), ended_at=ended.ended_at, ending=ended.ending)
 
 

@@ -17,6 +17,7 @@ DOWN_AGAIN = "earlier alert only, failing again:"
 """Begins the outcome in the end of such a message, if its subject has failed in between."""
 
 _END_OF_NOTICE = "This only closes the notice about a past outage."
+_END_OF_MONTHLY = "This is no recovery. It only closes the warning, which is sent once."
 _ACTS_ON_JOBS = frozenset({Ending.STOPPED, Ending.PURGED, Ending.SCALED_TO_ZERO})
 
 
@@ -119,6 +120,8 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     ending = first.ending or Ending.RECOVERED
     if first.was_not_repeated:
         return _end_without_repeat(first, name)
+    if first.definition.is_monthly:
+        return AlertEnd(Ending.EXPIRED.word, headline(titles.recovery, first, name), _END_OF_MONTHLY)
     if ending is not Ending.RECOVERED:
         if first.job and ending in _ACTS_ON_JOBS:
             # The usual title after "STOPPED" would read as a new outage.
@@ -138,6 +141,8 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     if first.definition is JOB_DOWN:
         lasted = "The outage lasted" if is_plural else "It was down for"
     detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
+    if first.brief.end_note and not is_plural:
+        detail = f"{detail} {first.brief.end_note}"
     return AlertEnd(ending.word, outcome, detail)
 
 

@@ -31,7 +31,7 @@ class DueMessage:
 
 
 def _ends_quietly(record: AlertRecord) -> bool:
-    if record.evidence.is_stray or record.definition.is_notice:
+    if record.evidence.is_stray or record.definition.is_notice or record.definition.is_monthly:
         return True
     if record.has_newcomer and record.ending is Ending.REPLACED:
         return True  # Its warning has named the new client.

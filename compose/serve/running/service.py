@@ -131,7 +131,7 @@ class WatchedRegion:
         self._snapshot_collector.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
         self._log_collector.follow(plan.exporter if history.enabled else None)
         observed = replace(plan.exporter, observer=self.history.offer, recorder=self.history.note)
-        self.exporter.watch(replace(observed, state_file=self.state.checks_file))
+        self.exporter.watch(replace(observed, budgets=self.history.present_budgets, state_file=self.state.checks_file))
         before = self._following
         if before is not None:
             before.stop()

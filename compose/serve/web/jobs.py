@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from compose.serve.evidence.month import RANKS, Month, rank_of
 from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.queries.callers import in_parallel
+from compose.serve.web.budget import months_of
 from compose.serve.web.strip import WeekStrip
 from compose.serve.web.views import RegionView
 from compose.serve.web.week import strips_of
@@ -177,6 +178,7 @@ class JobView:
         self.entry = next(iter(self.past.with_weeks(entries)), None)
         self.why, self._evidence = view.why(job)
         self.runs: JobRuns | None = self.past.read(lambda job_history: job_history.runs(*job))
+        self.months = self.past.read(lambda job_history: months_of(job_history, (job[0], job[1])))
         found = self.past.read(
             lambda job_history: job_history.outages(job[0], job[1], view.now - KEPT_SECONDS, job_history.now())
         )

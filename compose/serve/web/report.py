@@ -20,11 +20,11 @@ from compose.inspection.report import (
     Reports,
     UnreadRegion,
     UnrecoveredJob,
-    period_seconds,
     teams_of,
     worst_first,
 )
 from compose.inspection.report_formats import date_of
+from compose.inspection.report_period import DEFAULT_SINCE, AskedPeriod, asked_period
 from compose.serve.evidence.recorded import KEPT_MAX, RecordedIncident
 from compose.serve.evidence.tallies import record_id
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
@@ -38,10 +38,16 @@ from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
 from telemetry.cluster.leadership import leader_changes
 from telemetry.history.availability import SERVING_TYPES, FailedRuns, JobAvailability
+from telemetry.history.days import KEPT_DAYS
 from telemetry.history.job_history import JobHistory
+from telemetry.history.long_periods import needs_totals
+from telemetry.history.queries import FRESH_SECONDS
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
+from telemetry.jobs.budget import Budget
+from telemetry.jobs.intervals import Interval
 from telemetry.shared.http_server import PLAIN
+from telemetry.shared.months import CalendarMonth, day_of, midnight
 from telemetry.watching.state.settings import ExporterSettings
 
 REPORTS_MAX = 2
@@ -64,7 +70,7 @@ class _Choice:
     rights: Rights
     team: str
     namespace: str
-    seconds: float
+    period: AskedPeriod
     slices: int
     slices_in_all_max: int
 
@@ -106,7 +112,8 @@ class ReportEndpoint:
         if not self._slots.acquire(timeout=_WAIT_SECONDS):
             raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, "too many requests for a report; try again")
         try:
-            choice = _Choice(rights=rights, team="", namespace="", seconds=WEEK_SECONDS, slices=0, slices_in_all_max=0)
+            week = AskedPeriod(seconds=WEEK_SECONDS)
+            choice = _Choice(rights=rights, team="", namespace="", period=week, slices=0, slices_in_all_max=0)
             return _assembled(key, watched, plan.regions[key].exporter, choice)
         except StoreError:
             raise CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, UNREADABLE) from None
@@ -122,7 +129,7 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
     if not can_be_sent(token):
         raise CallerRefused(HTTPStatus.BAD_REQUEST, "the header X-Nomad-Token has no token; send the Secret ID of one")
     try:
-        seconds = period_seconds(query.get("since", "7d"))
+        period = asked_period(query.get("since", DEFAULT_SINCE), query.get("until", ""))
     except ValueError as error:
         raise CallerRefused(HTTPStatus.BAD_REQUEST, f"since: {error}") from None
     slices = query.get("slices", "0")
@@ -141,7 +148,7 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
                 rights=rights,
                 team=query.get("team", ""),
                 namespace=query.get("namespace", ""),
-                seconds=seconds,
+                period=period,
                 slices=int(float(slices)),
                 slices_in_all_max=SLICES_IN_ALL_MAX // len(keys),
             )
@@ -187,19 +194,20 @@ class _ChosenIncident(NamedTuple):
 def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, choice: _Choice) -> Report:
     job_history = watched.history
     kept = job_history.kept()
-    since = kept.end - choice.seconds
-    until = kept.end
+    totals_from = job_history.totals_from()
     now = job_history.now()
+    since, until = _period(choice.period, kept.end, now, has_totals=totals_from is not None)
+    alerts_until = now if until == kept.end else until  # An alert can be newer than the last write.
 
     everything = _availability(job_history, since, until, choice)
     jobs = sorted((job for job in everything if choice.has_job(job.namespace, job.team)), key=worst_first)
     failed = [runs for runs in job_history.failed_runs(since, until) if choice.has_job(runs.namespace, runs.team)]
     incidents = watched.incident_history.incidents(watched.delivery.feed.records())
-    chosen = _chosen_incidents(incidents, choice, since, now)
+    chosen = _chosen_incidents(incidents, choice, Interval(since, alerts_until))
     _expect_rights(choice, everything, has_anything=bool(jobs or chosen))
 
     notes = [
-        *_note_on_start(since, kept.start),
+        *_notes_on_start(since, kept.start, totals_from),
         *_notes(choice, everything, jobs, failed),
         *(problem.text for problem in job_history.problems()),
         *_note_on_dropped_alerts(incidents, since),
@@ -207,6 +215,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
     ]
     records = [record for incident in chosen for record in incident.records if not record.is_of_unreachable_region]
     readable = [job for job in everything if choice.rights.reads_jobs(job.namespace)]
+    changes = leader_changes(watched.incident_history.leaders, since)
     return Report(
         cluster=place[0],
         region=place[1],
@@ -218,11 +227,31 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
         incidents=[_incident(incident.whole, incident.records, choice.rights, now) for incident in chosen],
         teams=teams_of(job for job in jobs if job.type in SERVING_TYPES),
         jobs=jobs,
+        budgets=_budgets(job_history, jobs, CalendarMonth.of(max(since, until - 1))),
         failed_runs=failed,
-        alerts=_alerts(records, since, now),
-        leader_changes=leader_changes(watched.incident_history.leaders, since) if choice.has_servers else None,
+        alerts=_alerts(records, since, alerts_until),
+        leader_changes=[change for change in changes if change.at <= alerts_until] if choice.has_servers else None,
         noise=_noise(watched, settings, records, readable, max(since, kept.start)),
     )
+
+
+def _period(asked: AskedPeriod, present: float, now: float, *, has_totals: bool) -> Interval:
+    """The daily totals cannot divide a day, so a period that needs them begins at midnight. Raises CallerRefused."""
+    since, until = asked.until(present)
+    if since > until:
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"the period has not begun; it is {date_of(present)} UTC")
+    if day_of(since) < day_of(now) - KEPT_DAYS:
+        oldest = date_of(midnight(day_of(now) - KEPT_DAYS))
+        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"Outrider keeps {KEPT_DAYS} days; begin at {oldest} UTC or later")
+    if has_totals and needs_totals(since, now):
+        since = midnight(day_of(since))
+    return Interval(since, until)
+
+
+def _budgets(job_history: JobHistory, jobs: list[JobAvailability], month: CalendarMonth) -> list[Budget]:
+    """Return the budgets of *jobs*, those with the least left first."""
+    budgets = job_history.budgets(month, {(job.namespace, job.job) for job in jobs})
+    return sorted(budgets, key=lambda budget: budget.left_seconds)
 
 
 def _availability(job_history: JobHistory, since: float, until: float, choice: _Choice) -> list[JobAvailability]:
@@ -237,18 +266,27 @@ def _availability(job_history: JobHistory, since: float, until: float, choice: _
 
 
 def _chosen_incidents(
-    incidents: Iterable[RecordedIncident], choice: _Choice, since: float, now: float
+    incidents: Iterable[RecordedIncident], choice: _Choice, period: Interval
 ) -> list[_ChosenIncident]:
     chosen = []
     for incident in incidents:
-        in_period = (record for record in incident.records if (record.ended_at or now) >= since)
+        in_period = (record for record in incident.records if _was_open_in(record, period))
         records = [record for record in in_period if choice.has_record(record)]
         if records:
             chosen.append(_ChosenIncident(incident, records))
     return chosen
 
 
-def _note_on_start(since: float, kept_from: float) -> Iterator[str]:
+def _was_open_in(record: AlertRecord, period: Interval) -> bool:
+    return record.opened_at <= period.end and (record.ended_at or period.end) >= period.start
+
+
+def _notes_on_start(since: float, details_from: float, totals_from: float | None) -> Iterator[str]:
+    kept_from = details_from
+    if totals_from is not None and day_of(totals_from) < day_of(details_from):
+        kept_from = totals_from
+    if max(since, kept_from) + FRESH_SECONDS < details_from:
+        yield f"Before {date_of(details_from)} UTC, Outrider has only the availability, and no incidents or runs."
     if since < kept_from:
         yield f"The history begins at {date_of(kept_from)} UTC. The time before that counts as neither up nor down."
 
@@ -364,11 +402,11 @@ def _unrecovered_jobs(records: list[AlertRecord]) -> list[UnrecoveredJob]:
     ]
 
 
-def _alerts(records: Iterable[AlertRecord], since: float, now: float) -> list[AlertCount]:
+def _alerts(records: Iterable[AlertRecord], since: float, until: float) -> list[AlertCount]:
     counts, seconds = Counter[str](), dict[str, float]()
     for each in records:
         counts[each.alert] += 1
         seconds[each.alert] = seconds.get(each.alert, 0.0) + max(
-            0.0, (each.ended_at or now) - max(each.opened_at, since)
+            0.0, min(each.ended_at or until, until) - max(each.opened_at, since)
         )
     return [AlertCount(name, count, seconds[name]) for name, count in counts.most_common()]

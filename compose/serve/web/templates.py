@@ -2,7 +2,7 @@
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from compose.inspection.report_formats import PASTE, tables_of
+from compose.inspection.report_formats import PASTE, exact_percent, tables_of
 from compose.serve.web import forms, home, markup, strip
 from compose.serve.web.summaries import in_the_past, steadying_title
 from telemetry.history.availability import FAILURES, SERVING_TYPES
@@ -26,6 +26,7 @@ TEMPLATES.filters.update(
 TEMPLATES.globals.update(
     days=strip.days,
     percent=strip.percent,
+    exact_percent=exact_percent,
     trouble=strip.trouble,
     words=strip.words,
     serving_types=SERVING_TYPES,

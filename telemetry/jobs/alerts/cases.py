@@ -15,6 +15,7 @@ from telemetry.alerting.thresholds import Thresholds
 from telemetry.jobs.alerts.briefs import brief_of, never_worked
 from telemetry.jobs.alerts.causes import shared_cause_of
 from telemetry.jobs.alerts.hosts import HostFigures, figures_of
+from telemetry.jobs.budget import NO_BUDGETS, Budgets
 from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import JobKey, JobState
 from telemetry.jobs.policies.failures import Failures
@@ -45,6 +46,7 @@ class Moment:
     """Whether the cause of a group's failure has passed. Updates then omit it, but a first message names it."""
     job_of: Callable[[str, str], str] = lambda _namespace, _allocation: ""
     """Returns the job of an allocation if it is in that namespace, or else ""."""
+    budgets: Budgets = NO_BUDGETS
 
 
 class GroupCause(NamedTuple):

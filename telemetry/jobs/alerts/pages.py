@@ -12,6 +12,7 @@ from telemetry.alerting.results import Clear, Finding, Result
 from telemetry.alerting.shared_causes import Candidate
 from telemetry.alerting.store import AlertStore
 from telemetry.catalogue import workload as series
+from telemetry.jobs.alerts.budget_warnings import note_for_end
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, groups_of
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.warnings import note_reported
@@ -152,7 +153,8 @@ def _follow(record: AlertRecord, register: Register, moment: Moment, paged: Cont
     knows_the_page = case.group.followed_at == record.opened_at
     has_recovered = knows_the_page and state in {GroupState.SERVING, GroupState.REPLACING}
     if has_recovered and timeline.proves(record.evidence.names) and not _fails_under_another_name(record, timeline):
-        return Clear(record.subject, since=case.group.status.recovered_at)
+        recovered_at = case.group.status.recovered_at
+        return Clear(record.subject, since=recovered_at, note=note_for_end(record, case, recovered_at))
     is_restarting = state is GroupState.INTERRUPTED and is_only_restarting(timeline, case.group.status.served_from)
     if knows_the_page and record.is_flapping and is_restarting:
         return Clear(record.subject, is_restarting=True)

@@ -16,6 +16,7 @@ from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.records import AlertEvidence, AlertRecord, Ending, Subject, listed
 from telemetry.alerting.results import Clear, Finding, Result
 from telemetry.alerting.store import AlertStore
+from telemetry.jobs.alerts.budget_warnings import evaluate_budgets
 from telemetry.jobs.alerts.cases import GroupCase, JobCase, Moment, WarningEvaluator, groups_of
 from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
 from telemetry.jobs.alerts.endings import Register
@@ -80,6 +81,7 @@ def evaluate_warnings(
 
     secrets = [*_secrets(unhealthy, register, alert_store)]
     alert_store.evaluate({alerts.SECRETS_UNAVAILABLE: secrets}, moment.now, is_complete=is_complete)
+    evaluate_budgets(register, moment, alert_store, is_complete=is_complete)
 
 
 def follow_crash_loops(register: Register, moment: Moment, alert_store: AlertStore) -> None:

@@ -86,6 +86,7 @@ class JobsReader:
         )
         self._workload.alert_store.require_fresh_reads(self._visibility.read_times)
         self._workload.recorder = settings.recorder
+        self._workload.budgets = settings.budgets
         self._workload.configure(
             settings.job_defaults,
             settings.elastic_pools,

@@ -8,6 +8,7 @@ from typing import Protocol
 from telemetry.alerting.thresholds import Thresholds
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.apis.prometheus_api import Credentials
+from telemetry.jobs.budget import Budgets, BudgetSource
 from telemetry.jobs.evaluated import Recorder
 from telemetry.jobs.owner import Default
 from telemetry.nomad.job_bodies import Allocation, Evaluation
@@ -142,6 +143,7 @@ class ExporterSettings:
     """The intervals at which the series are scraped, and the rules evaluated."""
     observer: Observer | None = None
     recorder: Recorder | None = None
+    budgets: BudgetSource = Budgets
     synthetic_job: SyntheticJob | None = None
     """If None, the exporter writes nothing to Nomad."""
     prometheus: PrometheusWatch | None = None

@@ -8,6 +8,8 @@ import math
 
 from telemetry.alerting.records import Ending
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.jobs.budget import Budget, Budgets, Verdict
+from telemetry.shared.months import CalendarMonth
 from telemetry.watching.state.settings import ConsulSearch
 from tests.telemetry.recovery import cluster_cases  # noqa: F401, adds its cases
 from tests.telemetry.recovery.case import CASES, case
@@ -242,6 +244,37 @@ def expectation_has_a_typo(region, network, name):
     job.configure(outrider_min_serving="eight")
     yield
     job.configure(outrider_min_serving="1")
+
+
+_budgets = {}
+"""Stands in for the history, which only some simulations have."""
+
+
+@case(
+    "NomadJobErrorBudgetSpent",
+    opens=45,
+    ends=15,
+    ending=Ending.EXPIRED,
+    settings={"budgets": lambda: Budgets(_budgets.values())},
+)
+def half_of_the_budget_is_spent(region, network, name):
+    _budgets.clear()
+    job = Job(region, name, meta={"outrider_target": "99.9"}).submit()
+    yield job
+    _budgets[job.key] = Budget(
+        namespace=job.namespace,
+        job=name,
+        month=str(CalendarMonth.of(region.now)),
+        target_percent=99.9,
+        verdict=Verdict.IN_PROGRESS,
+        availability=0.99,
+        budget_seconds=2_600.0,
+        left_seconds=800.0,
+        down_seconds=1_800.0,
+        unknown_seconds=0.0,
+    )
+    yield
+    job.submit(meta={})
 
 
 @case("NomadJobCannotRestart", opens=86, ends=45)

@@ -31,7 +31,9 @@ class Past:
     def start(self):
         process = self.world.first
         self.job_history = JobHistory(HistoryStore(self.path), self.region)
-        process._settings = self.job_history._settings = replace(process._settings, recorder=self.job_history.note)
+        process._settings = self.job_history._settings = replace(
+            process._settings, recorder=self.job_history.note, budgets=self.job_history.present_budgets
+        )
         process.start()
 
     def job(self, name="web", kind="service", **options):
