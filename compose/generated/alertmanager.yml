@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-a870cece
+- name: outrider/demo/built-e23f93db
   time_intervals: []
