@@ -271,7 +271,7 @@ BUDGET_SPENT = decided(
     hold_why="The history is a few seconds behind, and a late report can still correct the down time.",
     summary=job_summary("has spent half or all of its error budget for this month"),
     description=CAUSE,
-    panels=("Error budget left",),
+    panels=("Last failures", "Error budget left"),
     no_fault="It needs a job with a target. A live test and the simulated region interrupt one.",
 )
 

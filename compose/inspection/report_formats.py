@@ -114,11 +114,7 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         ],
     )
     if report.budgets:
-        yield ReportTable(
-            f"Targets for {report.budgets[0].month}",
-            ("Job", "Target", "Result", "Budget left", *times),
-            [_budget_row(budget) for budget in report.budgets],
-        )
+        yield _budget_table(report.budgets)
     yield ReportTable(
         "Failed runs",
         ("Job", "Team", "Runs", "Last", "Reason"),
@@ -138,8 +134,12 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
     if report.leader_changes is not None:
         yield _leader_table(report.leader_changes)
     if report.noise is not None:
-        header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
-        yield ReportTable("Noise", header, [_noise_row(source) for source in report.noise.sources])
+        yield _noise_table(report.noise.sources)
+
+
+def _budget_table(budgets: list[Budget]) -> ReportTable:
+    header = ("Job", "Target", "Result", "Budget left", "Availability", "Down", "Unknown")
+    return ReportTable(f"Targets for {budgets[0].month}", header, [_budget_row(budget) for budget in budgets])
 
 
 def _budget_row(budget: Budget) -> tuple[str, ...]:
@@ -157,6 +157,11 @@ def _budget_row(budget: Budget) -> tuple[str, ...]:
 def _minutes_left(budget: Budget) -> str:
     """Round down, so that an overspent budget is always negative."""
     return f"{math.floor(round(budget.left_seconds / 6, 6)) / 10:.1f}"
+
+
+def _noise_table(sources: list[NoiseSource]) -> ReportTable:
+    header = ("Source", "Messages", "Alerts", "How they ended", "Advice")
+    return ReportTable("Noise", header, [_noise_row(source) for source in sources])
 
 
 def _noise_row(source: NoiseSource) -> tuple[str, ...]:
