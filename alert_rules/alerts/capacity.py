@@ -269,7 +269,7 @@ BUDGET_SPENT = decided(
     onset=budget.Onset(scrapes=1, seconds=RECOVERED_SECONDS),
     promise=Promise(90),
     hold_why="The history is a few seconds behind, and a late report can still correct the down time.",
-    summary=job_summary("has spent half or all of its error budget for this month"),
+    summary=job_summary("{job} has spent half or all of its error budget"),
     description=CAUSE,
     panels=("Last failures", "Error budget left"),
     no_fault="It needs a job with a target. A live test and the simulated region interrupt one.",

@@ -82,7 +82,7 @@ def test_each_month_of_a_year_with_restarts_is_within_a_hundredth_of_a_point(tmp
     assert {Verdict.MET, Verdict.MISSED, Verdict.UNKNOWN} == verdicts
 
     page = TEMPLATES.get_template("budget.html").module.section(months_of(job_history, WEB))
-    assert "Error budget for January" in page
+    assert "So far in January: down 2m 19s" in page
     assert 12 == page.count("<i class=")
     assert [] == months_of(job_history, ("prod", "other"))
 
