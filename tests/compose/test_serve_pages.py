@@ -34,6 +34,7 @@ from telemetry.history.availability import (
     StoredRun,
     Times,
 )
+from telemetry.jobs.budget import Budget, Verdict
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.answers import Answer
 from telemetry.scrape.endpoint import query_of
@@ -404,6 +405,19 @@ def test_the_page_of_a_job_links_each_outage_to_its_incident(serve, nomad):
         assert words in page
     assert "Version" not in pages.get("job?namespace=default&job=bad", "other")
     assert 404 == pages.answer("job?namespace=default").status
+
+
+def test_the_page_of_a_job_with_a_target_has_its_budget(serve, monkeypatch):
+    pages = serve()
+    pages.has(entry("bad"))
+    times = {"budget_seconds": 600, "left_seconds": -60, "down_seconds": 660, "unknown_seconds": 0}
+    budget = Budget(
+        namespace="default", job="bad", month="", target_percent=99.9, verdict=Verdict.MISSED, availability=0.9, **times
+    )
+    monkeypatch.setattr(pages.watched.history, "budgets", lambda *_: [budget])
+
+    assert "1m 0s over" in pages.get("job?namespace=default&job=bad", "default")
+    assert "budget" not in without_tags(pages.get("job?namespace=default&job=bad", "other").partition("<main")[2])
 
 
 def test_the_page_of_a_periodic_job_has_its_runs(serve):

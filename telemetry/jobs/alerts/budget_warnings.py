@@ -132,6 +132,7 @@ def _ended_record(finding: Finding, now: float) -> AlertRecord:
         number=1,
         owner=finding.owner,
         cause=finding.text,
+        about=f"Job {'/'.join(finding.subject):.200} {BUDGET_SPENT.phrase}.",
         evidence=finding.evidence,
         details=CauseDetails(has_logs=False, brief=Brief(title=finding.brief.title, cause=finding.text)),
     )
