@@ -60,7 +60,12 @@ class OneNomad:
         config = AGENT.replace("HTTP", str(http)).replace("RPC", str(rpc)).replace("SERF", str(serf))
         file = self.folder / f"{name}.hcl"
         file.write_text(config.replace("nuc", name) + 'plugin "raw_exec" { config { enabled = true } }\n')
-        options = ["-bind=127.0.0.1", "-network-interface=lo", f"-servers=127.0.0.1:{self._rpc}", f"-data-dir={self.folder / name}"]
+        options = [
+            "-bind=127.0.0.1",
+            "-network-interface=lo",
+            f"-servers=127.0.0.1:{self._rpc}",
+            f"-data-dir={self.folder / name}",
+        ]
         advertise = self.folder / f"{name}-advertise.hcl"
         advertise.write_text('advertise { http = "127.0.0.1", rpc = "127.0.0.1", serf = "127.0.0.1" }\n')
         self.start([newest_nomad(), "agent", "-client", f"-config={file}", f"-config={advertise}", *options])

@@ -110,7 +110,9 @@ def own_dashboards(files: Iterable[OwnFile]) -> dict[str, Document]:
         document = _dashboard(file)
         uid = document["uid"]
         if uid in owners:
-            raise SettingsError(f"{file.path}: {owners[uid]} also has a dashboard with the uid {uid!r}; change this uid")
+            raise SettingsError(
+                f"{file.path}: {owners[uid]} also has a dashboard with the uid {uid!r}; change this uid"
+            )
         owners[uid] = str(file.path)
         document.pop("id", None)  # It belongs to the Grafana from which the file was exported.
         found[uid] = document | {"tags": list(dict.fromkeys([*(document.get("tags") or ()), TAG]))}
@@ -125,7 +127,7 @@ def _dashboard(file: OwnFile) -> Document:
     match document:
         case {"__inputs": [_, *_]}:
             raise SettingsError(
-                f"{file.path}: only Grafana's page \"Import\" can fill in its `__inputs`; export the dashboard without"
+                f'{file.path}: only Grafana\'s page "Import" can fill in its `__inputs`; export the dashboard without'
                 " the option for sharing it with another instance"
             )
         case {"uid": str(uid), "title": str()} if _UID.fullmatch(uid):
