@@ -93,7 +93,7 @@ def render_all(out: Path, settings: RuleSettings) -> list[Path]:
 
 def render(dashboard: Dashboard, settings: RuleSettings, views: Collection[View] = _VIEWS) -> str:
     """Return the JSON of *dashboard*, ending in a newline. Variables for labels that targets do not have are omitted."""
-    return _text(document_of(dashboard, settings, views=views))
+    return dashboard_text(document_of(dashboard, settings, views=views))
 
 
 def render_by_hand(dashboard: Dashboard, settings: RuleSettings, views: Collection[View] = _VIEWS) -> str:
@@ -118,7 +118,11 @@ def render_by_hand(dashboard: Dashboard, settings: RuleSettings, views: Collecti
             *({"type": "panel", "id": kind, "name": kind, "version": ""} for kind in kinds),
         ],
     }
-    text = _text(document | inputs).replace("${datasource:queryparam}&", "").replace("?${datasource:queryparam}", "")
+    text = (
+        dashboard_text(document | inputs)
+        .replace("${datasource:queryparam}&", "")
+        .replace("?${datasource:queryparam}", "")
+    )
     return text.replace("${datasource}", f"${{{_INPUT}}}")
 
 
@@ -156,7 +160,8 @@ def document_of(
     return document
 
 
-def _text(document: dict[str, Any]) -> str:
+def dashboard_text(document: dict[str, Any]) -> str:
+    """Return the content of a dashboard's file."""
     return json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
 
 

@@ -3,12 +3,9 @@
 Source: Prometheus Operator, API monitoring.coreos.com/v1; `keep_firing_for` needs Operator 0.66 or later.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
-
-from alert_rules.choices.settings import RuleSettings
-from alert_rules.rule_set import rule_files
 
 DEFAULT_NAME = "outrider-nomad"
 
@@ -22,13 +19,12 @@ class Manifest:
     labels: Mapping[str, str] = field(default_factory=dict)
 
 
-def prometheus_rule(settings: RuleSettings, manifest: Manifest) -> dict[str, Any]:
-    """Return the manifest with every group of every rule file."""
+def prometheus_rule(groups: Sequence[Mapping[str, Any]], manifest: Manifest) -> dict[str, Any]:
+    """Return the manifest with the rule *groups*."""
     metadata: dict[str, Any] = {"name": manifest.name}
     if manifest.namespace:
         metadata["namespace"] = manifest.namespace
     metadata["labels"] = {"app.kubernetes.io/name": "outrider", **manifest.labels}
-    groups = [group for content in rule_files(settings).values() for group in content["groups"]]
     return {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PrometheusRule",

@@ -60,7 +60,7 @@ def rules_yaml(document: dict[str, Any], comments: Mapping[str, str]) -> str:
 
     def above(entry: re.Match[str]) -> str:
         mark = f"{entry['indent']}# "
-        lines = textwrap.wrap(comments[entry["name"]], _WIDTH - len(mark), break_on_hyphens=False)
+        lines = textwrap.wrap(comments.get(entry["name"], ""), _WIDTH - len(mark), break_on_hyphens=False)
         return "\n".join(["", *(mark + line for line in lines), entry[0]])
 
     return _ENTRY.sub(above, to_yaml(document, width=_UNLIMITED))

@@ -14,14 +14,15 @@ from compose.commands.preview import preview_command
 from compose.commands.shared import errors_as_sentences, out_option, settings_file
 from compose.grafana_api import Grafana, GrafanaError
 from compose.install.builder.generate import write
+from compose.install.builder.own_content import KEPT_BY_GRAFANA, own_dashboard_files, own_dashboards
+from compose.settings.file import load_settings
+from compose.settings.own_files import OwnFile
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
 from dashboards.render import DASHBOARDS, PROVISIONED, TAG, DataSource, dashboard_files, document_of
 from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, token_or_remedy
 
 FOLDER_UID = "outrider"
-_KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
-"""Fields that Grafana adds to a stored dashboard."""
 _DIFFERENCES_SHOWN = 20
 
 
@@ -57,7 +58,8 @@ def build_command(file: Path, out: Path) -> None:
     """
     with errors_as_sentences(SettingsError, GrafanaError):
         files = dashboard_files(rules_or_defaults(file))
-    for path in write(files, out):
+        own = own_dashboard_files(_own_files(file))
+    for path in write(files | own, out):
         click.echo(f"wrote {path}")
     findings = [finding for text in files.values() for finding in lint(json.loads(text))]
     for finding in findings:
@@ -84,7 +86,8 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
         rules = rules_or_defaults(file)
         grafana = Grafana(url, _token(token_file))
-        there = {each.uid: grafana.dashboard(each.uid) for each in DASHBOARDS}
+        own = own_dashboards(_own_files(file))
+        there = {uid: grafana.dashboard(uid) for uid in (*(each.uid for each in DASHBOARDS), *own)}
         for uid, found in there.items():
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
@@ -95,6 +98,7 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
         earlier = next(filter(None, map(_source_of, there.values())), PROVISIONED)
         source = _named_source(grafana, datasource) if datasource else _found_source(grafana, rules, earlier)
         documents = {each.uid: document_of(each, rules, source) for each in DASHBOARDS}
+        documents |= {uid: _opening_on(source, document) for uid, document in own.items()}
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
         for uid, document in documents.items():
@@ -116,16 +120,30 @@ def diff_command(file: Path, url: str, token_file: Path) -> None:
     with errors_as_sentences(SettingsError, GrafanaError, TokenError):
         rules = rules_or_defaults(file)
         grafana = Grafana(url, _token(token_file))
-        for dashboard in DASHBOARDS:
-            found = grafana.dashboard(uid := dashboard.uid)
-            lines = _differences(found, document_of(dashboard, rules, _source_of(found) or PROVISIONED))
+        documents = {each.uid: document_of(each, rules) for each in DASHBOARDS} | own_dashboards(_own_files(file))
+        for uid, document in documents.items():
+            found = grafana.dashboard(uid)
+            lines = _differences(found, _opening_on(_source_of(found) or PROVISIONED, document))
             differing += bool(lines)
             for line in lines[:_DIFFERENCES_SHOWN]:
                 click.echo(f"{uid}: {line}")
             if len(lines) > _DIFFERENCES_SHOWN:
                 click.echo(f"{uid}: and {len(lines) - _DIFFERENCES_SHOWN} more")
-    click.echo(f"{differing} of {len(DASHBOARDS)} dashboards differ")
+    click.echo(f"{differing} of {len(documents)} dashboards differ")
     sys.exit(1 if differing else 0)
+
+
+def _own_files(file: Path) -> tuple[OwnFile, ...]:
+    return load_settings(file).own_files.dashboards if file.exists() else ()
+
+
+def _opening_on(source: DataSource, document: dict[str, Any]) -> dict[str, Any]:
+    """Return *document* with *source* chosen, if its first variable is a Prometheus data source."""
+    match document.get("templating"):
+        case {"list": [{"type": "datasource", "query": "prometheus"} as first, *others]}:
+            chosen = first | {"current": {"text": source.name, "value": source.uid}}
+            return document | {"templating": {**document["templating"], "list": [chosen, *others]}}
+    return document
 
 
 def _differences(found: dict[str, Any] | None, document: dict[str, Any]) -> list[str]:
@@ -223,7 +241,7 @@ def _state(found: dict[str, Any] | None, document: dict[str, Any]) -> str:
 
 
 def _comparable(document: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in document.items() if name not in _KEPT_BY_GRAFANA}
+    return {name: value for name, value in document.items() if name not in KEPT_BY_GRAFANA}
 
 
 def _short(value: Any) -> str:

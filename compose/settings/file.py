@@ -16,6 +16,7 @@ from compose.settings.backend import Login, read_backend
 from compose.settings.delivery import check_delivery, read_alertmanager_login, refuse_templates
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
+from compose.settings.own_files import OwnFiles, read_own_files
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
 from compose.settings.rules import label_names, label_values, manifest_of, rule_choices, selectors, windows_of
 from compose.settings.scrape import read_lookups, read_scrape
@@ -49,6 +50,7 @@ class Settings:
     follow_routes: bool = True
     """Whether a merge follows the operator's routes for a cluster or region."""
     job_defaults: tuple[Default, ...] = ()
+    own_files: OwnFiles = field(default_factory=OwnFiles)
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -189,29 +191,27 @@ def settings_of(top: Section, text: str) -> Settings:
         backend=backend,
     )
     check_delivery(top)
-    alertmanager_discovery = top.optional_boolean("alertmanager_discovery")
-    alertmanager_login = read_alertmanager_login(top) or deploy.login
-    manifest, outrider_texts = manifest_of(top), top.boolean("outrider_texts", default=False)
-    follow_routes = top.boolean("follow_routes", default=True)
-    job_defaults = read_job_defaults(top)
+    job_defaults = read_job_defaults(top, keeps_history=serve is None or serve.history.enabled)
     serve = serve and replace(serve, quotes_stderr=any(default.quotes_stderr for default in job_defaults))
-    top.finish()
-    _check_rules(top, rules)
-    return Settings(
+    settings = Settings(
         description=description,
         rules=rules,
-        manifest=manifest,
+        manifest=manifest_of(top),
         serve=serve,
         deploy=deploy,
         login=deploy.login if login == Login() else login,
-        alertmanager_login=alertmanager_login,
-        alertmanager_discovery=alertmanager_discovery,
-        outrider_texts=outrider_texts,
-        follow_routes=follow_routes,
+        alertmanager_login=read_alertmanager_login(top) or deploy.login,
+        alertmanager_discovery=top.optional_boolean("alertmanager_discovery"),
+        outrider_texts=top.boolean("outrider_texts", default=False),
+        follow_routes=top.boolean("follow_routes", default=True),
         job_defaults=job_defaults,
+        own_files=read_own_files(top),
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
+    top.finish()
+    _check_rules(top, rules)
+    return settings
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}

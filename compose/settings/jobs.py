@@ -11,7 +11,7 @@ from compose.settings.yaml_reader import Section
 from telemetry.jobs.owner import SETTINGS, Default, problem_of, public_setting
 
 
-def read_job_defaults(top: Section) -> tuple[Default, ...]:
+def read_job_defaults(top: Section, *, keeps_history: bool = True) -> tuple[Default, ...]:
     """Return the job defaults in file order. If several match a job, the last wins."""
     defaults = []
     for section in top.sections("jobs"):
@@ -20,6 +20,8 @@ def read_job_defaults(top: Section) -> tuple[Default, ...]:
             problem = problem_of(name, value)
             if problem:
                 raise section.error(name, problem)
+        if "target" in settings and not keeps_history:
+            raise section.error("target", "needs the history; remove it, or remove `serve.history.enabled: false`")
         defaults.append(
             Default(
                 namespace=section.optional_text("namespace") or "*",

@@ -2,7 +2,8 @@
 
 import base64
 import zlib
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from compose.settings.yaml_reader import Section, SettingsError
@@ -45,13 +46,21 @@ class OwnFiles:
     rules: tuple[OwnFile, ...] = ()
     dashboards: tuple[OwnFile, ...] = ()
 
+    def with_content(self, texts: Mapping[Path, str]) -> OwnFiles:
+        """Return the files as they are once the *texts* have been written."""
+        contents = {path.resolve(): _packed(text) for path, text in texts.items()}
+
+        def updated(file: OwnFile) -> OwnFile:
+            return replace(file, packed=contents.get(file.path.resolve(), file.packed))
+
+        return OwnFiles(tuple(map(updated, self.rules)), tuple(map(updated, self.dashboards)))
+
     def packed(self) -> dict[str, str]:
         """Return the value of `PACKED`. Raises SettingsError."""
-        return {file.name: packed(file.text()) for file in (*self.rules, *self.dashboards)}
+        return {file.name: _packed(file.text()) for file in (*self.rules, *self.dashboards)}
 
 
-def packed(text: str) -> str:
-    """Return *text* as one short line."""
+def _packed(text: str) -> str:
     return base64.b64encode(zlib.compress(text.encode())).decode()
 
 
@@ -67,6 +76,6 @@ def _named(top: Section, key: str, contents: Section) -> tuple[OwnFile, ...]:
     names = top.texts(key, ())
     if names:
         top.refuse_none_or_repeated(key, names, "file")
-    place = str(top.error(key, "")).strip()
-    folder = Path(top.file).parent
-    return tuple(OwnFile(name, folder / name, place, contents.optional_text(name) or "") for name in names)
+    return tuple(
+        OwnFile(name, top.path_of(name), top.place_of(key), contents.optional_text(name) or "") for name in names
+    )

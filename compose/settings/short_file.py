@@ -10,7 +10,15 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_reader import Section, SettingsError, read_nodes
 
 TOPOLOGY = ("servers", "regions", "clusters")
-OF_THE_FULL_INSTALLATION = ("receivers", "alertmanager", "prometheus", "mute_times", "deploy")
+OF_THE_FULL_INSTALLATION = (
+    "receivers",
+    "alertmanager",
+    "prometheus",
+    "mute_times",
+    "deploy",
+    "rule_files",
+    "dashboard_files",
+)
 
 
 def read_mapping(file: Path | None) -> yaml.MappingNode:

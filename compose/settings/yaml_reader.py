@@ -7,6 +7,7 @@ names the nearest known one. Every mistake raises `SettingsError` with one sente
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from pathlib import Path
 
 import yaml
 
@@ -55,6 +56,14 @@ class Section:
     def field(self, name: str) -> str:
         """Return the full name of a field of this section, such as `links.runbooks`."""
         return f"{self._path}.{name}" if self._path else name
+
+    def path_of(self, text: str) -> Path:
+        """Return the path *text*, which is absolute or relative to this file."""
+        return Path(self._file).parent / text
+
+    def place_of(self, name: str) -> str:
+        """Return the file, the line and the full name of a field, for an error that is found later."""
+        return f"{self._file}:{self._lines.get(name, self._line)}: {self.field(name)}"
 
     def error(self, name: str, problem: str) -> SettingsError:
         """Return an error that reports *problem* for the field *name*."""

@@ -234,7 +234,7 @@ class JobHistory:
 
     def present_budgets(self) -> Budgets:
         """Return the budgets of this month as they were last read. It does not touch the disk."""
-        return self._budgets
+        return self._budgets if self._settings else Budgets(is_off=True)
 
     def periods(self, jobs: Iterable[tuple[str, str]], period: Interval, slices: int) -> list[JobPeriod]:
         """Return the *period* of each of *jobs* that the history has."""

@@ -53,7 +53,9 @@ class Budget(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 class Budgets:
     """The present month of each job with a target. The history had seen the jobs until *seen_until*."""
 
-    def __init__(self, budgets: Iterable[Budget] = (), seen_until: float = 0.0) -> None:
+    def __init__(self, budgets: Iterable[Budget] = (), seen_until: float = 0.0, *, is_off: bool = False) -> None:
+        self.is_off = is_off
+        """Whether the settings turn the history off, so that no target can be watched."""
         self.by_job = {(budget.namespace, budget.job): budget for budget in budgets}
         self.half_spent = [job for job, budget in self.by_job.items() if budget.spent >= Spent.HALF]
         self.seen_until = seen_until

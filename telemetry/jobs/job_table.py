@@ -19,7 +19,7 @@ from telemetry.jobs.events import stop_of, subjects_of
 from telemetry.jobs.families import FamilySettings
 from telemetry.jobs.family_members import FamilyMembers
 from telemetry.jobs.groups import Group, GroupKey
-from telemetry.jobs.jobs import SERVICE_TYPES, JobKey, JobState
+from telemetry.jobs.jobs import SERVICE_TYPES, JobKey, JobReading, JobState
 from telemetry.jobs.losses import HasTrace, Losses, losses_of, seen_jobs
 from telemetry.jobs.offers import JobStop
 from telemetry.jobs.owner import Default, Owner, owner_of
@@ -116,17 +116,11 @@ class JobTable:
         with self._lock:
             return list(self._vanished)
 
-    def of_jobs[T](
-        self,
-        read: Callable[[JobKey, JobState], Iterable[T]],
-        *,
-        only_restless: bool = False,
-        only: Iterable[JobKey] = (),
-    ) -> list[T]:
+    def of_jobs[T](self, read: JobReading[T], only: Iterable[JobKey] = (), *, only_restless: bool = False) -> list[T]:
         """Return all that *read* yields for each job. The restless ones are changing, unhealthy or batch jobs."""
         with self._lock:
-            keys = self._jobs.keys() & only if only else self._restless if only_restless else self._jobs
-            return [item for key in keys for item in read(key, self._jobs[key])]
+            keys = self._restless if only_restless else self._jobs.keys()
+            return [item for key in (keys & set(only) if only else keys) for item in read(key, self._jobs[key])]
 
     def stored(self) -> list[StoredGroup]:
         """Return the state to keep across a restart."""

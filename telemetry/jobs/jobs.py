@@ -1,6 +1,6 @@
 """The state of one job, and its series. Pure."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -266,6 +266,9 @@ class JobState:
         if (progress := self.unsettled) is not None and self.owner.alerts:
             labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
             yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
+
+
+type JobReading[T] = Callable[[JobKey, JobState], Iterable[T]]
 
 
 def settings_in(job: Job) -> dict[str, str]:

@@ -44,6 +44,8 @@ def _problem(job: Job, name: str, value: str) -> str:
         return f"does not apply to a {job.Type} job: remove it"
     if name == "each" and job.ParameterizedJob is None:
         return "needs a parameterized job: remove it"
+    if name == "each" and job.ParameterizedJob and value.strip() not in job.ParameterizedJob.keys:
+        return "names a key that no dispatch can set: write one of meta_required or meta_optional"
     if name == "min_serving" and job.Type == "system" and min_serving_in(value.strip()).percent:
         return "is a share, but a system job has no count: write a number"
     return ""

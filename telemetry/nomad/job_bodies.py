@@ -192,7 +192,15 @@ class Schedule(msgspec.Struct, frozen=True, gc=False):
 
 
 class Parameters(msgspec.Struct, frozen=True, gc=False):
-    """The `parameterized` block of a job; only its presence matters."""
+    """The `parameterized` block of a job."""
+
+    MetaRequired: list[str] | None = None
+    MetaOptional: list[str] | None = None
+
+    @property
+    def keys(self) -> list[str]:
+        """The keys of `meta` that a dispatch may set."""
+        return [*(self.MetaRequired or ()), *(self.MetaOptional or ())]
 
 
 class Job(msgspec.Struct, frozen=True, gc=False):

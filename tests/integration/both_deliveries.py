@@ -67,13 +67,15 @@ class BothDeliveries:
     def titles(self):
         """Return those of `--notify`, and those of Alertmanager."""
         mails = [" ".join(mail["Subject"].split()) for mail in list(self.found.messages)]
-        return [message.title for message in self.phone.messages], mails
+        # The scene has no Prometheus, and `serve` warns of that after five minutes.
+        return [message.title for message in self.phone.messages], [mail for mail in mails if "Prometheus" not in mail]
 
     def expect(self, *titles, meanwhile=lambda: None):
         """Wait until both ways have delivered the *titles*. *meanwhile* is called every 15 s."""
-        for _ in range(14):
-            meanwhile()
-            time.sleep(15)
+        for second in range(210):
+            if second % 15 == 0:
+                meanwhile()
+            time.sleep(1)
             if all(set(titles) <= set(received) for received in self.titles()):
                 return
         pytest.fail(f"expected {titles}, but got {self.titles()}")
@@ -91,8 +93,12 @@ class BothDeliveries:
         return done.stdout + done.stderr
 
 
-def _sees_jobs(port):
+def metrics(port):
     try:
-        return "outrider_namespace_seen_seconds" in requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
+        return requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
     except requests.ConnectionError:
-        return False
+        return ""
+
+
+def _sees_jobs(port):
+    return "outrider_namespace_seen_seconds" in metrics(port)

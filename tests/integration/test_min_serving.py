@@ -10,7 +10,7 @@ import requests
 from tests.drill.jobs import SECOND, job, with_group, with_job, with_task
 from tests.harness.agents import ROOT
 from tests.harness.waiting import wait_until
-from tests.integration.both_deliveries import BothDeliveries
+from tests.integration.both_deliveries import BothDeliveries, metrics
 from tests.tools import find, newest_nomad
 
 pytestmark = [
@@ -109,7 +109,7 @@ def test_the_report_lists_each_kind_of_change_without_a_value_and_within_the_rea
                 with_job(job("ci", command=("/bin/true",)), Type="batch", Datacenters=["*"], Meta={"run": run}),
             )
         time.sleep(40)
-        metrics = requests.get(f"http://127.0.0.1:{scene.port}/metrics", timeout=10).text
+        series = metrics(scene.port)
         scene.stop()
         scale(nomad, 2, "load is high")
         nomad.put("/v1/job/api/revert", {"JobID": "api", "JobVersion": 0})
@@ -147,7 +147,7 @@ def test_the_report_lists_each_kind_of_change_without_a_value_and_within_the_rea
         assert of_own_jobs | others == listed(ROOT)
         assert of_own_jobs == listed(token)
         assert "db: Version 3 stopped it." in scene.outrider("why", "api", token=token)
-        assert 'outrider_job_deployed_timestamp_seconds{namespace="default",job="api",version="1"}' in metrics
+        assert 'outrider_job_deployed_timestamp_seconds{namespace="default",job="api",version="1"}' in series
         histories = list(tmp_path.glob("with-*/history@*"))
         assert histories
         assert not any(SECRET.encode() in file.read_bytes() for file in histories)

@@ -6,11 +6,10 @@ Your alerts and panels get files of their own, so `outrider build` and `outrider
 import json
 import os
 import re
-import tempfile
 import warnings
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -31,7 +30,7 @@ from compose.settings.file import Settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards import panel as drawn
 from dashboards import selecting
-from dashboards.render import FOLDER, document_of
+from dashboards.render import FOLDER, dashboard_text, document_of
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration, parse_duration
 
@@ -116,15 +115,14 @@ def build(
         if twice := [name for name, count in Counter(names).items() if count > 1]:
             raise SettingsError(f"two {kind} are called {twice[0]!r}; rename one")
     # Write both files even if they are empty, so that removed alerts and panels disappear.
-    files = generate.artefacts(settings) | {
+    written = {
         _RULES_FILE: _rule_file(own, settings.rules),
         f"{FOLDER}/{_VIEW.uid}.json": _dashboard(graphs, settings.rules),
     }
-    # Prometheus rejects all rule files if one is invalid.
-    with tempfile.TemporaryDirectory() as scratch:
-        verdict = generate.check_rules(*generate.write({_RULES_FILE: files[_RULES_FILE]}, Path(scratch)))
-    if verdict.passed is False:
-        raise SettingsError(f"Prometheus would refuse your alerts: {verdict.output.replace(f'{scratch}/', '')}")
+    generate.refuse_bad_rules(written[_RULES_FILE])
+    # The settings may name these two files, which do not exist yet or are out of date.
+    own_files = settings.own_files.with_content({Path(out, name): text for name, text in written.items()})
+    files = generate.artefacts(replace(settings, own_files=own_files)) | written
     return generate.write(dict(sorted(files.items())), Path(out))
 
 
@@ -194,4 +192,4 @@ def _dashboard(panels: Sequence[Panel], settings: RuleSettings) -> str:
     for panel, written in zip(panels, document["panels"][1:], strict=True):
         written["targets"][0] |= {"expr": panel.expr, "legendFormat": panel.legend}
         written["fieldConfig"]["defaults"]["unit"] = panel.unit
-    return json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+    return dashboard_text(document)

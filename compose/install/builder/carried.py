@@ -1,7 +1,8 @@
-"""The settings embedded in a Nomad job: outrider.yaml without the values that depend on placement; pure.
+"""The settings embedded in a Nomad job: outrider.yaml without the values that depend on placement.
 
 The job has no generated files. Its first task builds them from these settings, which keeps the job at a few kilobytes.
-Every file that the settings name becomes an item of a Nomad variable.
+Each secret file that the settings name becomes an item of a Nomad variable. The operator's rules and dashboards are
+packed into the settings, because a variable holds only 64 KiB.
 """
 
 import hashlib
@@ -17,7 +18,8 @@ from alert_rules.choices.receivers import Existing
 from alert_rules.choices.settings import Receiver
 from compose.install.builder.document import Document
 from compose.settings.deploy import ALERTMANAGER, FILES, GRAFANA, PROMETHEUS, SERVE, DeploySettings
-from compose.settings.file import parse_settings
+from compose.settings.file import Settings, parse_settings
+from compose.settings.own_files import PACKED
 from telemetry.shared.address import join_host_port, split_address, watcher
 
 SECRETS = "/alloc/secrets"
@@ -82,9 +84,12 @@ def update_in(items: Mapping[str, str], revision: str) -> Update | None:
     return Update(*json.loads(text)) if text.startswith(f"[{json.dumps(revision)},") else None
 
 
-def for_monitoring(source: str, deploy: DeploySettings) -> Carried:
-    """Return the settings to embed in the full monitoring job. They do not depend on placement."""
+def for_monitoring(settings: Settings) -> Carried:
+    """Return the settings to embed in the full monitoring job. They do not depend on placement. Raises SettingsError."""
+    source, deploy = settings.source, settings.deploy
     document = Document(source)
+    if packed := settings.own_files.packed():
+        document.put(PACKED, value=packed)
     place(document, {each.name: f"127.0.0.1:{each.port}" for each in deploy.programs})
     kept = {name: path for name in FILES if (path := getattr(deploy, name))}
     if deploy.addresses:

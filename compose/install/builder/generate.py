@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -33,7 +34,7 @@ from alert_rules.notifications.templates import TEMPLATES_FILE, message_template
 from alert_rules.output.kubernetes import prometheus_rule
 from alert_rules.output.mixin_files import mixin_files
 from alert_rules.output.yaml_files import rules_yaml, to_yaml
-from alert_rules.rule_set import rule_comments, rule_files, rule_set
+from alert_rules.rule_set import NOMAD_FILE, rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from compose.alertmanager_api import notified
 from compose.alertmanager_api.conditions import conditions_in
@@ -50,6 +51,7 @@ from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
 from compose.install.builder.nomad_templates import nomad_templates
 from compose.install.builder.own_checks import faults_in
+from compose.install.builder.own_content import own_dashboard_files, own_groups
 from compose.install.builder.provisioning import provisioning_files
 from compose.install.builder.records import former_prefixes, records_of, records_of_same_servers
 from compose.install.builder.renames import FormerName, OpenAlerts, former_names, with_former_names
@@ -60,7 +62,7 @@ from compose.runbooks import subject_of
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, node_at, text_at
-from compose.settings.yaml_reader import read_nodes
+from compose.settings.yaml_reader import SettingsError, read_nodes
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.render import BY_HAND_FOLDER, dashboard_files
 from telemetry.scrape.configuration import (
@@ -109,11 +111,13 @@ def artefacts(settings: Settings) -> dict[str, str]:
             marked(alertmanager_config(settings.rules), mark_in(parts)), _pair_comment(settings)
         )
     comments = rule_comments(settings.rules)
-    for name, content in rule_files(settings.rules).items():
-        files[name] = rules_yaml(content, comments)
+    rules = rule_files(settings.rules)
+    rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own_groups(settings.own_files.rules)]}
+    files |= {name: rules_yaml(content, comments) for name, content in rules.items()}
     files |= nomad_templates(files)
     # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
-    files["kubernetes/prometheusrule.yml"] = rules_yaml(prometheus_rule(settings.rules, settings.manifest), comments)
+    groups = [group for content in rules.values() for group in content["groups"]]
+    files["kubernetes/prometheusrule.yml"] = rules_yaml(prometheus_rule(groups, settings.manifest), comments)
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
     scrapes = [with_login(job, settings) for job in scrapes]
     # Most configurations already have jobs with these two names, and Prometheus rejects duplicate job names.
@@ -125,6 +129,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
         files[f"runbooks/{name}.md"] = page
     files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
+    files |= own_dashboard_files(settings.own_files.dashboards)
     files |= job_files(settings) | mixin_files(settings.rules) | _mixin_dashboards(settings.rules)
     for name, targets in target_files(settings.description).items():
         files[name] = json.dumps(targets, indent=2) + "\n"
@@ -367,6 +372,14 @@ def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Ch
 def check_rules(file: Path) -> Check:
     """Run promtool, if installed, on one rule file."""
     return _run(Tool.PROMTOOL, file.name, "check", "rules", str(file))
+
+
+def refuse_bad_rules(text: str) -> None:
+    """Raise SettingsError if promtool rejects the rule file *text*. Prometheus would then load no rule at all."""
+    with tempfile.TemporaryDirectory() as scratch:
+        verdict = check_rules(*write({"rules.yml": text}, Path(scratch)))
+    if verdict.passed is False:
+        raise SettingsError(f"Prometheus would refuse your alerts: {verdict.output.replace(f'{scratch}/', '')}")
 
 
 def check_merged_prometheus(out: Path, theirs: Path) -> Check:

@@ -1,4 +1,4 @@
-"""Builds two Nomad jobs: one for the whole monitoring stack, and one for `serve` alone. Pure.
+"""Builds two Nomad jobs: one for the whole monitoring stack, and one for `serve` alone.
 
 Both must keep paging without a leader, so a running allocation must not depend on the servers. That rules out:
 
@@ -68,9 +68,7 @@ def job_files(settings: Settings) -> dict[str, str]:
     """Return the job files that *settings* allow, by their names in the output folder."""
     files = {}
     if settings.source and not settings.rules.has_existing_receivers:
-        files[f"jobs/{JOB}.nomad.hcl"] = monitoring_job(
-            carried.for_monitoring(settings.source, settings.deploy), settings.deploy
-        )
+        files[f"jobs/{JOB}.nomad.hcl"] = monitoring_job(carried.for_monitoring(settings), settings.deploy)
     if settings.source and settings.serve is not None:
         files[f"jobs/{SERVE_JOB}.nomad.hcl"] = serve_job(settings)
     return files

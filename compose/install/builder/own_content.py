@@ -5,7 +5,7 @@ The rules join ours in one file. So every way of installing, reloading and remov
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import yaml
@@ -17,7 +17,7 @@ from alert_rules.rule_set import GROUP
 from compose.settings.own_files import OwnFile
 from compose.settings.yaml_lists import as_written, items_at, node_at, text_at
 from compose.settings.yaml_reader import SettingsError, read_nodes
-from dashboards.render import DASHBOARDS, FOLDER, TAG
+from dashboards.render import DASHBOARDS, FOLDER, TAG, dashboard_text
 from telemetry.scrape.duration import parse_duration
 
 Document = dict[str, Any]
@@ -25,6 +25,8 @@ Document = dict[str, Any]
 _GROUP_KEYS = ("name", "rules", "interval", "limit", "query_offset", "labels")
 _RULE_KEYS = ("alert", "record", "expr", "for", "keep_firing_for", "labels", "annotations")
 _DURATIONS = ("interval", "query_offset", "for", "keep_firing_for")
+KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
+"""Fields that Grafana adds to a stored dashboard."""
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
 
 
@@ -114,7 +116,8 @@ def own_dashboards(files: Iterable[OwnFile]) -> dict[str, Document]:
                 f"{file.path}: {owners[uid]} also has a dashboard with the uid {uid!r}; change this uid"
             )
         owners[uid] = str(file.path)
-        document.pop("id", None)  # It belongs to the Grafana from which the file was exported.
+        for name in KEPT_BY_GRAFANA:
+            document.pop(name, None)
         found[uid] = document | {"tags": list(dict.fromkeys([*(document.get("tags") or ()), TAG]))}
     return found
 
@@ -137,7 +140,6 @@ def _dashboard(file: OwnFile) -> Document:
     )
 
 
-def own_dashboard_files(files: Iterable[OwnFile]) -> Iterator[tuple[str, str]]:
-    """Yield the name of each dashboard in the output folder, and its text. Raises SettingsError."""
-    for uid, document in own_dashboards(files).items():
-        yield f"{FOLDER}/{uid}.json", json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+def own_dashboard_files(files: Iterable[OwnFile]) -> dict[str, str]:
+    """Return the text of each dashboard by its name in the output folder. Raises SettingsError."""
+    return {f"{FOLDER}/{uid}.json": dashboard_text(document) for uid, document in own_dashboards(files).items()}

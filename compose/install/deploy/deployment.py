@@ -10,9 +10,10 @@ from itertools import combinations, product
 from pathlib import Path
 from secrets import token_urlsafe
 
+from alert_rules.rule_set import NOMAD_FILE
 from compose.install.builder import carried
 from compose.install.builder.document import Document
-from compose.install.builder.generate import artefacts
+from compose.install.builder.generate import artefacts, refuse_bad_rules
 from compose.install.builder.job import PREPARE
 from compose.install.builder.serve_files import policy_text
 from compose.install.deploy import choices, rollout
@@ -23,6 +24,7 @@ from compose.install.deploy.risks import losses, risks
 from compose.install.deploy.steps import Planner, Step, Wish, misfit, task_of, uploads
 from compose.settings.deploy import GRAFANA, SERIES_PER_SIZE, SMALL, SMALL_SERIES, Driver
 from compose.settings.file import Settings, parse_settings
+from compose.settings.own_files import OwnFiles
 from telemetry.nomad.bodies import Node
 from telemetry.scrape.description import DiscoveryMode
 from telemetry.shared.whole_files import File, Way, write_files
@@ -58,6 +60,8 @@ def plan(
             f"{file} refers to receivers in your existing Alertmanager. The deployed job runs its own Alertmanager,"
             " which does not have those receivers. Pass another settings file with -f"
         )
+    if settings.own_files != OwnFiles():
+        refuse_bad_rules(artefacts(settings)[NOMAD_FILE])
     choices.check_telegram_chat(telegram_chat, secrets, settings.rules.receivers)
     deployed, servers = cluster.deployed(), cluster.servers()
     planner = Planner(cluster, deployed, waiting)
@@ -221,7 +225,7 @@ def _wish(settings: Settings, nodes: Sequence[Body], deployed: Deployed) -> Wish
     needs = [choices.needs_volume(settings.deploy, node, deployed.volumes) for node in nodes]
     return Wish(
         deploy=settings.deploy,
-        inside=carried.for_monitoring(settings.source, settings.deploy),
+        inside=carried.for_monitoring(settings),
         node=nodes[0],
         needs_volume=needs[0],
         second_node=nodes[1] if nodes[1:] else None,

@@ -2,6 +2,7 @@
 
 import difflib
 import hashlib
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -21,6 +22,8 @@ from compose.settings.deploy import ALERTMANAGER, SERVE, DeploySettings, Driver
 from telemetry.shared.saved_text import NoText, read_saved
 
 OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
+_PACKED_TEXT = re.compile(r"\beJ[A-Za-z0-9+/=]{16,}")
+"""An own file inside the settings. zlib's header gives the first two letters."""
 _VARIABLE_BYTES_MAX = 64 * 1024
 _NOBODY = "65534"
 _VOLUME_SECONDS, _STOP_SECONDS = 60.0, 120.0
@@ -333,7 +336,7 @@ class Planner:
     def _changes(self, wish: Wish) -> list[str]:
         old, new = self.running_settings.splitlines(), literal(wish.inside.text).splitlines()
         lines = [line for line in difflib.unified_diff(old, new, lineterm="", n=0) if not line.startswith("@@")]
-        return ["settings in the job:", *lines[2:]] if lines else []
+        return ["settings in the job:", *(_PACKED_TEXT.sub("(content)", line) for line in lines[2:])] if lines else []
 
 
 def _digest(wish: Wish) -> str:

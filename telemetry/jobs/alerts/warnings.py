@@ -22,7 +22,7 @@ from telemetry.jobs.alerts.deployment_warnings import OF_DEPLOYMENTS
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.alerts.group_warnings import OF_GROUPS
 from telemetry.jobs.alerts.run_warnings import OF_RUNS
-from telemetry.jobs.alerts.setting_warnings import OF_SETTINGS
+from telemetry.jobs.alerts.setting_warnings import OF_SETTINGS, unusable_in
 from telemetry.jobs.policies.durations import SKEW_SECONDS, WELL_SECONDS
 
 _PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
@@ -98,7 +98,7 @@ def _cases_by_alert(unhealthy: Sequence[JobCase]) -> dict[AlertDefinition, Seque
     groups = [case for service in services for case in groups_of(service) if case.group.spec.Count]
     batches = [case for case in unhealthy if case.job.runs is not None]
     return {
-        **{rule.alert: [case for case in unhealthy if case.job.unusable] for rule in OF_SETTINGS},
+        **{rule.alert: [case for case in unhealthy if unusable_in(case)] for rule in OF_SETTINGS},
         **{rule.alert: services for rule in OF_DEPLOYMENTS},
         **{rule.alert: groups for rule in OF_GROUPS},
         **{rule.alert: batches for rule in OF_RUNS},

@@ -93,7 +93,7 @@ def test_files_of_one_name_get_different_items():
     more = "  - {name: other, slack: {api_url_file: /elsewhere/slack.url}}\n"
     settings = parse_settings(SETTINGS + more + "alert_labels: {log_file: kept}\n")
 
-    inside = carried.for_monitoring(settings.source, settings.deploy)
+    inside = carried.for_monitoring(settings)
 
     assert {"/tls/ca.pem", "/secret/slack-url", "/elsewhere/slack.url"} == set(inside.items.values())
     carried.use_items(document := Document(inside.text))

@@ -47,7 +47,7 @@ def _without_generated_files(monkeypatch, tmp_path):
 
 
 def second_copy(text):
-    return configuration(carried.for_monitoring(text, parse_settings(text).deploy).text, SECOND)
+    return configuration(carried.for_monitoring(parse_settings(text)).text, SECOND)
 
 
 def placed(text):

@@ -114,7 +114,7 @@ def test_the_job_loads_what_check_expects():
     addresses = {"serve": "h:1", "prometheus": "h:2", "alertmanager": "h:3", "grafana": "h:4"}
     outside = artefacts(parse_settings(deployment.with_addresses(settings, addresses)))
 
-    inside = configuration(carried.for_monitoring(settings.source, settings.deploy).text, addresses)
+    inside = configuration(carried.for_monitoring(settings).text, addresses)
 
     assert outside["rules/nomad.yml"] == inside["rules/nomad.yml"]
     assert (

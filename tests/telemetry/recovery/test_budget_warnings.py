@@ -149,6 +149,15 @@ def test_the_severity_of_a_job_makes_no_page_of_the_warning(past):
     assert [HALF] == titles(past)
 
 
+def test_a_target_without_a_history_is_reported(past):
+    job_with_budget(past, 30)
+    past.job_history._settings = None
+    past.run(60)
+
+    assert ["WARNING: shop/api has an invalid expectation"] == titles(past)
+    assert "outrider_target needs the history" in texts(past)[0]
+
+
 def test_a_deployment_and_a_drain_spend_nothing(past):
     job = job_with_budget(past, 5)
     job.submit(waits_for="a template")

@@ -23,7 +23,7 @@ class ExpectedBatches(Batches):
         super().__init__(defaults, thresholds)
 
     def parent(self, meta):
-        self.submit("export", ParameterizedJob=Parameters(), Meta=meta)
+        self.submit("export", ParameterizedJob=Parameters(MetaRequired=["customer"], MetaOptional=["token"]), Meta=meta)
         self.wait(1)
 
     def dispatch(self, customer, code=0, seconds=12, key="customer"):

@@ -9,7 +9,7 @@ from telemetry.jobs.expectations import KEYS
 from telemetry.jobs.intervals import Interval, at_least
 from telemetry.jobs.owner import owner_of, problem_of
 from telemetry.jobs.unusable_expectations import unusable_expectations
-from telemetry.nomad.job_bodies import Job
+from telemetry.nomad.job_bodies import Job, Parameters
 
 
 @pytest.mark.parametrize(("text", "count", "least"), [(" 8 ", 3, 8), ("50%", 5, 3), ("70 %", 10, 7), ("0,5%", 10, 1)])
@@ -46,6 +46,13 @@ def test_only_an_unusable_expectation_is_reported(kind, key, value, problem):
     found = unusable_expectations(job, {f"outrider_{key}": value})
 
     assert [True] * bool(problem) == [problem in sentence for sentence in found]
+
+
+@pytest.mark.parametrize(("key", "is_usable"), [("customer", True), ("day", True), ("custmer", False)])
+def test_each_must_name_a_key_of_the_dispatches(key, is_usable):
+    job = Job("j", "n", "batch", ParameterizedJob=Parameters(MetaRequired=["customer"], MetaOptional=["day"]))
+
+    assert is_usable == (not unusable_expectations(job, {"outrider_each": key}))
 
 
 def test_any_text_is_understood_or_refused():
