@@ -29,12 +29,14 @@ nav:
       - Restart or reboot: on-call/restart.md
       - When an alert ends: on-call/ends.md
       - Find the cause: on-call/why.md
+      - What changed: on-call/changes.md
       - Report on the past: on-call/report.md
       - Too many messages: on-call/noise.md
       - Dashboards: on-call/dashboards.md
       - My alert did not arrive: on-call/no-alert.md
   - Owner of a job:
       - Alerts about your job: jobs/index.md
+      - Say what must be true: jobs/expectations.md
       - How jobs are judged: jobs/judging.md
       - Batch jobs: jobs/batch.md
   - Operator:

@@ -52,8 +52,9 @@ class Eviction(NamedTuple):
 
     @classmethod
     def of(cls, allocation: Allocation) -> Eviction | None:
-        """Return None if the allocation is neither."""
-        is_migrated = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
+        """Return None if the allocation is neither. Nomad dates the stop of a migration, but not its request."""
+        transition = allocation.DesiredTransition
+        is_migrated = allocation.DesiredStatus == "stop" and transition is not None and transition.Migrate
         if not (is_migrated or allocation.preempted_by):
             return None
         job, at = (allocation.Namespace, parent_of(allocation.JobID)), allocation.ModifyTime / NANOSECONDS
@@ -127,7 +128,7 @@ class Comparison:
                 text = "It was created" if variable.CreateIndex == variable.ModifyIndex else "It was changed"
                 change = Change(at=at, kind=kind, namespace=subject.namespace, name=subject.name, text=text)
                 self._found.append(FoundChange(change, f"{mark} {at}", frozenset({variable_topic(*subject[1:])})))
-            self.mark(subject, "" if variable.Lock else mark)
+            self.mark(subject, mark if variable.Lock is None else "")
         return missing
 
     def deleted(self, variable: Subject, now: float) -> None:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from telemetry.changes.change import Change, ChangeKind, FoundChange, Origin, job_topic
-from telemetry.explaining.changed_settings import changed_settings
+from telemetry.changes.changed_settings import changed_settings
 from telemetry.jobs.jobs import SERVICE_TYPES
 from telemetry.jobs.offers import offers_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Job

@@ -60,7 +60,7 @@ SLOW_SECONDS = 30.0
 REPAIR_SECONDS = 30.0
 """The least time between two attempts to repair the file, because each one reads the whole backup."""
 BACKUP_SECONDS = 3_600.0
-"""How much a damaged file can lose. Each backup writes the whole file, up to 64 MB."""
+"""How much a damaged file can lose. Each backup writes the whole file, up to 100 MB."""
 DAMAGE_REPORTED_SECONDS = 3_600.0
 
 

@@ -103,6 +103,7 @@ class Kind(Enum):
     EXIT = "task failure"
     START = "failed start"
     PRESTART = "unfinished prestart task"
+    LOW_COUNT = "low count"
     WAITING = "waiting"
     OUTSIDE = "outside the job"
     STOPPED = "stopped"

@@ -83,6 +83,17 @@ def test_import_brings_all_into_a_folder_and_leaves_them_alone_the_second_time(r
     assert [("dashboard", "outrider-raft")] == grafana.writes[len(written) :]
 
 
+def test_import_and_diff_include_the_dashboards_that_the_settings_name(run, grafana, tmp_path):
+    (tmp_path / "outrider.yaml").write_text(f"{SETTINGS}dashboard_files: [shop.json]\n", encoding="utf-8")
+    (tmp_path / "shop.json").write_text('{"uid": "shop", "title": "Shop", "version": 3}', encoding="utf-8")
+
+    assert "shop: is missing in Grafana" in run("diff").output
+    assert "new: shop" in run("import").output
+    assert "Shop" == grafana.dashboards["shop"]["dashboard"]["title"]
+    assert "unchanged: shop" in run("import").output
+    assert 0 == run("diff").exit_code
+
+
 def test_a_folder_that_the_token_cannot_see_is_named(run, grafana):
     """Grafana answers as it does for a missing one, and then refuses to create it."""
     run("import")

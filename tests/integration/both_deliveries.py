@@ -96,7 +96,7 @@ class BothDeliveries:
 def metrics(port):
     try:
         return requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
-    except requests.ConnectionError:
+    except requests.ConnectionError, requests.Timeout:
         return ""
 
 

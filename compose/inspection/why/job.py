@@ -107,7 +107,7 @@ def _of_absent_job(evidence: JobEvidence) -> GroupReport:
 
 def _with_cause(answer: Answer, evidence: JobEvidence, report: GroupReport) -> Answer:
     if report.too_few and not report.is_current and report.working >= report.wanted:
-        return replace(answer, cause=report.too_few)  # Nothing has failed: the count is too low.
+        return replace(answer, kind=Kind.LOW_COUNT.value, cause=report.too_few)
     answer = _with_fault(answer, evidence, report)
     return replace(answer, also=(report.too_few, *answer.also)) if report.too_few else answer
 

@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 from telemetry.alerting.causes import JobKey
 from telemetry.alerting.evidence import BadVersion
-from telemetry.explaining.changed_settings import changed_settings
+from telemetry.changes.changed_settings import changed_settings
 from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.groups import reports_of
 from telemetry.jobs.alerts.suspects import Suspect

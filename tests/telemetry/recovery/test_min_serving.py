@@ -3,7 +3,9 @@
 import pytest
 
 from compose.inspection.servers.verdict import Code
+from compose.inspection.why.answer import screen
 from telemetry.jobs.owner import Default
+from telemetry.shared.commands import Place
 from tests.telemetry.recovery.commands import ok_to_stop, why
 from tests.telemetry.recovery.drains import Drainer
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -44,7 +46,8 @@ def test_a_lower_count_pages_with_its_version_and_ends_with_the_repair(world):
 
     [page] = pages(world)
     assert "shop/api has 3 of at least 8 instances. Version 1 changed the count from 10 to 3." in page
-    assert "api has 3 of at least 8 instances. Version 1 changed the count" in why(job).cause
+    lines = screen(why(job), Place())
+    assert "Cause    Low count: api has 3 of at least 8 instances. Version 1 changed the count from 10 to 3." in lines
 
     job.scale(7)
     world.run(200)

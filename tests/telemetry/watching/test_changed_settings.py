@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from telemetry.alerting.evidence import BadVersion, ChangedSettings, ClusterEvidence
-from telemetry.explaining.changed_settings import changed_settings
+from telemetry.changes.changed_settings import changed_settings
 from telemetry.jobs.alerts.briefs import brief_of
 from telemetry.jobs.alerts.suspects import Suspect
 from telemetry.jobs.statements import Statement, stated
