@@ -206,14 +206,15 @@ def _stated_origin(job: Job) -> tuple[str, str]:
     return commit, author
 
 
-def _origin(job: _TaggedJob, before: Job | None, kind: ChangeKind, message: str) -> Origin:
+def _origin(job: _TaggedJob, before: _TaggedJob | None, kind: ChangeKind, message: str) -> Origin:
     """A scaling, a stop, a revert or an edit by hand inherits the `meta`, whose author did not make that change."""
     commit, author = _stated_origin(job)
     if before is not None and (commit, author) == _stated_origin(before):
         commit = author = ""
     elif kind is ChangeKind.REVERT:
         author = ""
-    tag = job.VersionTag or _Tag()
+    is_inherited = before is not None and job.VersionTag == before.VersionTag  # Nomad's scaling copies the tag.
+    tag = _Tag() if is_inherited or job.VersionTag is None else job.VersionTag
     in_tag = dict(_IN_TAG.findall(quoted(tag.Description)))
     return Origin(
         commit=quoted(in_tag.get("commit", commit)),

@@ -79,8 +79,11 @@ def test_a_scaling_has_its_message_and_not_the_author_of_the_last_release():
 def test_a_tag_gives_the_commit_and_the_author():
     tag = {"Name": "v2", "Description": "commit=1a2b, author=Bo Li"}
 
-    change = newest(version(0), version(1, "2", VersionTag=tag))
+    versions = version(0), version(1, "2", VersionTag=tag), version(2, "2", count=2, VersionTag=tag)
 
+    scaled, change, _ = (each.change for each in found(*versions))
+
+    assert "Version 2 changed the count from 1 to 2." == scaled.description
     assert "Version 1 changed the image (commit 1a2b, by Bo Li, tag v2)." == change.description
 
 
