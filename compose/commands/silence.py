@@ -1,7 +1,7 @@
 """`outrider silence`: keeps alerts about a server, client, job or region quiet during maintenance; lists and ends silences."""
 
 import getpass
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -204,8 +204,8 @@ def list_command(file: Path, alertmanager: str | None, **options: Any) -> None:
         silences = alertmanagers.silences()
         if not silences:
             say(f"Nothing is silenced at {alertmanagers.last}.")
-        for silence in silences:
-            words = coverage_of(silence, settings).words
+        for silence, *others in _added_together(silences, settings):
+            words = "; ".join(coverage_of(part, settings).words for part in (silence, *others))
             say(f"{silence.id}  {silence.state}  until {_shown(silence.ends_at)}  {words}")
             say(f"    {silence.comment} ({silence.created_by})")
 
@@ -225,10 +225,16 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None, **options
                 f"Alertmanager at {alertmanagers.last} has no silence with the ID {silence_id!r}; "
                 "`outrider silence list` shows the active silences"
             )
-        rows = (row.parts for row in shown_silences(held.values(), settings, 0.0))
-        for silence in next((parts for parts in rows if held[silence_id] in parts), [held[silence_id]]):
+        for silence in next(parts for parts in _added_together(held.values(), settings) if held[silence_id] in parts):
             alertmanagers.end_silence(silence.id)
             say(f"Ended {silence.id}. It covered {coverage_of(silence, settings).words}.")
+
+
+def _added_together(silences: Collection[Silence], settings: Settings) -> list[list[Silence]]:
+    """Group the silences of one command or one press of a button. Every other one stands alone."""
+    rows = [row.parts for row in shown_silences(silences, settings, 0.0)]
+    grouped = {part.id for parts in rows for part in parts}
+    return [*rows, *([silence] for silence in silences if silence.id not in grouped)]
 
 
 def _alertmanagers_and_settings(file: Path, url: str | None) -> tuple[Alertmanagers, Settings]:

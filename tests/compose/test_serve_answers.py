@@ -151,6 +151,10 @@ def test_the_password_silences_only_through_a_form_of_our_own_page(start):
 
     assert "Its alerts are silenced" in requests.post(serve.url + JOB, form, auth=LOGIN, timeout=10).text
     assert "Silenced: job db" in requests.get(serve.url, timeout=10).text
+    requests.post(serve.url + JOB, form, auth=LOGIN, timeout=10)
+    assert [("default", "db")] == serve.silenced()
+    requests.post(serve.url + JOB, form | {"hours": "4"}, auth=LOGIN, timeout=10)
+    assert 2 == len(serve.silenced())
 
 
 @pytest.mark.parametrize("has_relapse", [False, True])

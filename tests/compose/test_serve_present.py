@@ -196,6 +196,21 @@ def test_the_signed_link_shows_the_present_and_says_so(start):
     assert (True, False) == ("This is the state at" in page, "last message" in page)
 
 
+def test_the_reader_of_a_link_ends_a_quiet_hour_and_the_timeline_has_each_answer_once(start):
+    outage = start()
+    assert "End the quiet hour" not in outage.get(outage.link, STRANGER)
+    for _ in range(2):
+        outage.run(1).answer(outage.link, STRANGER, {"action": "quiet"})
+    assert re.search(r"(?s)Quiet</b> until.*End the quiet hour", outage.get(outage.link, STRANGER))
+
+    for _ in range(2):
+        outage.run(1).answer(outage.link, STRANGER, {"action": "end-quiet"})
+
+    assert [] == outage.watched.answers.silences()
+    answers = re.findall(r"<td>(Quiet[^<,]*?)(?:,| by)", section(outage.get(outage.link), "timeline"))
+    assert ["Quiet for 1 hour", "Quiet hour ended"] == answers
+
+
 def test_a_present_cause_needs_the_rights_to_its_namespaces(start):
     outage = start().repair("db").run(120)
     workload = outage.world.first.region_state.workload

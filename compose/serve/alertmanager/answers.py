@@ -161,8 +161,14 @@ class AlertmanagerAnswers:
 
     def end(self, silence_id: str, person: str) -> None:
         """End a silence now, with those that were added together with it. Raises NotAnswered."""
-        rows = (row for row in self._fresh().rows if any(part.id == silence_id for part in row.parts))
+        rows = [row for row in self._fresh().rows if any(part.id == silence_id for part in row.parts)]
+        with self._feed.lock:
+            covered = [
+                member.record for each, member in self._open_members() if self._quiet_hours([(each, member)], rows)
+            ]
         self._change(ended=[part for row in rows for part in row.parts])
+        if covered:
+            self._feed.sent.add_answer(covered, AnswerKind.QUIET_ENDED, person, silenced.answer_time(self.now()))
         log.info("ended a silence id=%s by=%r", silence_id, person)
 
     def silences(self) -> list[LocalSilence]:
@@ -252,11 +258,19 @@ class AlertmanagerAnswers:
         links = self._posting.links.stored.get(key)
         if links is None or links.ended is None:
             return None
-        incidents = self._feed.table.incidents.values()
-        members = ((each, member) for each in incidents for member in each.members.values() if member.is_open)
+        members = self._open_members()
         relapses = [(each, member) for each, member in members if fault_of(member.record) in links.ended.faults]
-        records = [member.record for _, member in relapses]
-        return IncidentState(key, replace(links.ended), records, self._quiet_until(relapses, known))
+        return IncidentState(
+            key=key,
+            notified=replace(links.ended),
+            records=[member.record for _, member in relapses],
+            quiet_until=self._quiet_until(relapses, known),
+            quiet_hours=self._quiet_hours(relapses, known.rows),
+        )
+
+    def _open_members(self) -> list[Membership]:
+        incidents = self._feed.table.incidents.values()
+        return [(incident, member) for incident in incidents for member in incident.members.values() if member.is_open]
 
     def _state_of_open(self, key: str, part: Incident, known: _OfRegion) -> IncidentState:
         acknowledging, describer = self._acknowledging(known), self._posting.describer()
@@ -270,6 +284,7 @@ class AlertmanagerAnswers:
             notified=notified_of(part, News(down=failing or down), describer),
             records=[member.record for member in down if member.is_open],
             quiet_until=self._quiet_until([(part, member) for member in down], known),
+            quiet_hours=self._quiet_hours([(part, member) for member in down], known.rows),
             acknowledgement=self._given(part, known, acknowledging),
             delays_end=any(silence.covers(post.labels) for silence in ordinary for post in part.posts),
             obstacle=acknowledging.obstacle_to(_firing(part)),
@@ -298,19 +313,23 @@ class AlertmanagerAnswers:
         """Return until when all *members* are silenced, or 0."""
         ends = []
         for incident, member in members if known.rows else ():
-            end = self._silenced_until(incident, member, known)
+            end = max((each.ends_at for each in self._covering(incident, member, known.rows)), default=0.0)
             if end <= self.now():
                 return 0.0
             ends.append(end)
         return min(ends, default=0.0)
 
-    def _silenced_until(self, incident: Incident, member: Member, known: _OfRegion) -> float:
+    def _quiet_hours(self, members: Iterable[Membership], rows: Iterable[ShownSilence]) -> tuple[LocalSilence, ...]:
+        hours = [row for row in rows if row.shown.kind is SilenceKind.INCIDENT and self.now() < row.shown.ends_at]
+        covering = (silence for each in (members if hours else ()) for silence in self._covering(*each, hours))
+        return tuple(dict.fromkeys(covering))
+
+    def _covering(self, incident: Incident, member: Member, rows: Iterable[ShownSilence]) -> list[LocalSilence]:
         record = incident.as_labelled(member.record)
         labels = silenced.as_held_back(
             self._feed.table.messages.labels(record, self._posting.instance, member.caused_by)
         )
-        covering = (row for row in known.rows if any(part.covers(labels) for part in row.parts))
-        return max((row.shown.ends_at for row in covering), default=0.0)
+        return [row.shown for row in rows if any(part.covers(labels) for part in row.parts)]
 
 
 def _acknowledgements_of(incident: Incident, known: _OfRegion) -> list[SilencedAnswer]:

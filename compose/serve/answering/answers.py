@@ -36,6 +36,8 @@ class IncidentState(NamedTuple):
     """Whether a silence in Alertmanager would hold back its end."""
     obstacle: str = ""
     """Why it cannot be answered, or ""."""
+    quiet_hours: tuple[LocalSilence, ...] = ()
+    """The quiet hours that cover any of its *records*."""
 
 
 class Answers(Protocol):

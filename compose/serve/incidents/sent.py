@@ -27,6 +27,7 @@ class AnswerKind(Enum):
     ACKNOWLEDGED = "acknowledged"
     UNDONE = "undone"
     QUIET = "quiet"
+    QUIET_ENDED = "quiet ended"
 
 
 class Exchange(NamedTuple):

@@ -119,7 +119,13 @@ class NotifyAnswers:
     def end(self, silence_id: str, person: str) -> None:
         """End a silence now. Raises NotAnswered."""
         with self._feed.lock:
+            members = self._open_members()
+            covered = [each for each in members if any(hour.id == silence_id for hour in self._quiet_hours([each]))]
             self._memory.silences = [each for each in self._memory.silences if each.id != silence_id]
+        if covered:
+            self._feed.sent.add_answer(
+                [member.record for _, member in covered], AnswerKind.QUIET_ENDED, person, self.now()
+            )
         log.info("ended a silence id=%s by=%r", silence_id, person)
         self._store()
 
@@ -163,7 +169,12 @@ class NotifyAnswers:
 
     def _with_members(self, key: str, notified: NotifiedIncident, members: list[Membership]) -> IncidentState:
         quiet_until = min((self._quiet_until(*each) for each in members), default=0.0)
-        return IncidentState(key, notified, [member.record for _, member in members], quiet_until)
+        records = [member.record for _, member in members]
+        return IncidentState(key, notified, records, quiet_until, quiet_hours=self._quiet_hours(members))
+
+    def _quiet_hours(self, members: list[Membership]) -> tuple[LocalSilence, ...]:
+        hours = (each for each in self._memory.active_silences() if each.kind is SilenceKind.INCIDENT)
+        return tuple(hour for hour in hours if any(hour.covers(*each, is_notified=True) for each in members))
 
     def _quiet_until(self, incident: Incident, member: Member) -> float:
         is_notified = is_told(incident, member_id(member.record))

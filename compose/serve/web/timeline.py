@@ -15,6 +15,7 @@ _ANSWERS = {
     AnswerKind.ACKNOWLEDGED.value: "Acknowledged by {}",
     AnswerKind.UNDONE.value: "Acknowledgement undone by {}",
     AnswerKind.QUIET.value: "Quiet for 1 hour, set by {}",
+    AnswerKind.QUIET_ENDED.value: "Quiet hour ended by {}",
 }
 
 

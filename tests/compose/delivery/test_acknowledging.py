@@ -9,6 +9,7 @@ from compose.serve.alertmanager.receipts import RECEIPT
 from compose.serve.answering.answers import LINK_SECONDS, NotAnswered
 from compose.serve.answering.links import SIGNATURE, query_in
 from compose.serve.answering.silences import SilenceKind, new_silence
+from compose.serve.web.forms import answer_incident
 from compose.settings.file import parse_settings
 from telemetry.alerting.alerts import AT_RISK, CLIENT_DOWN, CRASH_LOOPING, JOB_DOWN, QUORUM_LOST
 from telemetry.alerting.records import Brief
@@ -320,6 +321,22 @@ def test_a_quiet_hour_hides_joins_and_relapses_but_not_the_end():
     state = world.serve.answers.of_link(query)
     assert ([record.job[1] for record in state.records], state.quiet_until > world.now) == (["a"], True)
     assert world.up("other").wait(3_200).got()[3:] == ["/other", "a/"]
+
+
+def test_the_link_ends_its_quiet_hour_and_a_second_press_adds_none():
+    world = paged("a", "b", cause=LOST)
+    answers, query = world.serve.answers, link_in(world)
+    key = answers.of_link(query).key
+    answer_incident(answers, key, "quiet", "ada")
+    first = [silence.id for silence in silences(world.wait(2))]
+    answer_incident(answers, key, "quiet", "ada")
+    assert first == [silence.id for silence in silences(world)]
+    world.wait(60).up("a", "b").wait(100).down("a").wait(100)
+    assert world.got() == ["a b/", "/a b"]
+
+    answer_incident(answers, key, "end-quiet", "ada")
+
+    assert (world.wait(100).got()[2:], answers.silences()) == (["a/"], [])
 
 
 def test_a_quiet_hour_does_not_hide_the_next_lost_quorum():
