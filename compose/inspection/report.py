@@ -20,7 +20,7 @@ class UnrecoveredJob(msgspec.Struct, frozen=True):
 
 
 class ReportedIncident(msgspec.Struct, frozen=True, kw_only=True):
-    """An incident that was open in the period. Its times are those of its alerts."""
+    """An incident that was open in the period. Its times are those of its alerts, but its duration is the fault's."""
 
     title: str
     cause: str

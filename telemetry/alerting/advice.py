@@ -10,7 +10,7 @@ from functools import cache, lru_cache
 from typing import NamedTuple
 
 from telemetry.alerting.definition import AlertDefinition, Command
-from telemetry.shared.commands import Place, with_place
+from telemetry.shared.commands import Place, escaped_word, with_place
 
 CAUSE = "{cause}"
 """The first sentence of most advice.
@@ -118,11 +118,11 @@ def shell_word(value: str) -> str:
     """Return *value* as one word of a shell command, with a backslash before each special character.
 
     A backslash cannot protect three kinds of character. A backtick ends the command's mark-up, HTML collapses spaces,
-    and the terminal acts on a control character before the shell reads it. A name with any of these is written in
+    and the terminal acts on a control character before the shell reads it. These are written in
     hexadecimal. A shell without `$'...'`, such as dash, then passes a wrong name but runs no other command.
     """
     if "`" in value or " " in value or not value.isprintable():
-        return "$'" + "".join(f"\\x{byte:02x}" for byte in value.encode(errors="replace")) + "'"
+        return escaped_word(value)
     return _SPECIAL.sub(r"\\\g<0>", value)
 
 

@@ -6,6 +6,7 @@ agents. So every command that talks to Nomad names an address and a region. It t
 
 import re
 import shlex
+import unicodedata
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
@@ -67,7 +68,18 @@ def shell_word(text: str) -> str:
     """
     if text.isprintable() and "`" not in text:
         return shlex.quote(text)
-    return "$'" + "".join(f"\\x{byte:02x}" for byte in text.encode(errors="replace")) + "'"
+    return escaped_word(text)
+
+
+def escaped_word(text: str) -> str:
+    """Return *text* inside `$'...'`. Letters and digits of any script stay readable, and the rest is hexadecimal."""
+    return "$'" + "".join(map(_escaped, text)) + "'"
+
+
+def _escaped(character: str) -> str:
+    if unicodedata.category(character)[0] in "LMN" or character in "-./_":
+        return character
+    return "".join(f"\\x{byte:02x}" for byte in character.encode(errors="replace"))
 
 
 def command(place: Place, subcommand: str, *arguments: str, quote: Quote = shell_word) -> str:

@@ -31,3 +31,8 @@ def fail(message: str, code: int = 1) -> NoReturn:
     """Print *message* on standard error, and exit with *code*."""
     say_lines(message, err=True)
     raise SystemExit(code)
+
+
+def cut(name: str, letters: int) -> str:
+    """Return *name* with at most this many *letters*. A cut one must not look like the name of something else."""
+    return name if len(name) <= letters else f"{name[: letters - 1]}…"

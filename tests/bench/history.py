@@ -350,6 +350,9 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
     "outrider_job_run_start_seconds": _groups("exporter", lambda _number, _second: 1.8e9, task_group=""),
     "outrider_job_run_duration_seconds": _groups("exporter", lambda _number, _second: 300, task_group=""),
     "outrider_job_run_usual_seconds": _groups("exporter", lambda _number, _second: 400, task_group=""),
+    "outrider_job_deployed_timestamp_seconds": _groups(
+        "exporter", lambda _number, _second: 1.8e9, task_group="", version="1"
+    ),
     "outrider_job_error_budget_left_seconds": _groups("exporter", lambda _number, _second: 2_000, task_group=""),
     "outrider_job_run_seconds": _groups("exporter", lambda _number, second: second % 300, task_group=""),
     "outrider:servers_expected": _rule(lambda _clients, _second: SERVERS),

@@ -211,6 +211,39 @@ def test_the_reader_of_a_link_ends_a_quiet_hour_and_the_timeline_has_each_answer
     assert ["Quiet for 1 hour", "Quiet hour ended"] == answers
 
 
+def test_a_job_that_runs_again_is_recovering_until_its_page_ends(start):
+    outage = start()
+    link = outage.first_link()
+
+    outage.repair("db", "api", "worker").run(25)
+
+    title = "shop/api, shop/db and shop/worker are recovering"
+    assert [title] * 2 == [heading(outage.get(link)), heading(outage.get(outage.link, STRANGER))]
+    assert "db</a><td>is recovering" in section(outage.get(link), "jobs")
+    assert "down" not in heading(outage.get(""))
+
+
+def test_an_outage_has_one_duration_on_its_card_its_page_the_report_and_in_its_end(start):
+    outage = start()
+    link = outage.first_link()
+
+    outage.repair("db", "api", "worker").run(120)
+
+    [seconds] = set(re.findall(r"outage lasted (\dm \d+s)", outage.world.webhook.attempts[-1].text))
+    assert all(f"lasted {seconds}" in outage.get(page) for page in ("", link))
+    assert f'"Duration">{seconds}<' in outage.get("week")
+
+
+def test_signing_in_on_a_link_keeps_its_buttons(start):
+    outage = start()
+    assert 'name="token"' in outage.get(outage.link, STRANGER)
+
+    answer = outage.answer(outage.link, STRANGER, {"cluster": "prod", "token": "shop"})
+
+    page = outage.get(answer.headers["Location"].removeprefix("./"), "shop")
+    assert ('value="acknowledge"' in page, 'id="timeline"' in page) == (True, True)
+
+
 def test_a_present_cause_needs_the_rights_to_its_namespaces(start):
     outage = start().repair("db").run(120)
     workload = outage.world.first.region_state.workload
@@ -227,7 +260,7 @@ def test_a_present_cause_needs_the_rights_to_its_namespaces(start):
 
 def test_a_hidden_job_keeps_the_title_hidden_only_while_it_is_down(start):
     outage = start(**IN_OTHER_NAMESPACE)
-    assert "2 alerts of a larger incident" == names(outage.get("", "shop"))[0]
+    assert "shop/api and shop/db are down, in a larger incident" == names(outage.get("", "shop"))[0]
 
     home = outage.repair("db", "worker").run(120).get("", "shop")
 

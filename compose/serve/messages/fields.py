@@ -1,6 +1,6 @@
 """The message about one record, or about a shared incident. Each way of sending prints these fields. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -8,7 +8,9 @@ from typing import NamedTuple
 from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.definition import filled_title
 from telemetry.alerting.records import AlertRecord, Ending, Subject
+from telemetry.jobs.intervals import Interval
 from telemetry.shared.durations import short_duration
+from telemetry.shared.terminal import cut
 
 NAME_LETTERS_MAX = 100
 LATE_AND_OVER = "(late, now over)"
@@ -83,16 +85,16 @@ class Message:
 def job_name(job: Subject) -> str:
     """Return a job's ID, with its namespace unless that is the default one."""
     namespace, name = job[:2]
-    return f"{name if namespace == 'default' else f'{namespace}/{name}':.{NAME_LETTERS_MAX}}"
+    return cut(name if namespace == "default" else f"{namespace}/{name}", NAME_LETTERS_MAX)
 
 
 def name_of(record: AlertRecord) -> str:
     """Return the name of the record's subject. A job's only group is left out."""
     if not record.job:
-        return f"{record.subject[0]:.{NAME_LETTERS_MAX}}" if record.subject else record.alert
+        return cut(record.subject[0], NAME_LETTERS_MAX) if record.subject else record.alert
     if record.subject == record.job or record.brief.is_only_group:
         return job_name(record.job)
-    return f"{job_name(record.job)} (group {record.subject[-1]:.{NAME_LETTERS_MAX}})"
+    return f"{job_name(record.job)} (group {cut(record.subject[-1], NAME_LETTERS_MAX)})"
 
 
 def effect_of(record: AlertRecord) -> str:
@@ -104,13 +106,20 @@ def effect_of(record: AlertRecord) -> str:
 def headline(template: str, record: AlertRecord, name: str, *, is_plural: bool = False, still: str = "") -> str:
     """Fill in one of the `titles` of the record's alert. *name* stands for its subject, or for several."""
     labels = zip(record.definition.subject, record.subject, strict=True)
-    fields = {label: value[:NAME_LETTERS_MAX] for label, value in labels}
+    fields = {label: cut(value, NAME_LETTERS_MAX) for label, value in labels}
     return filled_title(template, fields, name, is_plural=is_plural, still=still)
 
 
 def began_at(record: AlertRecord) -> float:
     """Return when the trouble of *record* began."""
     return min(record.brief.since or record.opened_at, record.opened_at)
+
+
+def trouble_of(records: Collection[AlertRecord], now: float) -> Interval:
+    """Return the time from the first fault until the last recovery. Every message and page takes its duration here."""
+    start = min(map(began_at, records), default=now)
+    end = max((_worked_again_at(record) or now for record in records), default=now)
+    return Interval(start, max(start, end))
 
 
 def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False) -> AlertEnd:
@@ -137,12 +146,11 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
         outcome = first.brief.recovery
     if first.definition.is_notice:
         return AlertEnd(ending.word, f"{LATE_AND_OVER} {outcome}", _END_OF_NOTICE)
-    start = min(map(began_at, records))
-    seconds = max(map(_worked_again_at, records)) - start
+    trouble = trouble_of(records, first.ended_at)
     lasted = "It lasted"
     if first.definition is JOB_DOWN:
         lasted = "The outage lasted" if is_plural else "It was down for"
-    detail = f"{lasted} {short_duration(seconds)}, from {minute(start)}."
+    detail = f"{lasted} {short_duration(trouble.seconds)}, from {minute(trouble.start)}."
     if first.brief.end_note and not is_plural:
         detail = f"{detail} {first.brief.end_note}"
     return AlertEnd(ending.word, outcome, detail)
@@ -150,7 +158,7 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
 
 def _end_without_repeat(record: AlertRecord, name: str) -> AlertEnd:
     evidence = record.evidence
-    last = f"The last failed run was {record.run:.{NAME_LETTERS_MAX}}."
+    last = f"The last failed run was {cut(record.run, NAME_LETTERS_MAX)}."
     has_other_successes = not evidence.has_expired(record.ended_at)
     if has_other_successes and evidence.usual_share is not None:
         detail = f"The failed runs were not repeated, or only a few of them. {last}"

@@ -46,8 +46,6 @@ def notes_on(changes: list[Change], known_since: float, period: Interval) -> Ite
 
 def with_listed_variables(changes: list[Change], theirs: Reader | None) -> list[Change]:
     """Return *changes* without the variables that Nomad does not list for the reader. It lists no deleted one."""
-    if all(change.kind is not ChangeKind.VARIABLE for change in changes):
-        return changes
     try:
         listed = theirs.get("/v1/vars", list[ListedVariable], {"namespace": "*"}) if theirs else []
     except ApiFailure:

@@ -14,7 +14,8 @@ def headline(view: RegionView) -> str:
     if view.is_dark:
         return "No server answers"
     records = [record for row in view.open_rows for record in row.whole.records if not record.ended_at]
-    down = {record.job for record in records if record.alert == JOB_DOWN.name and not view.works_again([record])}
+    pages = [record for record in records if record.alert == JOB_DOWN.name]
+    down = {page.job for page in pages if not (view.works_again([page]) or view.is_recovering([page]))}
     if down:
         return f"{len(down)} of {counted(max(len(down), _job_count(view)), 'job')} {'is' if len(down) == 1 else 'are'} down"
     if view.open_rows:

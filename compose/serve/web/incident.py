@@ -15,7 +15,6 @@ from compose.inspection.why.answer import Answer
 from compose.inspection.why.cluster import outage_commands
 from compose.serve.evidence.recorded import BEFORE_SECONDS, RecordedIncident
 from compose.serve.evidence.snapshots import JobSnapshot
-from compose.serve.messages.fields import began_at
 from compose.serve.queries.changes import changes_around
 from compose.serve.queries.history import HIDDEN_CAUSE
 from compose.serve.web.jobs import Past
@@ -165,17 +164,11 @@ class IncidentView:
         return self._view.why(self.explained_job)[0] if self.explained_job else None
 
     @property
-    def seconds(self) -> float:
-        """How long the trouble has lasted."""
-        end = self._view.now
-        if self.incident and self.incident.ended_at:
-            end = max(record.brief.recovered_at or record.ended_at for record in self._records)
-        return end - min(map(began_at, self._records), default=end)
-
-    @property
-    def is_down_again(self) -> bool:
-        """Whether a job of the ended incident has a new page."""
-        return any(record.ended_at and record.job in self._down for record in self._records)
+    def relapse(self) -> AlertRecord | None:
+        """A new page about a job of the ended incident."""
+        ended = {record.job for record in self._records if record.ended_at}
+        pages = self._view.region_state.alert_store.open(JOB_DOWN).values()
+        return next((page for page in pages if page.job in ended), None)
 
     @property
     def _leading_jobs(self) -> tuple[Subject, ...]:
@@ -214,7 +207,9 @@ class IncidentView:
         """Return the current state of the job of *record*. It may be down again in another incident."""
         if record.ended_at:
             return "is down again" if record.job in self._down else ending_words(record)
-        return "works again (flapping)" if self._is_over(record) else BY_NAME[record.alert].phrase
+        if self._is_over(record):
+            return "works again (flapping)"
+        return "is recovering" if self._view.is_recovering([record]) else BY_NAME[record.alert].phrase
 
     def own_cause(self, record: AlertRecord) -> str:
         """Return why the job of *record* is down, if the jobs of the incident have no common cause."""

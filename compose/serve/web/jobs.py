@@ -117,7 +117,10 @@ class Past:
         pages, workload = alert_store.open(JOB_DOWN).values(), view.region_state.workload
         # The page of a flapping job stays open while the job serves.
         held = {each.job for each in pages if each.is_flapping and workload and not workload.is_down(each.job)}
-        paged, alerts = {each.job for each in pages} - held, alerts | dict.fromkeys(held, "is flapping")
+        paged = {each.job for each in pages if not view.is_recovering([each])} - held
+        alerts |= {
+            each.job: "is flapping" if each.job in held else "is recovering" for each in pages if each.job not in paged
+        }
         count, found = 0, list[ListedJob]()
         for stored in jobs:
             if stored.namespace not in readable:

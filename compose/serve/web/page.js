@@ -47,7 +47,9 @@ function addCopyButtons(root) {
     button.addEventListener("click", () => {
       // Over plain HTTP, a browser has no `navigator.clipboard`.
       getSelection().selectAllChildren(command);
-      button.textContent = document.execCommand("copy") ? "Copied" : "Selected";
+      const isCopied = document.execCommand("copy");
+      button.textContent = isCopied ? "Copied" : "Selected";
+      if (isCopied) getSelection().removeAllRanges();
     });
     command.after(button);
   }
@@ -62,6 +64,7 @@ function isInUse() {
 }
 
 async function update() {
+  if (isInUse()) document.getElementById("how-to-update").textContent = "Updates are paused while you type or select.";
   if (document.hidden || isInUse()) return;
   try {
     const response = await fetch(location.href, { signal: AbortSignal.timeout(UPDATE_MILLISECONDS) });

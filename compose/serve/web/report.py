@@ -27,14 +27,15 @@ from compose.inspection.report_formats import date_of
 from compose.inspection.report_period import DEFAULT_SINCE, AskedPeriod, asked_period
 from compose.serve.evidence.recorded import KEPT_MAX, RecordedIncident
 from compose.serve.evidence.tallies import record_id
+from compose.serve.messages.fields import trouble_of
 from compose.serve.queries.callers import CallerRefused, asked_regions, cluster_of_caller, in_parallel
 from compose.serve.queries.changes import notes_on, with_listed_variables
 from compose.serve.running.plan import Key, ServePlan
 from compose.serve.running.service import WatchedRegion, WatchedRegions
 from compose.serve.web.strip import WEEK_SECONDS
+from compose.serve.web.summaries import partial_title
 from compose.serve.web.visitors import UNVERIFIED, Rights
 from telemetry.alerting.alerts import BY_NAME
-from telemetry.alerting.causes import counted
 from telemetry.alerting.records import FLAPPING, AlertRecord, Ending, listed
 from telemetry.apis.tokens import can_be_sent
 from telemetry.changes.change import OF_AGENTS, Change, ChangeKind
@@ -47,7 +48,7 @@ from telemetry.history.queries import FRESH_SECONDS
 from telemetry.history.store import StoreError
 from telemetry.history.tables import FAILED_EACH_MAX
 from telemetry.jobs.budget import Budget
-from telemetry.jobs.intervals import Interval
+from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.shared.http_server import PLAIN
 from telemetry.shared.months import CalendarMonth, day_of, midnight
 from telemetry.watching.state.settings import ExporterSettings
@@ -199,7 +200,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
     totals_from = job_history.totals_from()
     now = job_history.now()
     since, until = _period(choice.period, kept.end, now, has_totals=totals_from is not None)
-    alerts_until = now if until == kept.end else until  # An alert can be newer than the last write.
+    alerts_until = OPEN if until == kept.end else until  # An alert can be newer than the last write.
 
     everything = _availability(job_history, since, until, choice)
     jobs = sorted((job for job in everything if choice.has_job(job.namespace, job.team)), key=worst_first)
@@ -234,7 +235,7 @@ def _assembled(place: Key, watched: WatchedRegion, settings: ExporterSettings, c
         budgets=_budgets(job_history, jobs, CalendarMonth.of(max(since, until - 1))),
         failed_runs=failed,
         changes=changes,
-        alerts=_alerts(records, since, alerts_until),
+        alerts=_alerts(records, since, min(alerts_until, now)),
         leader_changes=[each for each in elections if each.at <= alerts_until] if choice.has_servers else None,
         noise=_noise(watched, settings, records, readable, max(since, kept.start)),
     )
@@ -284,7 +285,8 @@ def _changes(
 
     everything = watched.history.changes(*period)
     chosen = list(filter(is_chosen, everything))
-    if not choice.rights.is_management():
+    has_variables = any(change.kind is ChangeKind.VARIABLE for change in chosen)
+    if has_variables and not choice.rights.is_management():
         chosen = with_listed_variables(chosen, None if choice.rights.is_unverified else choice.rights.nomad)
     return chosen, [
         *watched.change_collector.gaps,
@@ -399,7 +401,7 @@ def _incident(whole: RecordedIncident, records: list[AlertRecord], rights: Right
         (first.alert, *first.subject[:1])
     )
     if first.shared_incident and not (all(map(rights.reads, whole.records)) and rights.reads_cause_of(first)):
-        title = f"{counted(len(records), 'alert')} of a larger incident"
+        title = partial_title(records)
     return ReportedIncident(
         title=title,
         cause=_with_flapping_last(rights.cause(RecordedIncident(records).main)),
@@ -407,7 +409,7 @@ def _incident(whole: RecordedIncident, records: list[AlertRecord], rights: Right
         jobs=sorted({(each.job[0], each.job[1]) for each in records if each.job}),
         opened_at=first.opened_at,
         ended_at=ended_at or None,
-        duration_seconds=max(0.0, (ended_at or now) - first.opened_at),
+        duration_seconds=trouble_of(records, now).seconds,
         unrecovered_jobs=_unrecovered_jobs(records),
     )
 

@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.incidents.describing import Describer
-from compose.serve.messages.fields import Message, name_of
-from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of
+from compose.serve.messages.fields import Message, headline, job_name, name_of
+from compose.serve.messages.shared import Mentioned, SharedWriter, lead_of, listed
+from telemetry.alerting.alerts import JOB_DOWN
 from telemetry.alerting.causes import counted
 from telemetry.alerting.health import BAD
 from telemetry.alerting.records import AlertRecord, RecordKey, SharedIncident
@@ -100,3 +101,18 @@ def steadying_title(records: Sequence[AlertRecord]) -> str:
     if len(jobs) == 1:
         return f"{name_of(records[0])} works again (flapping)"
     return f"{counted(len(jobs), 'job')} work again (flapping)"
+
+
+def recovering_title(records: Sequence[AlertRecord]) -> str:
+    """Return the heading for pages whose jobs serve again, but too briefly for their end."""
+    jobs = sorted({job_name(record.job) for record in records})
+    return f"{listed(jobs)} {'is' if len(jobs) == 1 else 'are'} recovering"
+
+
+def partial_title(records: Sequence[AlertRecord]) -> str:
+    """Return the title for the *records* of a shared incident that a visitor may see. It names no cause."""
+    lead = min(records, key=lambda record: (record.definition is not JOB_DOWN, not record.job))
+    alike = (record for record in records if record.alert == lead.alert)
+    names = sorted({job_name(record.job) if record.job else name_of(record) for record in alike})
+    effect = headline(lead.definition.titles.effect, lead, listed(names), is_plural=len(names) > 1)
+    return f"{effect}, in a larger incident"

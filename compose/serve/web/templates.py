@@ -4,7 +4,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from compose.inspection.report_formats import PASTE, exact_percent, tables_of
 from compose.serve.web import forms, home, markup, strip
-from compose.serve.web.summaries import in_the_past, steadying_title
+from compose.serve.web.summaries import in_the_past, recovering_title, steadying_title
 from telemetry.history.availability import FAILURES, SERVING_TYPES
 from telemetry.shared.durations import short_duration
 
@@ -32,6 +32,7 @@ TEMPLATES.globals.update(
     serving_types=SERVING_TYPES,
     failures=FAILURES,
     home=home,
+    recovering_title=recovering_title,
     steadying_title=steadying_title,
     tables_of=tables_of,
     paste=PASTE,

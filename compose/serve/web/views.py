@@ -18,19 +18,20 @@ from compose.serve.evidence.recorded import RecordedIncident
 from compose.serve.evidence.server_logs import log_opening_of
 from compose.serve.evidence.tallies import RecordId, record_id
 from compose.serve.incidents.describing import Describer
+from compose.serve.messages.fields import trouble_of
 from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web.rows import OutageRow, rows_of
-from compose.serve.web.summaries import Summary, SummaryWriter
+from compose.serve.web.summaries import Summary, SummaryWriter, in_the_past, partial_title, recovering_title
 from compose.serve.web.visitors import Rights
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN, JOB_OUTAGES
-from telemetry.alerting.causes import counted
 from telemetry.alerting.records import AlertRecord, Ending, Subject
 from telemetry.alerting.thresholds import INFO
 from telemetry.cluster.quorum_texts import LastSeen, need, state
 from telemetry.explaining.evidence import JobEvidence
+from telemetry.jobs.policies.page import GroupState
 from telemetry.nomad.answers import Answer as ServerAnswer
 from telemetry.nomad.bodies import ListedClient
 from telemetry.watching.present import Present
@@ -195,13 +196,20 @@ class RegionView:
     def title(self, incident: RecordedIncident) -> str:
         """Return the title. A shared incident's title requires access to every alert that it describes."""
         summary = self.summary(incident)
+        if self.is_recovering(summary.records) and not self.works_again(summary.records):
+            return recovering_title(summary.records)
         if not incident.first.shared_incident:
             return summary.message.effect
         whole = self._all_by_record[record_id(incident.first)]
         described = (record for record in whole.records if incident.ended_at or not record.ended_at)
         if all(map(self.rights.reads, described)) and self.rights.reads_cause_of(summary.lead):
             return summary.message.effect
-        return f"{counted(len(summary.records), 'alert')} of a larger incident"
+        title = partial_title(summary.records)
+        return in_the_past(title) if incident.ended_at else title
+
+    def seconds(self, records: Collection[AlertRecord]) -> float:
+        """Return how long the trouble of *records* has lasted."""
+        return trouble_of(records, self.now).seconds
 
     def cause(self, record: AlertRecord) -> str:
         """Return the cause of *record*, or "" if the visitor may not see it. An open record gives its present cause."""
@@ -259,6 +267,18 @@ class RegionView:
         return all(
             each.alert == JOB_DOWN.name and each.is_flapping and not workload.is_down(each.job) for each in pages
         )
+
+    def is_recovering(self, records: Sequence[AlertRecord]) -> bool:
+        """Return whether *records* are open pages whose groups serve again."""
+        workload = self.region_state.workload
+        if workload is None or not records or self.region_state.visibility.stale_reason(self.now):
+            return False
+
+        def serves(record: AlertRecord) -> bool:
+            group = workload.groups_of(record.job).get(record.subject[-1])
+            return group is not None and group.status.state is GroupState.RECOVERING
+
+        return all(each.alert == JOB_DOWN.name and not each.ended_at and serves(each) for each in records)
 
     def job_quiet_until(self, job: Subject) -> float:
         """Return until when all open alerts of *job* are silenced; 0 if one is not, or if it has none."""

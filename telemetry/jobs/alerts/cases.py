@@ -27,6 +27,7 @@ from telemetry.jobs.wording import miss_of, task_failure, unplaced
 from telemetry.nomad.capacity import PlacementSurvey
 from telemetry.nomad.diagnosis import ABOUT_IMAGE, PREEMPTED, missing_variable
 from telemetry.nomad.task_errors import NO_ERROR
+from telemetry.shared.terminal import cut
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,7 +295,7 @@ class GroupCase(JobCase):
 
 def name_in_titles(key: JobKey) -> str:
     """Return a job's ID, with its namespace unless that is the default one."""
-    return f"{key[0]}/{key[1]:.100}".removeprefix("default/")
+    return f"{key[0]}/{cut(key[1], 100)}".removeprefix("default/")
 
 
 def _last_preemptor_of(allocations: Iterable[ObservedAllocation]) -> str:

@@ -114,7 +114,7 @@ def test_nothing_names_a_job_that_the_token_may_not_read(serving):
     for words in ((), ("--team", "money")):
         text = report(serving, "--format", "json", *words)
         assert not any(each in text.replace('"team": "money"', "", 1) for each in ("payroll", "hidden", "money"))
-    assert "1 alert of a larger incident" in report(serving)
+    assert "prod/web is down, in a larger incident" in " ".join(report(serving).split())
     assert "cannot read every namespace" in report(serving)
 
 
