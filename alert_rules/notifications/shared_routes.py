@@ -39,8 +39,8 @@ _SHARED_ROUTES = (
     },
     {
         "OutriderConsulUnwatched", "OutriderRegionUnwatched", "OutriderSettingsRefused", "OutriderStateUnsaved",
-        "NomadClientIdShared", "NomadClusterReplaced", "OutriderNotListening", "OutriderStateTooNew", "NomadJobExpectationInvalid",
-        "NomadJobErrorBudgetSpent",
+        "NomadClientIdShared", "NomadClusterReplaced", "OutriderNotListening", "OutriderStateTooNew",
+        "NomadBatchJobOverdue", "NomadJobErrorBudgetSpent", "NomadJobExpectationInvalid", "NomadJobWasDown",
     },
 )  # fmt: skip
 

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-65b9e6d5
+- name: outrider/demo/built-808173cc
   time_intervals: []

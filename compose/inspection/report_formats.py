@@ -67,20 +67,7 @@ def _jobs_of(incident: ReportedIncident) -> str:
 
 def tables_of(report: Report) -> Iterator[ReportTable]:
     """Yield the tables that every format but JSON and CSV shows."""
-    yield ReportTable(
-        "Incidents",
-        ("Opened", "Duration", "Incident", "Jobs", "Cause"),
-        [
-            (
-                date_of(each.opened_at),
-                short_duration(each.duration_seconds) + ("" if each.ended_at else ", open"),
-                each.title,
-                _jobs_of(each),
-                each.cause or "-",
-            )
-            for each in report.incidents
-        ],
-    )
+    yield _incident_table(report.incidents)
     times = ("Availability", "Down", "Unknown")
     yield ReportTable(
         "Availability by team",
@@ -140,6 +127,14 @@ def tables_of(report: Report) -> Iterator[ReportTable]:
         yield _leader_table(report.leader_changes)
     if report.noise is not None:
         yield _noise_table(report.noise.sources)
+
+
+def _incident_table(incidents: list[ReportedIncident]) -> ReportTable:
+    rows: list[tuple[str, ...]] = []
+    for incident in incidents:
+        duration = short_duration(incident.duration_seconds) + ("" if incident.ended_at else ", open")
+        rows.append((date_of(incident.opened_at), duration, incident.title, _jobs_of(incident), incident.cause or "-"))
+    return ReportTable("Incidents", ("Opened", "Duration", "Incident", "Jobs", "Cause"), rows)
 
 
 def _budget_table(budgets: list[Budget]) -> ReportTable:

@@ -48,7 +48,7 @@ _GONE, _AGAIN = 0, -1
 """In place of a job's index: the job reader has dropped the job, or the job is read again for its tag."""
 
 
-class _Listed(NamedTuple):
+class _KnownJob(NamedTuple):
     """What the job reader knows about a job."""
 
     key: JobKey
@@ -59,7 +59,7 @@ class _Listed(NamedTuple):
     is_run: bool
 
 
-def _listed(key: JobKey, job: JobState) -> Iterator[_Listed]:
+def _known_job(key: JobKey, job: JobState) -> Iterator[_KnownJob]:
     if job.is_family:
         return
     promoted = ""
@@ -67,7 +67,7 @@ def _listed(key: JobKey, job: JobState) -> Iterator[_Listed]:
         deployment = job.progress.deployment
         promoted = deployment.ID if any(group.Promoted for group in (deployment.TaskGroups or {}).values()) else ""
     runs_once = job.runs is not None and job.runs.may_vanish
-    yield _Listed(key, job.modified, job.submitted / NANOSECONDS, promoted, runs_once)
+    yield _KnownJob(key, job.modified, job.submitted / NANOSECONDS, promoted, runs_once)
 
 
 def _index_in(mark: str) -> int:
@@ -137,7 +137,7 @@ class ChangeCollector:
             return
         comparison = self._comparison = self._comparison or Comparison(self._history.marks())
         nomad = self._exporter.leader_first(settings).reader()
-        self._compare_jobs(comparison, nomad, region_state.workload.of_jobs(_listed), now)
+        self._compare_jobs(comparison, nomad, region_state.workload.of_jobs(_known_job), now)
         self._compare_clients(comparison, now)
         if self._clock.monotonic() - self._lists_at >= LISTS_SECONDS:
             self._lists_at = self._clock.monotonic()
@@ -157,7 +157,7 @@ class ChangeCollector:
         else:
             self._gaps = {other: gap for other, gap in self._gaps.items() if other != what}
 
-    def _compare_jobs(self, comparison: Comparison, nomad: Reader, jobs: list[_Listed], now: float) -> None:
+    def _compare_jobs(self, comparison: Comparison, nomad: Reader, jobs: list[_KnownJob], now: float) -> None:
         watched = self._exporter.region_state.visibility.watched
         again = {key: _AGAIN for key, times in self._again.items() if times[0] <= now}
         due = {key: index for key, index in (again | _changed_jobs(comparison, jobs)).items() if key[0] in watched}
@@ -220,7 +220,7 @@ class ChangeCollector:
             self._evictions |= unexplained
 
 
-def _changed_jobs(comparison: Comparison, jobs: list[_Listed]) -> dict[JobKey, int]:
+def _changed_jobs(comparison: Comparison, jobs: list[_KnownJob]) -> dict[JobKey, int]:
     """Return the jobs to read, each with its index. A job that is older than the list only gets its mark."""
     began_at = comparison.began_at(ChangeKind.VERSION)
     gone = comparison.marked(ChangeKind.VERSION)

@@ -9,6 +9,7 @@ import msgspec
 
 from telemetry.alerting.evidence import RequiredVariables, Variable
 from telemetry.apis.nomad_api import ApiError, ApiFailure
+from telemetry.changes.comparing import ListedVariable
 from telemetry.nomad.reader import Reader
 from telemetry.watching.polling.probes import answering_server
 from telemetry.watching.polling.readers import Reading
@@ -19,11 +20,6 @@ log = logging.getLogger(__name__)
 ROUND_SECONDS = 30.0
 _WAIT_SECONDS = 5.0
 _LISTS_ALL = re.compile(r'path\s+"\*"\s*\{\s*capabilities\s*=\s*\[[^\]]*"(?:list|read)"')
-
-
-class _Listed(msgspec.Struct, frozen=True, gc=False):
-    Namespace: str
-    Path: str
 
 
 class _Token(msgspec.Struct, frozen=True):
@@ -83,7 +79,8 @@ class VariablesReader:
     def _compare(self, reader: Reader, needed: Collection[Variable]) -> RequiredVariables:
         """Nomad silently leaves out what the token may not list, so an absence alone proves nothing."""
         listed = {
-            Variable(each.Namespace, each.Path) for each in reader.get("/v1/vars", list[_Listed], {"namespace": "*"})
+            Variable(each.Namespace, each.Path)
+            for each in reader.get("/v1/vars", list[ListedVariable], {"namespace": "*"})
         }
         self._seen = (self._seen | listed).intersection(needed)
         missing = set(needed) - listed
