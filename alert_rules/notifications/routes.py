@@ -34,6 +34,8 @@ INCIDENT_INTERVAL_SECONDS = 40.0
 Checks have no history, so a blind period just before the end begins those 30 s again.
 """
 
+_WITH_ABOUT = frozenset(each.name for each in definitions.BY_NAME.values() if each.phrase or "job" not in each.subject)
+"""The alerts of `serve` that have the label `about` if they name a job."""
 _NOTICES = frozenset(name for name, alert in definitions.BY_NAME.items() if alert.is_notice)
 _WARNINGS = (equal("severity", Severity.WARNING.value), 'alertname!="NomadJobDown"')
 
@@ -182,7 +184,8 @@ def _children(
     pages = list(_page_routes(settings, alerts, gets_pages=Severity.CRITICAL in severities))
     if alerts is not None and not job_alerts(alerts):
         return pages
-    return [*shared, *_job_routes(settings, receiver, gets_warnings=gets_warnings), *pages]
+    has_rule_warnings = gets_warnings and (alerts is None or not _WITH_ABOUT.issuperset(job_alerts(alerts)))
+    return [*shared, *_job_routes(settings, receiver, has_rule_warnings=has_rule_warnings), *pages]
 
 
 def _page_routes(
@@ -209,10 +212,10 @@ def _shared_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings:
         }
 
 
-def _job_routes(settings: RuleSettings, receiver: Receiver, *, gets_warnings: bool) -> Iterator[dict[str, Any]]:
+def _job_routes(settings: RuleSettings, receiver: Receiver, *, has_rule_warnings: bool) -> Iterator[dict[str, Any]]:
     """Yield the routes that group the other job alerts for *receiver*. The first matching route wins."""
     region = ["alertname", *equal_labels(settings)]
-    if gets_warnings and not receiver.teams:
+    if has_rule_warnings and not receiver.teams:
         # `serve` cannot group the warnings that Prometheus decides, and hundreds of messages would crowd out a page.
         yield {"matchers": ['exported_job!=""', equal(ABOUT, ""), *_WARNINGS], "group_by": region}
     # Prometheus resends a resolved alert for 15 minutes. If it shared a group with the next incident, each resend would

@@ -495,5 +495,5 @@ inhibit_rules:
   - exported_job
   - task_group
 time_intervals:
-- name: outrider/demo/built-808173cc
+- name: outrider/demo/built-ff401566
   time_intervals: []
