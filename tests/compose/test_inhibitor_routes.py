@@ -54,3 +54,20 @@ def test_the_removal_of_the_last_installation_silences_inhibitors(theirs, monkey
     api.silences.return_value = [replace(api.add_silence.call_args.args[0], id="1")]
     leftovers.end_silences(installations[0], rest, [])
     api.end_silence.assert_not_called()
+
+
+def test_the_removal_of_the_last_installation_silences_notes_until_they_expire(theirs, monkeypatch):
+    note = {"alertname": "OutriderInhibitor", "end_of": "1f", "severity": "none"}
+    api = Mock(alerts=lambda: [{"labels": note}])
+    monkeypatch.setattr(leftovers, "Alertmanagers", lambda *_: api)
+    installation = settings("a", EXISTING)
+    theirs.write_text(generate.alertmanager_merge(installation, theirs).text)
+    rest = undo.removal(installation, ALERTMANAGER, theirs).rest
+
+    with leftovers.silence_leftovers(installation, rest, [], print):
+        theirs.write_text(rest.text)
+
+    silences = [call.args[0] for call in api.add_silence.call_args_list]
+    [long] = (silence for silence in silences if (silence.ends_at - silence.starts_at).days)
+    assert long.covers(note)
+    assert not long.covers(INHIBITOR)

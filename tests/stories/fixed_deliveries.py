@@ -137,4 +137,11 @@ STORIES = {
         routes=Routes.OWN,
         seed=61033,
     ),
+    "lost_state_forgets_an_end_that_a_silence_has_swallowed": story(
+        Event(30, Kind.CHECKS_FAIL, "db", 217.8),
+        Event(105.5, Kind.SILENCE_BY_HAND, "db", 376.8),
+        Event(288, Kind.STATE_LOST, "first", 1.7),
+        routes=Routes.OWN_FOR_TEAM,
+        seed=80038,
+    ),
 }

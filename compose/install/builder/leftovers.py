@@ -6,13 +6,14 @@ to the operator's receivers: Watchdog as a page, and an open page as "resolved".
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import yaml
 
 from alert_rules.choices.settings import NOBODY, PREFIX
 from alert_rules.notifications.fragment import OWN_LABEL, prefix_of
-from alert_rules.queries.dialect import INHIBITOR
+from alert_rules.queries.dialect import END_OF, INHIBITOR
 from compose.alertmanager_api.addresses import alertmanager_urls
 from compose.alertmanager_api.api import AlertmanagerError, Alertmanagers, Matcher, Silence
 from compose.alertmanager_api.conditions import conditions_of
@@ -22,6 +23,7 @@ from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, text_at
 from compose.settings.yaml_loader import load_nodes
+from telemetry.alerting.alerts import RETENTION_SECONDS
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.whole_files import NotWritten
 
@@ -43,6 +45,8 @@ def silence_leftovers(
     try:
         if _drops_inhibitors(read_text(merged.theirs)) and not _drops_inhibitors(merged.text):
             made.append(api.add_silence(_inhibitor_silence()))
+            if any(END_OF in alert["labels"] for alert in api.alerts() or ()):
+                made.append(api.add_silence(_note_silence()))
         for alert in api.alerts() or () if before else ():
             if alert["labels"].get("alertname") == INHIBITOR:
                 continue
@@ -105,6 +109,16 @@ def _inhibitor_silence() -> Silence:
         ends_at=now + _INHIBITOR_SILENCE,
         created_by=PREFIX,
         comment="The route that drops these alerts was removed. They expire by themselves.",
+    )
+
+
+def _note_silence() -> Silence:
+    """Return a silence of the notes about owed ends. If `serve` has stopped, they stay for a day."""
+    silence = _inhibitor_silence()
+    return replace(
+        silence,
+        matchers=(*silence.matchers, Matcher(END_OF, ".+", is_regex=True)),
+        ends_at=silence.ends_at + timedelta(seconds=RETENTION_SECONDS),
     )
 
 

@@ -1,7 +1,10 @@
 """Takes over an alert that fires in Alertmanager, and that a peer or an earlier process has posted. Pure."""
 
+from msgspec.structs import replace
+
 from alert_rules.choices.settings import Severity
 from compose.alertmanager_api.api import ListedAlert
+from compose.serve.alertmanager.owed_ends import OwedEnd
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.incidents.incident import Incident, Post, member_id
 from compose.serve.incidents.table import IncidentTable
@@ -25,6 +28,15 @@ def adopt(table: IncidentTable, alert: ListedAlert, stamped: Stamped, now: float
         resolved_at=now if is_late else None,
         is_late=is_late,
     )
+
+
+def adopt_end(table: IncidentTable, owed: OwedEnd, now: float) -> tuple[Incident, Post]:
+    """Return the ended post of a note, in an incident of its own."""
+    record = owed.stamped.record
+    incident, member = table.admit_ended(record, now)
+    incident.was_attempted = True
+    member.is_page = owed.post.labels.get("severity") == Severity.CRITICAL.value
+    return incident, replace(owed.post, member=member_id(record))
 
 
 def _withdraw(table: IncidentTable, record: AlertRecord, *, until: float) -> None:

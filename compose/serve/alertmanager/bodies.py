@@ -16,6 +16,7 @@ from compose.serve.alertmanager.inhibitors import VALID_SECONDS
 from compose.serve.alertmanager.links import LINK, SHARED_LINK, PostedLinks, team_of
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import is_of_process
+from compose.serve.alertmanager.owed_ends import note_of
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, stamp_of
 from compose.serve.answering.silenced import moment
 from compose.serve.incidents.describing import Describer
@@ -155,6 +156,13 @@ class AlertWriter:
             starts_at=moment(starts_at),
             ends_at=moment(ends_at),
         )
+
+    def note(self, incident: Incident, post: Post) -> PostedAlert:
+        """Return the note that the end of *post* is still owed."""
+        describer = self.describer
+        signature = Signature(describer.instance, round(describer.present.now), confirms=False)
+        place = describer.messages.cluster, describer.messages.region
+        return note_of(incident, post, signature, place, self.now)
 
     def end_of_fallback(self, fallback: ListedAlert) -> PostedAlert:
         """Return the end of an alert that a dead or frozen Prometheus has left behind."""

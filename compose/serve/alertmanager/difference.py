@@ -81,7 +81,7 @@ class _Difference:
         return None if sent and is_fresh and sent.content == outgoing.content else outgoing
 
     def _ended(self, post: Post) -> Outgoing | None:
-        if sent := self._sent_end(post):
+        if sent := self._holdings.sent_end(post):
             return self._corrected(post, sent)
         if not (self._is_end_due(post) and self._is_true(post)):
             return None
@@ -103,7 +103,9 @@ class _Difference:
             return []
         notifying = self._holdings.groups_of(*news)
         posted = {each.post.fingerprint for each in due}
-        ends = [post for post in self._incident.posts if post.fingerprint not in posted and self._sent_end(post)]
+        ends = [
+            post for post in self._incident.posts if post.fingerprint not in posted and self._holdings.sent_end(post)
+        ]
         if len(ends) > EARLIER_ENDS_MAX:
             return []
         return [self._outgoings.end(post, is_listed=True) for post in ends if self._may_repeat(post, notifying)]
@@ -120,17 +122,13 @@ class _Difference:
             return False
         return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
 
-    def _sent_end(self, post: Post) -> Sent | None:
-        sent = self._holdings.sent(post)
-        return sent if sent and not sent.is_firing and not sent.is_swallowed else None
-
     def _is_missing(self, post: Post) -> bool:
         """Return whether the Alertmanager has lost *post* in a restart, and gets neither it nor its end for now."""
         if self._holdings.is_listed(post):
             return False
         if post.is_firing:
             return not self._holdings.is_held(post) and not self._may_post_again(post)
-        is_withheld = not self._sent_end(post) and self._is_end_due(post) and not self._is_true(post)
+        is_withheld = not self._holdings.sent_end(post) and self._is_end_due(post) and not self._is_true(post)
         return is_withheld and not self._has_successor(post)
 
     def _may_post_again(self, post: Post) -> bool:
@@ -149,7 +147,9 @@ class _Difference:
         old = (
             post for post in self._incident.posts if post.resolved_at and self._now - post.resolved_at > DOUBT_SECONDS
         )
-        return any(self._is_end_due(post) and not (self._sent_end(post) or post.end_notified_by) for post in old)
+        return any(
+            self._is_end_due(post) and not (self._holdings.sent_end(post) or post.end_notified_by) for post in old
+        )
 
     def _is_end_due(self, post: Post) -> bool:
         if self._url not in post.holders and not (post.is_owed and not post.is_unheard):

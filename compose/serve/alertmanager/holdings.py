@@ -68,6 +68,11 @@ class Holdings:
         """Return what this process of the Alertmanager has last accepted of *post*."""
         return self._sent.get(post.fingerprint)
 
+    def sent_end(self, post: Post) -> Sent | None:
+        """Return the end of *post* that this process of the Alertmanager has accepted, unless a mute has swallowed it."""
+        sent = self.sent(post)
+        return sent if sent and not sent.is_firing and not sent.is_swallowed else None
+
     def groups_of(self, *posts: Post) -> set[AlertGroup]:
         """Return the groups in which *posts* notify somebody."""
         return {group for post in posts for group in self.mutes.grouping.groups_of(post.fingerprint)}
@@ -116,6 +121,13 @@ class Holdings:
         shared = (post for incident, post in self._posting.posts.values() if incident.shared and post.is_firing)
         heard = (post for post in shared if self.url not in post.receipts and not (post.muted_since or post.is_unheard))
         return [post for post in heard if self.is_held(post) and now >= self.notified_at(post)]
+
+    def owed_ends(self) -> list[Post]:
+        """Return the ended alerts that the Alertmanager no longer lists, although it still needs their end."""
+        decided = (post for incident, post in self._posting.posts.values() if self._posting.decides(incident))
+        ended = (post for post in decided if not (post.is_firing or post.is_unheard or self.is_listed(post)))
+        needed = (post for post in ended if self.url in post.holders and self.url not in post.end_notified_by)
+        return [post for post in needed if not self.sent_end(post)]
 
     def unchecked_receipts(self) -> set[str]:
         """Return the receipts that an earlier process of the Alertmanager has issued for alerts that have ended."""

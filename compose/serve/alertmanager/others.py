@@ -12,6 +12,7 @@ from alert_rules.choices.settings import Severity
 from alert_rules.queries.dialect import DECIDED_BY, INCIDENT
 from compose.alertmanager_api.api import ListedAlert
 from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of
+from compose.serve.alertmanager.owed_ends import OwedEnd, noted_in
 from compose.serve.alertmanager.stamps import STAMP, Signature, Stamped, read_stamp
 from compose.serve.incidents.table import IncidentTable
 from telemetry.alerting import alerts
@@ -64,6 +65,14 @@ class OtherAlerts:
                     signature.at if signature.confirms else 0.0, is_page
                 )
             yield alert, stamped
+
+    def owed_ends(self, listed: Sequence[ListedAlert]) -> Iterator[OwedEnd]:
+        """Yield the notes that a `serve` of this installation has left about this region."""
+        for note in listed:
+            if noted := noted_in(note):
+                post, alert = noted
+                if self._has_external_labels(alert):
+                    yield from (OwedEnd(note, post, stamped) for _, stamped in self._stamped([alert]))
 
     def confirmed(self, now: float, answered_at: float) -> set[RecordKey]:
         """Return the subjects that another process has lately posted as bad. It has last answered at *answered_at*.

@@ -11,10 +11,11 @@ from alert_rules.queries.dialect import INSTANCE
 from compose.alertmanager_api.api import ListedAlert
 from compose.alertmanager_api.grouping import Fingerprint, fingerprint_of, grouping_in
 from compose.serve.alertmanager import stored
-from compose.serve.alertmanager.adoption import adopt
+from compose.serve.alertmanager.adoption import adopt, adopt_end
 from compose.serve.alertmanager.links import IncidentLinks, PostedLinks
 from compose.serve.alertmanager.mutes import Mutes
 from compose.serve.alertmanager.others import RENEWED_SECONDS, OtherAlerts, is_of_process
+from compose.serve.alertmanager.owed_ends import OwedEnd
 from compose.serve.alertmanager.stamps import Stamped
 from compose.serve.alertmanager.wanted import AlertChanges, Wanted
 from compose.serve.incidents.describing import Describer
@@ -145,6 +146,17 @@ class Posting:
                 self.feed.region_state.alert_store.restore([theirs.record], now)
         self.links.learn(listed, self.posts)
 
+    def learn_ends(self, listed: Sequence[ListedAlert]) -> list[OwedEnd]:
+        """Return the notes that this process maintains, and take over their ends if no incident has them."""
+        now = self.feed.clock.wall()
+        maintained = [owed for owed in self.others.owed_ends(listed) if self._maintains(owed.stamped, now)]
+        for owed in maintained:
+            if owed.post.fingerprint not in self.posts:
+                self._keep(*adopt_end(self._table, owed, now))
+                if owed.stamped.record.ended_at:
+                    self.feed.region_state.alert_store.restore([owed.stamped.record], now)
+        return maintained
+
     def note_refusal(self, fingerprint: Fingerprint) -> None:
         """Give up on an alert that is refused in every form, a day after its end."""
         _, post = self.posts.get(fingerprint, (None, None))
@@ -173,6 +185,11 @@ class Posting:
         """Return whether any alert about the same subject fires."""
         subject = self.others.subject_of(labels)
         return any(post.is_firing and self.others.subject_of(post.labels) == subject for _, post in self.posts.values())
+
+    def _maintains(self, stamped: Stamped, now: float) -> bool:
+        if is_of_process(stamped.record.key):
+            return stamped.signature.instance == self.instance
+        return self._peers.is_deciding(now)
 
     def _decided(self) -> list[Incident]:
         return [incident for incident in self._table.incidents.values() if self.decides(incident)]

@@ -13,6 +13,7 @@ from compose.serve.alertmanager.difference import lacking
 from compose.serve.alertmanager.holdings import Holdings
 from compose.serve.alertmanager.inhibitors import Inhibitors
 from compose.serve.alertmanager.others import OWN_ALERTS
+from compose.serve.alertmanager.owed_ends import Notes, OwedEnd, end_of_note, would_notify
 from compose.serve.alertmanager.posting import Posting
 from compose.serve.alertmanager.receipts import Receipts
 from compose.serve.alertmanager.silencer import AnswerSilencer
@@ -61,6 +62,8 @@ class AlertmanagerSender:
         self._holdings = Holdings(url, posting)
         self._inhibitors = Inhibitors()
         self._receipts = Receipts()
+        self._notes = Notes()
+        self._listed_notes: Sequence[OwedEnd] = ()
         self._knows_inhibitors = False
         self._grouping = posting.mutes.grouping
         self._listed: Sequence[ListedAlert] = ()
@@ -125,8 +128,23 @@ class AlertmanagerSender:
                 self._posting.note_refusal(each.post.fingerprint)
         self._end_inhibitors(writer)
         self._add_receipt([each.post for each in ends], writer)
+        with suppress(AlertmanagerRefused):  # Only a process without state needs the notes.
+            self._post_notes(writer)
         if refused:
             raise refused[0].error
+
+    def _post_notes(self, writer: AlertWriter) -> None:
+        """Keep one note for each owed end, and remove the others."""
+        now = self._feed.clock.monotonic()
+        with self._feed.lock:
+            owed = [] if would_notify(self._grouping) else self._holdings.owed_ends()
+            due = self._notes.lacking(owed, self._listed_notes, now)
+            alerts = [writer.note(*self._posting.posts[post.fingerprint]) for post in due]
+        wanted = {post.fingerprint for post in owed}
+        alerts += (end_of_note(each.note) for each in self._listed_notes if each.post.fingerprint not in wanted)
+        for batch in batched(alerts, BATCH, strict=False):
+            self.api.post_alerts(list(batch))
+        self._notes.posted(due, now)
 
     def _add_receipt(self, ends: Sequence[Post], writer: AlertWriter) -> None:
         """Without a receipt, a restart around an end repeats the page as a late one."""
@@ -285,6 +303,7 @@ class AlertmanagerSender:
         started_at = self._status(0.0 if feed.table.incidents else IDLE_STATUS_SECONDS).started_at
         with feed.lock:
             self._posting.learn(listed)
+            self._listed_notes = self._posting.learn_ends(listed)
             self._copied_changes = copied_changes
             self._read_as_decider = feed.region_state.peers.decides
             self._holdings.compare(started_at, listed, feed.clock.wall())

@@ -37,6 +37,30 @@ def test_a_swallowed_end_survives_a_restart_of_serve():
     assert ["a/", "/a"] == world.wait(30).got()
 
 
+@pytest.mark.parametrize("away_seconds", [1, 300], ids=["back during the silence", "back after it"])
+@pytest.mark.parametrize("alertmanagers", [1, 2])
+def test_a_swallowed_end_survives_a_lost_state_and_leaves_no_note(alertmanagers, away_seconds):
+    world = World(alertmanagers=alertmanagers).down("a").wait(30)
+    for alertmanager in world.alertmanagers:
+        alertmanager.silence("a", 200)
+    world.wait(30).up("a").wait(30).serve.is_running = False
+
+    world.wait(away_seconds).serve.start(keeps_state=False)
+
+    assert ["a/", "/a"] == world.wait(200).got()
+    assert [] == [alert for each in world.alertmanagers for alert in each.model.firing()]
+
+
+def test_a_swallowed_end_survives_a_lost_state_after_a_restart_of_alertmanager():
+    world = World().down("a").wait(30)
+    world.alertmanager.silence("a", 200)
+    world.wait(30).up("a").wait(30).alertmanager.restart()
+
+    world.wait(10).serve.start(keeps_state=False)
+
+    assert ["a/", "/a"] == world.wait(200).got()
+
+
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_outage_that_is_silenced_from_its_start_sends_nothing(world, restarts):
     world.wait(10).alertmanager.silence("a", 200)
