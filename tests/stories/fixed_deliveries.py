@@ -144,4 +144,12 @@ STORIES = {
         routes=Routes.OWN_FOR_TEAM,
         seed=80038,
     ),
+    "alert_that_waits_for_a_slow_group_does_not_say_that_it_is_over": story(
+        Event(78.9, Kind.SILENCE_SERVER, "server-3", 168.5),
+        Event(88.9, Kind.SERVER_DIES, "server-3", 148.5),
+        Event(175.5, Kind.LEADER_DIES, "", 96.7),
+        setup=Setup.TWO_SERVES,
+        routes=Routes.OWN,
+        seed=80192,
+    ),
 }

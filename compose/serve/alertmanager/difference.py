@@ -83,14 +83,26 @@ class _Difference:
     def _ended(self, post: Post) -> Outgoing | None:
         if sent := self._holdings.sent_end(post):
             return self._corrected(post, sent)
-        if not (self._is_end_due(post) and self._is_true(post)):
+        if not self._is_end_due(post):
+            return self._as_late(post) if self._awaits_first_turn(post) and self._is_true(post) else None
+        if not self._is_true(post):
             return None
         if self._needs_page(post):
             return self._outgoings.late(post)
         if self._awaits_late_page(post):
-            late, sent = self._outgoings.late(post), self._holdings.sent(post)
-            return None if sent and sent.content == late.content else late
+            return self._as_late(post)
         return self._outgoings.end(post, is_listed=self._holdings.is_listed(post))
+
+    def _as_late(self, post: Post) -> Outgoing | None:
+        """Let a listed alert say that it is over, unless it does so already."""
+        late = self._outgoings.late(post)
+        sent = self._holdings.sent(post)
+        return None if sent and sent.content == late.content else late
+
+    def _awaits_first_turn(self, post: Post) -> bool:
+        """Return whether *post* keeps firing after its end, because a group may still have to send its page."""
+        last_turn_at = post.may_end_at.get(self._url, 0.0) - NOTIFIED_SECONDS
+        return self._holdings.is_listed(post) and self._now < last_turn_at
 
     def _earlier_ends(self, due: Sequence[Outgoing]) -> list[Outgoing]:
         """Return the ends that the message about *due* must repeat.
