@@ -152,4 +152,15 @@ STORIES = {
         routes=Routes.OWN,
         seed=80192,
     ),
+    "end_misses_the_first_message_after_a_crash_although_its_group_goes_on": story(
+        Event(30, Kind.CLIENTS_DIE, " ".join(f"spot-{number}" for number in range(1, 13)), 215.3),
+        Event(121.5, Kind.CHECKS_FAIL, "render", 399.1),
+        Event(288.8, Kind.SERVE_STOPS, "second", 80.1),
+        Event(289.8, Kind.SERVE_STOPS, "first", 79.7),
+        Event(396.1, Kind.CRASH, "resizer", 124.5),
+        Event(429.8, Kind.ALERTMANAGER_CRASHES, "", 11.8),
+        setup=Setup.TWO_SERVES,
+        routes=Routes.OWN_FOR_TEAM,
+        seed=80402,
+    ),
 }

@@ -56,7 +56,7 @@ class _Difference:
         """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
         forms = (self._firing(post) if post.is_firing else self._ended(post) for post in self._incident.posts)
         due = list(filter(None, forms))
-        if any(not each.is_firing for each in due) and any(map(self._is_missing, self._incident.posts)):
+        if self._must_hold_ends(due):
             return [each for each in due if each.is_firing]
         return [*due, *self._earlier_ends(due)]
 
@@ -134,6 +134,23 @@ class _Difference:
             return False
         return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
 
+    def _must_hold_ends(self, due: Sequence[Outgoing]) -> bool:
+        """Return whether the ends among *due* must wait for an alert that the Alertmanager has lost.
+
+        Their message must list each alert that fires. An end that comes later needs only a group that stays open.
+        """
+        ends = [each.post for each in due if not each.is_firing]
+        missing = [post for post in self._incident.posts if self._is_missing(post)] if ends else []
+        if not missing:
+            return False
+        groups_of = self._holdings.groups_of
+        if any(post.is_firing for post in missing):
+            return True
+        posted = {each.post.fingerprint for each in due}
+        present = (post for post in self._failing if post.fingerprint in posted or self._holdings.is_listed(post))
+        kept_open = groups_of(*(post for post in present if not self._mutes.cover(post.labels, self._now)))
+        return not (groups_of(*ends) & groups_of(*missing)) <= kept_open
+
     def _is_missing(self, post: Post) -> bool:
         """Return whether the Alertmanager has lost *post* in a restart, and gets neither it nor its end for now."""
         if self._holdings.is_listed(post):
@@ -187,10 +204,15 @@ class _Difference:
         return is_acknowledged and (post.is_late or self._holdings.may_have_forgotten(post, self._now))
 
     @cached_property
-    def _going_on(self) -> set[AlertGroup]:
-        """The groups with an alert that notifies, and is known to be bad."""
+    def _failing(self) -> list[Post]:
+        """The alerts that notify, and are known to be bad."""
         heard = (post for post in self._incident.posts if post.is_firing and not post.muted_since)
-        return self._holdings.groups_of(*(post for post in heard if self._health(post) is BAD))
+        return [post for post in heard if self._health(post) is BAD]
+
+    @cached_property
+    def _going_on(self) -> set[AlertGroup]:
+        """The groups with a failing alert."""
+        return self._holdings.groups_of(*self._failing)
 
     def _is_true(self, post: Post) -> bool:
         """An end that comes late must not arrive during the subject's next outage."""
