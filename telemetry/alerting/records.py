@@ -1,5 +1,6 @@
 """The record of an alert, as it is stored and sent to peers. The encoded names of its fields never change. Pure."""
 
+import re
 from collections.abc import Iterable
 from enum import Enum
 from typing import NamedTuple
@@ -174,6 +175,11 @@ class IncidentDetails(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=T
     has_more_jobs: bool = False
     first_lines: tuple[str, ...] = ()
     """Without a known cause: why each of the first few *jobs* failed, or "" if that is not known."""
+
+    @property
+    def names(self) -> set[str]:
+        """The parts of a *name* that lists clients. One such as "5 more" is the name of no client."""
+        return set(re.split(", | and ", self.name))
 
     def is_caused_by(self, cause: Cause) -> bool:
         """Return whether the incident's title names *cause*."""

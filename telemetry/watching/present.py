@@ -1,6 +1,6 @@
 """What one process knows of its region at one moment. Every message and every heading of an open incident asks here."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -9,7 +9,7 @@ from telemetry.alerting.causes import CauseKind
 from telemetry.alerting.health import BAD, UNKNOWN, Good, Health
 from telemetry.alerting.lifecycle import GAP_SECONDS
 from telemetry.alerting.opening import restated
-from telemetry.alerting.records import AlertRecord, Ending, RecordKey, Subject
+from telemetry.alerting.records import AlertRecord, Ending, RecordKey, SharedIncident, Subject
 from telemetry.alerting.results import Finding
 from telemetry.jobs.alerts.present import health_of
 from telemetry.jobs.alerts.warnings import GENERAL
@@ -226,12 +226,15 @@ class Present:
         return replace(restated(record, finding), shared_incident=None)
 
     def _are_its_clients_back(self, record: AlertRecord) -> bool:
-        """Return whether the record blames clients, and every alert about clients has ended with a recovery since."""
-        details = record.shared_incident.details if record.shared_incident else None
-        if details is None or details.kind not in _CLIENT_CAUSES or self._store.notified(*_CLIENT_ALERTS):
+        """Return whether the record blames clients, and every alert about them has ended with a recovery."""
+        shared = record.shared_incident
+        if shared is None or shared.details is None or shared.details.kind not in _CLIENT_CAUSES:
             return False
-        endings = {ended.ending for alert in _CLIENT_ALERTS for ended in self._store.ended(alert, record.opened_at)}
-        return endings == {Ending.RECOVERED}
+        enabled = filter(self._store.thresholds.is_enabled, _CLIENT_ALERTS)
+        still_open = [each for alert in enabled for each in self._store.open(alert).values()]
+        ended = [each for alert in _CLIENT_ALERTS for each in self._store.ended(alert, shared.since)]
+        alerts = _about_blamed_clients([*still_open, *ended], shared)
+        return {each.ending for each in alerts} == {Ending.RECOVERED}
 
     def _without_open_record(self, record: AlertRecord) -> Health:
         if record.job and not self.is_seen(record.job):
@@ -266,6 +269,19 @@ class Present:
 
     def _groups(self, job: Subject) -> dict[str, Group]:
         return self._workload.groups_of(job) if self._workload else {}
+
+
+def _about_blamed_clients(alerts: Sequence[AlertRecord], shared: SharedIncident) -> Sequence[AlertRecord]:
+    """Return the *alerts* about the clients that are the cause of *shared*; all of them if these cannot be told apart."""
+    single = [each for each in alerts if each.alert == CLIENT_DOWN.name]
+    names = shared.details.names if shared.details else set()
+    named = [each for each in single if each.subject[0] in names]
+    if named and names == {each.subject[0] for each in named}:
+        return named
+    for many in alerts:
+        if many.alert == MANY_CLIENTS_DOWN.name and many.incident == shared.incident and many.evidence.names:
+            return [many, *(each for each in single if each.argument in many.evidence.names)]
+    return alerts
 
 
 def _was_broken_by_variable(record: AlertRecord) -> bool:

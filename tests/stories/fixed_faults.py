@@ -550,5 +550,16 @@ STORIES = {
         Event(892.7, Kind.SERVE_STOPS, "first", 78.2),
         until=1300,
     ),
+    "returned_client_is_blamed_while_another_one_is_down": story(
+        Setup.NOTIFY,
+        Event(30, Kind.CLIENTS_DIE, "store-1", 298.2),
+        Event(44.9, Kind.CHECKS_FAIL, "api", 320.8),
+        Event(164.3, Kind.CRASH, "admin", 57.2),
+        Event(193.6, Kind.SERVICE_FAILS, "POINTS_TO_RESULT", 160.9),
+        Event(238.2, Kind.CLIENTS_DIE, "edge-1", 178.8),
+        Event(399.2, Kind.SERVE_STOPS, "first", 158.6),
+        until=600,
+        seed=80241,
+    ),
     **dict(_long_stories()),
 }

@@ -1,7 +1,6 @@
 """What a message about an incident has, and what it may say of each member. Pure."""
 
 import math
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
@@ -81,7 +80,7 @@ def implied_by(incident: Incident, down: Iterable[Member]) -> set[Subject]:
     """Return the jobs that are *down*, and the clients that are their cause. A warning about these adds nothing."""
     jobs = {member.record.job for member in down if member.record.alert == JOB_DOWN.name}
     details = incident.shared.details if incident.shared and jobs else None
-    return jobs | {(name,) for name in (re.split(", | and ", details.name) if details else ())}
+    return jobs | {(name,) for name in (details.names if details else ())}
 
 
 def is_implied(member: Member, implied: set[Subject]) -> bool:
