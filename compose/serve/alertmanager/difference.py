@@ -56,7 +56,7 @@ class _Difference:
         """An end must not reach a group that lacks an alert which is not over, because it would close that group."""
         forms = (self._firing(post) if post.is_firing else self._ended(post) for post in self._incident.posts)
         due = list(filter(None, forms))
-        if any(not each.is_firing for each in due) and any(map(self._is_missing, self._incident.posts)):
+        if self._must_hold_ends(due):
             return [each for each in due if each.is_firing]
         return [*due, *self._earlier_ends(due)]
 
@@ -81,16 +81,28 @@ class _Difference:
         return None if sent and is_fresh and sent.content == outgoing.content else outgoing
 
     def _ended(self, post: Post) -> Outgoing | None:
-        if sent := self._sent_end(post):
+        if sent := self._holdings.sent_end(post):
             return self._corrected(post, sent)
-        if not (self._is_end_due(post) and self._is_true(post)):
+        if not self._is_end_due(post):
+            return self._as_late(post) if self._awaits_first_turn(post) and self._is_true(post) else None
+        if not self._is_true(post):
             return None
         if self._needs_page(post):
             return self._outgoings.late(post)
         if self._awaits_late_page(post):
-            late, sent = self._outgoings.late(post), self._holdings.sent(post)
-            return None if sent and sent.content == late.content else late
+            return self._as_late(post)
         return self._outgoings.end(post, is_listed=self._holdings.is_listed(post))
+
+    def _as_late(self, post: Post) -> Outgoing | None:
+        """Let a listed alert say that it is over, unless it does so already."""
+        late = self._outgoings.late(post)
+        sent = self._holdings.sent(post)
+        return None if sent and sent.content == late.content else late
+
+    def _awaits_first_turn(self, post: Post) -> bool:
+        """Return whether *post* keeps firing after its end, because a group may still have to send its page."""
+        last_turn_at = post.may_end_at.get(self._url, 0.0) - NOTIFIED_SECONDS
+        return self._holdings.is_listed(post) and self._now < last_turn_at
 
     def _earlier_ends(self, due: Sequence[Outgoing]) -> list[Outgoing]:
         """Return the ends that the message about *due* must repeat.
@@ -103,7 +115,9 @@ class _Difference:
             return []
         notifying = self._holdings.groups_of(*news)
         posted = {each.post.fingerprint for each in due}
-        ends = [post for post in self._incident.posts if post.fingerprint not in posted and self._sent_end(post)]
+        ends = [
+            post for post in self._incident.posts if post.fingerprint not in posted and self._holdings.sent_end(post)
+        ]
         if len(ends) > EARLIER_ENDS_MAX:
             return []
         return [self._outgoings.end(post, is_listed=True) for post in ends if self._may_repeat(post, notifying)]
@@ -120,9 +134,22 @@ class _Difference:
             return False
         return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
 
-    def _sent_end(self, post: Post) -> Sent | None:
-        sent = self._holdings.sent(post)
-        return sent if sent and not sent.is_firing and not sent.is_swallowed else None
+    def _must_hold_ends(self, due: Sequence[Outgoing]) -> bool:
+        """Return whether the ends among *due* must wait for an alert that the Alertmanager has lost.
+
+        Their message must list each alert that fires. An end that comes later needs only a group that stays open.
+        """
+        ends = [each.post for each in due if not each.is_firing]
+        missing = [post for post in self._incident.posts if self._is_missing(post)] if ends else []
+        if not missing:
+            return False
+        groups_of = self._holdings.groups_of
+        if any(post.is_firing for post in missing):
+            return True
+        posted = {each.post.fingerprint for each in due}
+        present = (post for post in self._failing if post.fingerprint in posted or self._holdings.is_listed(post))
+        kept_open = groups_of(*(post for post in present if not self._mutes.cover(post.labels, self._now)))
+        return not (groups_of(*ends) & groups_of(*missing)) <= kept_open
 
     def _is_missing(self, post: Post) -> bool:
         """Return whether the Alertmanager has lost *post* in a restart, and gets neither it nor its end for now."""
@@ -130,7 +157,7 @@ class _Difference:
             return False
         if post.is_firing:
             return not self._holdings.is_held(post) and not self._may_post_again(post)
-        is_withheld = not self._sent_end(post) and self._is_end_due(post) and not self._is_true(post)
+        is_withheld = not self._holdings.sent_end(post) and self._is_end_due(post) and not self._is_true(post)
         return is_withheld and not self._has_successor(post)
 
     def _may_post_again(self, post: Post) -> bool:
@@ -149,7 +176,9 @@ class _Difference:
         old = (
             post for post in self._incident.posts if post.resolved_at and self._now - post.resolved_at > DOUBT_SECONDS
         )
-        return any(self._is_end_due(post) and not (self._sent_end(post) or post.end_notified_by) for post in old)
+        return any(
+            self._is_end_due(post) and not (self._holdings.sent_end(post) or post.end_notified_by) for post in old
+        )
 
     def _is_end_due(self, post: Post) -> bool:
         if self._url not in post.holders and not (post.is_owed and not post.is_unheard):
@@ -175,10 +204,15 @@ class _Difference:
         return is_acknowledged and (post.is_late or self._holdings.may_have_forgotten(post, self._now))
 
     @cached_property
-    def _going_on(self) -> set[AlertGroup]:
-        """The groups with an alert that notifies, and is known to be bad."""
+    def _failing(self) -> list[Post]:
+        """The alerts that notify, and are known to be bad."""
         heard = (post for post in self._incident.posts if post.is_firing and not post.muted_since)
-        return self._holdings.groups_of(*(post for post in heard if self._health(post) is BAD))
+        return [post for post in heard if self._health(post) is BAD]
+
+    @cached_property
+    def _going_on(self) -> set[AlertGroup]:
+        """The groups with a failing alert."""
+        return self._holdings.groups_of(*self._failing)
 
     def _is_true(self, post: Post) -> bool:
         """An end that comes late must not arrive during the subject's next outage."""
