@@ -15,6 +15,9 @@ from alert_rules.queries.tree import Binary, Call, Matcher, Node, Selector, oper
 _TARGET = "cluster, region, job, instance"
 """Other exporters on an agent's host may have the same `instance`."""
 _OF_A_CLIENT = "nomad_client_allocations_running"
+_OF_A_SERVER = "nomad_raft_appliedIndex or nomad_nomad_heartbeat_active"
+_NOMADS_JOBS = "present_over_time(outrider:scrape_job[30d])"
+"""The range outlasts Prometheus's default retention, so the alerts about listed agents last as long as their outage."""
 _UP_OF_ROLE: dict[tuple[Matcher, ...], str] = {
     (Matcher(ROLE, "=", SERVER_ROLE),): series.SERVER_TARGET_UP.name,
     (Matcher(ROLE, "=", CLIENT_ROLE),): series.CLIENT_TARGET_UP.name,
@@ -51,20 +54,26 @@ def role_rules(dialect: Dialect) -> list[Recorded]:
     """Return the rules that record `up` of the servers, and `up` of the clients."""
     return [
         Recorded(
-            series.SERVER_METRICS,
+            series.SCRAPE_JOB,
             Group.QUORUM,
-            f"group by ({_TARGET}) (nomad_raft_appliedIndex or nomad_nomad_heartbeat_active)",
+            f"group by (cluster, region, job) (nomad_runtime_num_goroutines or {_OF_A_SERVER} or {_OF_A_CLIENT})",
+            why="Other programs use the label `role` too, so the rules read only the targets of these jobs.",
         ),
         Recorded(
             series.SERVER_TARGET_UP,
             Group.QUORUM,
             f"""
-            {_labelled(SERVER_ROLE, CLIENT_ROLE, dialect)}
-            or (
-              {_candidates(SERVER_ROLE, dialect)}
-              and on ({_TARGET}) present_over_time(outrider:server_metrics[1d])
-              unless on ({_TARGET}) ({_OF_A_CLIENT} unless on ({_TARGET}) outrider:server_metrics)
+            (
+              {_labelled(SERVER_ROLE, CLIENT_ROLE, dialect)}
+              or (
+                {_candidates(SERVER_ROLE, dialect)}
+                and on ({_TARGET}) (
+                  present_over_time(nomad_raft_appliedIndex[1d]) or present_over_time(nomad_nomad_heartbeat_active[1d])
+                )
+                unless on ({_TARGET}) ({_OF_A_CLIENT} unless on ({_TARGET}) ({_OF_A_SERVER}))
+              )
             )
+            and on (cluster, region, job) {_NOMADS_JOBS}
             """,
             why="A target is a server if its labels say so, or if it had a server's series within a day. `unless` leaves"
             " out a client that has taken over the address of a former server.",
@@ -79,9 +88,12 @@ def role_rules(dialect: Dialect) -> list[Recorded]:
             series.CLIENT_TARGET_UP,
             Group.CLIENTS,
             f"""
-            {_labelled(CLIENT_ROLE, SERVER_ROLE, dialect)}
-            or ({_candidates(CLIENT_ROLE, dialect)} and on ({_TARGET}) {_OF_A_CLIENT})
-            or ({_candidates(CLIENT_ROLE, dialect)} == 0 and on ({_TARGET}) present_over_time(outrider:client_stopped[7d]))
+            (
+              {_labelled(CLIENT_ROLE, SERVER_ROLE, dialect)}
+              or ({_candidates(CLIENT_ROLE, dialect)} and on ({_TARGET}) {_OF_A_CLIENT})
+              or ({_candidates(CLIENT_ROLE, dialect)} == 0 and on ({_TARGET}) present_over_time(outrider:client_stopped[7d]))
+            )
+            and on (cluster, region, job) {_NOMADS_JOBS}
             """,
             why="A target is a client if its labels say so, if it has a client's series, or if it had them until it failed.",
         ),

@@ -83,7 +83,9 @@ SERVERS_UNSCRAPED = _recorded(
 # The mixin's steps, which replace the settings and the label `role`.
 
 _of_target = partial(_recorded, unit=Unit.BOOLEAN, labels=(*_INSTANCE, "job"), present=Presence.WHEN_CONFIGURED)
-SERVER_METRICS = _of_target("outrider:server_metrics", "1 for each target with a series that only servers export.")
+SCRAPE_JOB = _of_target(
+    "outrider:scrape_job", "1 for each scrape job that has a series of Nomad.", labels=(*_REGION, "job")
+)
 CLIENT_STOPPED = _of_target("outrider:client_stopped", "1 for each client whose scrapes have just begun to fail.")
 _like_up = partial(_of_target, labels=tuple(sorted(TARGET_LABELS)))
 SERVER_TARGET_UP = _like_up("outrider:server_target_up", "`up` of the servers, with all its labels.")

@@ -69,7 +69,25 @@ def test_the_series_of_a_target_show_its_role(selectors):
 
 @needs_promtool
 def test_a_label_shows_the_role_of_a_server_that_never_answered():
-    assert [{"s1": 0}] == results("outrider:server_up", {'up{instance="s1",role="server"}': "0x5"}, 1)
+    series = servers(ALWAYS, "s1") | {'up{job="nomad",instance="s2",role="server"}': "0x5"}
+
+    assert [{"s1": 1, "s2": 0}] == results("outrider:server_up", series, 1)
+
+
+@needs_promtool
+@pytest.mark.parametrize("role", ["server", "client"])
+def test_a_label_shows_no_role_in_a_scrape_job_without_nomad(role):
+    series = {f'up{{job="k3s",instance="k1",role="{role}"}}': FAILS}
+
+    assert [{}] == results(f"outrider:{role}_target_up", series, 25)
+
+
+@needs_promtool
+def test_dead_servers_with_a_label_still_page_after_three_days():
+    place = 'job="nomad",instance="s1",role="server"'
+    series = {f"up{{{place}}}": "1x9 0x4400", f"{OF_SERVER}{{{place}}}": VANISHES}
+
+    assert [{"": 1}] == results("NomadQuorumLost", series, 3 * 24 * 60, every=180)
 
 
 @needs_promtool

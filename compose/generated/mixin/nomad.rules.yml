@@ -6,27 +6,39 @@ groups:
   interval: 15s
   rules:
 
-  # 1 for each target with a series that only servers export.
-  - record: outrider:server_metrics
+  # 1 for each scrape job that has a series of Nomad. Other programs use the label `role` too, so the rules read only
+  # the targets of these jobs.
+  - record: outrider:scrape_job
     expr: |-
-      group by (cluster, region, job, instance) (
-        nomad_raft_appliedIndex
+      group by (cluster, region, job) (
+        nomad_runtime_num_goroutines
+        or nomad_raft_appliedIndex
         or nomad_nomad_heartbeat_active
+        or nomad_client_allocations_running
       )
 
   # `up` of the servers, with all its labels. A target is a server if its labels say so, or if it had a server's series
   # within a day. `unless` leaves out a client that has taken over the address of a former server.
   - record: outrider:server_target_up
     expr: |-
-      up{role="server"}
-      or (
-        up
-        and on (cluster, region, job, instance) present_over_time(outrider:server_metrics[1d])
-        unless on (cluster, region, job, instance) (
-          nomad_client_allocations_running
-          unless on (cluster, region, job, instance) outrider:server_metrics
+      (
+        up{role="server"}
+        or (
+          up
+          and on (cluster, region, job, instance) (
+            present_over_time(nomad_raft_appliedIndex[1d])
+            or present_over_time(nomad_nomad_heartbeat_active[1d])
+          )
+          unless on (cluster, region, job, instance) (
+            nomad_client_allocations_running
+            unless on (cluster, region, job, instance) (
+              nomad_raft_appliedIndex
+              or nomad_nomad_heartbeat_active
+            )
+          )
         )
       )
+      and on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
 
   # `up` of each server that is still a target.
   - record: outrider:server_up
@@ -222,15 +234,18 @@ groups:
   # if it had them until it failed.
   - record: outrider:client_target_up
     expr: |-
-      up{role="client"}
-      or (
-        up
-        and on (cluster, region, job, instance) nomad_client_allocations_running
+      (
+        up{role="client"}
+        or (
+          up
+          and on (cluster, region, job, instance) nomad_client_allocations_running
+        )
+        or (
+          up == 0
+          and on (cluster, region, job, instance) present_over_time(outrider:client_stopped[7d])
+        )
       )
-      or (
-        up == 0
-        and on (cluster, region, job, instance) present_over_time(outrider:client_stopped[7d])
-      )
+      and on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
 
   # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. Also 1 when `serve` has
   # just found its replacement. It has so few samples that other rules can look a week back for the last one. Only
