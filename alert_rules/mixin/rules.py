@@ -13,20 +13,23 @@ from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Times
 from alert_rules.fallbacks import WHY_OVERRULED
-from alert_rules.mixin.targets import EXPECTED_SERVERS, role_rules, with_recorded_roles
+from alert_rules.mixin.scrape_jobs import cluster_label_of, for_each_cluster
+from alert_rules.mixin.targets import EXPECTED_SERVERS, client_rules, server_rules, with_recorded_roles
 from alert_rules.mixin.texts import with_optional_places, with_own_texts
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, RecordingRule
-from alert_rules.model.spec import windows
+from alert_rules.model.spec import AlertSpec, windows
 from alert_rules.queries import series
+from alert_rules.queries.dialect import CLUSTER, REGION, Dialect
 from alert_rules.queries.matchers import equal, one_of
 from alert_rules.queries.parsing import parse
+from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import without
 from alert_rules.queries.tree import Node, Selector, selectors, transformed
 from alert_rules.recording.rules import filled
-from alert_rules.rule_set import RuleGroup, RuleSet, comments_of, group_documents, rule_groups, rule_set
+from alert_rules.rule_set import Rule, RuleGroup, RuleSet, comments_of, group_documents, rule_groups, rule_set
 from telemetry.scrape.duration import format_duration
 
 _SPECS = (
@@ -57,6 +60,15 @@ _OF_DASHBOARDS = (
 _MEANS = (series.RAFT_BUSY_RATIO, series.SCHEDULING_MILLISECONDS)
 _OF_LEADERS = (series.LEADER, series.LEADER_HEARD)
 
+_HAVE_SCRAPE_JOBS = (
+    series.SCRAPE_JOB,
+    series.SERVER_TARGET_UP,
+    series.CLIENT_JOB,
+    series.CLIENT_STOPPED,
+    series.CLIENT_TARGET_UP,
+)
+"""Their rules are written for each scrape job already."""
+
 _TIMES = Times(scrape_interval_seconds=SLOWEST_SECONDS, evaluation_interval_seconds=15.0)
 
 
@@ -86,10 +98,11 @@ def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the content of the rule file, and the comment above each group and rule by its name."""
     settings = mixin_settings(chosen)
     groups = _groups(settings)
-    content = group_documents(groups, settings, replace(settings.dialect, clusters=()))
-    for rule in (rule for group in content["groups"] for rule in group["rules"] if "alert" in rule):
-        del rule["annotations"]["runbook_url"]
-        rule["annotations"] = {name: with_optional_places(text) for name, text in rule["annotations"].items()}
+    dialect = replace(settings.dialect, clusters=())
+    content = group_documents(groups, settings, dialect)
+    for group, written in zip(groups, content["groups"], strict=True):
+        for rule, document in zip(group.rules, written["rules"], strict=True):
+            document |= _for_unlabelled_clusters(rule, group.subject, document, dialect)
     comments = comments_of(groups)
     for name, duration in windows(settings).items():
         comments = {rule: text.replace(f"`windows.{name}`", duration) for rule, text in comments.items()}
@@ -98,39 +111,68 @@ def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
 
 def inhibit_rules(chosen: RuleSettings) -> list[dict[str, Any]]:
     """Return the `inhibit_rules` that leave one notification for one fault."""
-    inhibited: dict[str, list[str]] = {}
-    for spec in _SPECS:
-        pages = (page.name for page in spec.fallback.inhibited_by) if spec.fallback else ()
-        for cause in ALERTS.intersection((*spec.silenced_by, *pages)):
-            inhibited.setdefault(cause, []).append(spec.alert)
-    return [
-        {
-            "source_matchers": [equal("alertname", spec.alert)],
-            "target_matchers": [one_of("alertname", inhibited[spec.alert])],
-            "equal": chosen.dialect.grouping(("cluster", "region")),
-        }
-        for spec in _SPECS
-        if spec.alert in inhibited
-    ]
+    rules = []
+    for cause in _SPECS:
+        inhibited = [spec for spec in _SPECS if cause.alert in _causes_of(spec)]
+        if not inhibited:
+            continue
+        shared = {cluster_label_of(spec.group) for spec in (cause, *inhibited)}
+        place = (CLUSTER, REGION, *shared) if len(shared) == 1 else (CLUSTER, REGION)
+        rules.append(
+            {
+                "source_matchers": [equal("alertname", cause.alert)],
+                "target_matchers": [one_of("alertname", [spec.alert for spec in inhibited])],
+                "equal": chosen.dialect.grouping(place),
+            }
+        )
+    return rules
+
+
+def _causes_of(spec: AlertSpec) -> set[str]:
+    """Return the alerts that inhibit the alert of *spec*."""
+    pages = spec.fallback.inhibited_by if spec.fallback else ()
+    return {*spec.silenced_by, *(page.name for page in pages)}
+
+
+def _for_unlabelled_clusters(rule: Rule, group: Group, document: dict[str, Any], dialect: Dialect) -> dict[str, Any]:
+    """Return the entries of the *document* of *rule* that change, because targets may lack the label `cluster`."""
+    if isinstance(rule, RecordingRule) and rule.record in _HAVE_SCRAPE_JOBS:
+        return {}
+    tree = rule.named()[1] if isinstance(rule, AlertRule) else parse(rule.expr)
+    changed: dict[str, Any] = {"expr": printed(dialect.translated(for_each_cluster(tree, group)))}
+    if isinstance(rule, AlertRule):
+        texts = document["annotations"]
+        del texts["runbook_url"]
+        changed["annotations"] = {name: with_optional_places(text, group) for name, text in texts.items()}
+    return changed
 
 
 def _groups(settings: RuleSettings) -> list[RuleGroup]:
     full = rule_set(settings)
-    recording = filled(role_rules(settings.dialect), settings)
-    for rule in _with_expected_servers(full.recording, settings):
-        if expr := _on_nomad(rule.expr, recording):
+    recording: list[RecordingRule] = []
+    for rule in _with_targets(full.recording, settings):
+        if rule.record in _HAVE_SCRAPE_JOBS:
+            recording.append(rule)
+        elif expr := _on_nomad(rule.expr, recording):
             recording.append(replace(rule, expr=expr))
     memory = windows(settings)["servers"]
     alerts = [_alone(with_own_texts(rule, memory), recording) for rule in full.alerts if rule.alert in ALERTS]
     return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
 
 
-def _with_expected_servers(recording: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
-    """Return *recording* with a measured number of expected servers. Each rule follows those that it reads."""
+def _with_targets(recording: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
+    """Return *recording* with the mixin's rules about its targets. Each rule follows those that it reads."""
     rules = {rule.record: rule for rule in recording if rule.record is not series.SERVERS_EXPECTED}
     server_up = rules.pop(series.SERVER_UP)
     majority = replace(rules.pop(series.SERVERS_QUORUM), group=Group.QUORUM)
-    return [server_up, *filled(EXPECTED_SERVERS, settings), majority, *rules.values()]
+    return [
+        *filled(server_rules(settings.dialect), settings),
+        server_up,
+        *filled(EXPECTED_SERVERS, settings),
+        majority,
+        *filled(client_rules(settings.dialect), settings),
+        *rules.values(),
+    ]
 
 
 def _on_nomad(expr: str, recording: Sequence[RecordingRule]) -> str:

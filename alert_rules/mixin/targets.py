@@ -26,7 +26,7 @@ _UP_OF_ROLE: dict[tuple[Matcher, ...], str] = {
 EXPECTED_SERVERS = (
     Recorded(series.SERVERS_TARGETED, Group.QUORUM, "count by (cluster, region) (outrider:server_up)"),
     Recorded(
-        series.SERVERS_LASTING,
+        series.SERVERS_STEADY,
         Group.QUORUM,
         """
         outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[$servers])
@@ -38,7 +38,7 @@ EXPECTED_SERVERS = (
     Recorded(
         series.SERVERS_REMEMBERED,
         Group.QUORUM,
-        "2 * ceil(max_over_time(outrider:servers_lasting[$servers]) / 2) - 1",
+        "2 * ceil(max_over_time(outrider:servers_steady[$servers]) / 2) - 1",
         why="A stopped server leaves service discovery, and must still count. A second or fourth server adds no"
         " failure tolerance, and is usually a replacement.",
     ),
@@ -50,14 +50,23 @@ EXPECTED_SERVERS = (
 )
 
 
-def role_rules(dialect: Dialect) -> list[Recorded]:
-    """Return the rules that record `up` of the servers, and `up` of the clients."""
+def server_rules(dialect: Dialect) -> list[Recorded]:
+    """Return the rules that record Nomad's scrape jobs, and `up` of the servers."""
     return [
         Recorded(
             series.SCRAPE_JOB,
             Group.QUORUM,
-            f"group by (cluster, region, job) (nomad_runtime_num_goroutines or {_OF_A_SERVER} or {_OF_A_CLIENT})",
-            why="Other programs use the label `role` too, so the rules read only the targets of these jobs.",
+            f"""
+            label_replace(
+              label_replace(
+                group by (cluster, region, job) (nomad_runtime_num_goroutines or {_OF_A_SERVER} or {_OF_A_CLIENT}),
+                "scrape_job", "$1", "job", "(.+)"
+              ),
+              "scrape_job", "", "cluster", ".+"
+            )
+            """,
+            why="Other programs use the label `role` too, so the rules read only the targets of these jobs. Without a"
+            " label for the cluster, `scrape_job` has the job's name, and keeps the clusters apart.",
         ),
         Recorded(
             series.SERVER_TARGET_UP,
@@ -73,10 +82,28 @@ def role_rules(dialect: Dialect) -> list[Recorded]:
                 unless on ({_TARGET}) ({_OF_A_CLIENT} unless on ({_TARGET}) ({_OF_A_SERVER}))
               )
             )
-            and on (cluster, region, job) {_NOMADS_JOBS}
+            * on (cluster, region, job) group_left (scrape_job) {_NOMADS_JOBS}
             """,
             why="A target is a server if its labels say so, or if it had a server's series within a day. `unless` leaves"
             " out a client that has taken over the address of a former server.",
+        ),
+    ]
+
+
+def client_rules(dialect: Dialect) -> list[Recorded]:
+    """Return the rules that record the cluster of each scrape job's clients, and `up` of the clients."""
+    return [
+        Recorded(
+            series.CLIENT_JOB,
+            Group.CLIENTS,
+            f"""
+            {_NOMADS_JOBS} * on (cluster, region) group_left (scrape_job) (
+              outrider:servers_expected > bool 0
+              and on (cluster, region) count by (cluster, region) (outrider:servers_expected) == 1
+            )
+            or on (cluster, region, job) {_NOMADS_JOBS}
+            """,
+            why="If only one job has servers, all clients belong to them. Otherwise each job keeps its own name.",
         ),
         Recorded(
             series.CLIENT_STOPPED,
@@ -93,7 +120,7 @@ def role_rules(dialect: Dialect) -> list[Recorded]:
               or ({_candidates(CLIENT_ROLE, dialect)} and on ({_TARGET}) {_OF_A_CLIENT})
               or ({_candidates(CLIENT_ROLE, dialect)} == 0 and on ({_TARGET}) present_over_time(outrider:client_stopped[7d]))
             )
-            and on (cluster, region, job) {_NOMADS_JOBS}
+            * on (cluster, region, job) group_left (scrape_job) outrider:client_job
             """,
             why="A target is a client if its labels say so, if it has a client's series, or if it had them until it failed.",
         ),
@@ -101,7 +128,7 @@ def role_rules(dialect: Dialect) -> list[Recorded]:
 
 
 def with_recorded_roles(node: Node) -> Node:
-    """Return *node* with the series of `role_rules` in place of `up{role="..."}`."""
+    """Return *node* with the series of `server_rules` and `client_rules` in place of `up{role="..."}`."""
     match node:
         case Selector("up", matchers, None) if matchers in _UP_OF_ROLE:
             return replace(node, name=_UP_OF_ROLE[matchers], matchers=())

@@ -4,6 +4,8 @@ import re
 from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, agents, clients, quorum, raft, scheduler
+from alert_rules.mixin.scrape_jobs import cluster_label_of
+from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule
 from alert_rules.texts.views import CLUSTER, RAFT, SCHEDULER, On
 
@@ -29,7 +31,7 @@ _REWORDED = {
     "lower `expected_servers` instead": "remove the old targets from Prometheus, and silence this alert for {memory}",
     "Run `outrider check`.": "Open the list of targets in Prometheus.",
     ", but Outrider cannot see whether the jobs still run": "",
-    "changes will be lost.": "changes will be lost. If you run several clusters or regions, give their targets different labels.",
+    "changes will be lost.": "changes will be lost. If you run several clusters, give each its own label or scrape job.",
 }
 """Replaces the advice that needs an installation."""
 
@@ -60,6 +62,16 @@ def with_own_texts(rule: AlertRule, memory: str) -> AlertRule:
     )
 
 
-def with_optional_places(template: str) -> str:
-    """Return *template* so that it names a cluster or region only if the alert has that label."""
-    return _PLACE.sub(r"{{ with \g<label> }}\g<words> {{ . }}{{ end }}", template)
+def with_optional_places(template: str, group: Group) -> str:
+    """Return *template* so that it names a cluster or region only if the alert has a label for it.
+
+    Without the label `cluster`, the scrape job names the cluster. *group* is that of the alert.
+    """
+
+    def optional(place: re.Match[str]) -> str:
+        name = place["label"]
+        if place["words"].endswith("cluster"):
+            name = f"or {name} $labels.{cluster_label_of(group)}"
+        return f"{{{{ with {name} }}}}{place['words']} {{{{ . }}}}{{{{ end }}}}"
+
+    return _PLACE.sub(optional, template)

@@ -83,18 +83,19 @@ SERVERS_UNSCRAPED = _recorded(
 # The mixin's steps, which replace the settings and the label `role`.
 
 _of_target = partial(_recorded, unit=Unit.BOOLEAN, labels=(*_INSTANCE, "job"), present=Presence.WHEN_CONFIGURED)
-SCRAPE_JOB = _of_target(
-    "outrider:scrape_job", "1 for each scrape job that has a series of Nomad.", labels=(*_REGION, "job")
-)
+SCRAPE_JOB_LABEL = "scrape_job"
+_of_scrape_job = partial(_of_target, labels=(*_REGION, "job", SCRAPE_JOB_LABEL))
+SCRAPE_JOB = _of_scrape_job("outrider:scrape_job", "1 for each scrape job that has a series of Nomad.")
+CLIENT_JOB = _of_scrape_job("outrider:client_job", "1 for each scrape job, with the `scrape_job` of its clients.")
 CLIENT_STOPPED = _of_target("outrider:client_stopped", "1 for each client whose scrapes have just begun to fail.")
-_like_up = partial(_of_target, labels=tuple(sorted(TARGET_LABELS)))
+_like_up = partial(_of_target, labels=(*sorted(TARGET_LABELS), SCRAPE_JOB_LABEL))
 SERVER_TARGET_UP = _like_up("outrider:server_target_up", "`up` of the servers, with all its labels.")
 CLIENT_TARGET_UP = _like_up("outrider:client_target_up", "`up` of the clients, with all its labels.")
 SERVERS_TARGETED = _recorded(
     "outrider:servers_targeted", "Servers that are targets; absent at 0.", present=Presence.WHEN_CONFIGURED
 )
-SERVERS_LASTING = _recorded(
-    "outrider:servers_lasting", "The number of servers to remember.", present=Presence.WHEN_CONFIGURED
+SERVERS_STEADY = _recorded(
+    "outrider:servers_steady", "The number of servers to remember.", present=Presence.WHEN_CONFIGURED
 )
 SERVERS_REMEMBERED = _recorded(
     "outrider:servers_remembered", "The most servers within `windows.servers`, rounded down to an odd number."

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from alert_rules.choices.settings import SHIPPED, Windows
-from alert_rules.mixin.rules import mixin_file
+from alert_rules.mixin.rules import inhibit_rules, mixin_file
 from alert_rules.mixin.texts import DASHBOARDS
 from alert_rules.output.mixin_files import PROMETHEUS_FILE, TEST_FILE, mixin_files
 from tests.alert_rules.asking import Question, ask, rules_in
@@ -32,6 +32,40 @@ def target(name, up, *metrics, job="nomad", labels=""):
 
 def servers(up, *names):
     return {selector: values for name in names for selector, values in target(name, up, OF_SERVER).items()}
+
+
+def cluster(job, *ups, index=7):
+    """Return the series of a server for each of *ups*. The first is the leader for as long as it is up."""
+    series = {}
+    for number, up in enumerate(ups, start=1):
+        series |= target(f"s{number}", up, OF_SERVER, job=job)
+    leader = f'{{job="{job}",instance="s1"}}'
+    while_leading = series[OF_SERVER + leader]
+    series[f"nomad_raft_leader_lastContact_count{leader}"] = while_leading.replace("1x", "0+250x")
+    for number in range(2, len(ups) + 1):
+        answers = series[f'{OF_SERVER}{{job="{job}",instance="s{number}"}}']
+        if ups[0] == ALWAYS:
+            peer = f'{{job="{job}",instance="s1",peer_id="s{number}"}}'
+            series[f"nomad_raft_replication_heartbeat_count{peer}"] = answers.replace("1x", "0+250x")
+    series[f"nomad_raft_lastIndex{leader}"] = while_leading
+    series[f"nomad_nomad_heartbeat_active{leader}"] = while_leading.replace("1x", "2x")
+    indexes = [selector for selector in series if "Index{" in selector]
+    return series | {selector: series[selector].replace("1x", f"{index}x") for selector in indexes}
+
+
+def clients(job, *ups, labels=""):
+    """Return the series of a client for each of *ups*."""
+    series = {}
+    for number, up in enumerate(ups, start=1):
+        series |= target(f"{job}-c{number}", up, OF_CLIENT, job=job, labels=labels)
+    return series
+
+
+def firing(series, *minutes):
+    """Return the name and the scrape job of each alert that fires at each of *minutes*."""
+    questions = [Question('ALERTS{alertstate="firing"}', 60 * at) for at in minutes]
+    answers = ask(PROMTOOLS[-1], [mixin_file(SHIPPED)[0]], series, 60, questions, 15)
+    return [{(each.labels["alertname"], each.labels.get("scrape_job", "")) for each in samples} for samples in answers]
 
 
 def results(name, series, *minutes, settings=SHIPPED, every=15):
@@ -96,6 +130,62 @@ def test_a_selector_leaves_out_the_servers_of_other_jobs():
     settings = replace(SHIPPED, selectors={"server": 'job="nomad"'})
 
     assert [{"ours": 1}] == results("outrider:server_up", series, 1, settings=settings)
+
+
+@needs_promtool
+def test_two_healthy_clusters_without_labels_raise_nothing():
+    series = cluster("prod", ALWAYS, ALWAYS, ALWAYS, index=90_000) | cluster("staging", ALWAYS, ALWAYS, ALWAYS)
+    series |= clients("prod", ALWAYS, ALWAYS) | clients("staging", ALWAYS, ALWAYS)
+
+    assert [set()] == firing(series, 25)
+
+
+@needs_promtool
+@pytest.mark.parametrize("up", [FAILS, VANISHES])
+def test_a_lost_quorum_pages_beside_a_healthy_cluster_with_the_same_server_names(up):
+    series = cluster("prod", up, up, ALWAYS) | cluster("staging", ALWAYS, ALWAYS, ALWAYS)
+
+    [alerts] = firing(series, 15)
+
+    assert ("NomadQuorumLost", "prod") in alerts
+    assert {"prod"} == {scrape_job for _, scrape_job in alerts}
+
+
+@needs_promtool
+def test_a_cluster_with_a_label_may_have_a_scrape_job_for_each_server():
+    series = cluster("nomad", ALWAYS, ALWAYS, FAILS)
+    split = {
+        re.sub(r'job="nomad",instance="(\w+)"', r'cluster="prod",job="\1",instance="\1"', selector): values
+        for selector, values in series.items()
+    }
+
+    assert [{("NomadQuorumAtRisk", ""), ("NomadServerDown", "")}] == firing(split, 20)
+
+
+@needs_promtool
+def test_clients_in_their_own_scrape_jobs_belong_to_the_only_cluster():
+    series = cluster("servers", ALWAYS, ALWAYS, ALWAYS) | clients("east", FAILS) | clients("west", FAILS)
+
+    assert [{("NomadManyClientsDown", "servers"), ("NomadClientDown", "servers")}] == firing(series, 15)
+
+
+@needs_promtool
+def test_beside_several_clusters_each_scrape_job_of_clients_counts_alone():
+    series = cluster("prod", ALWAYS, ALWAYS, ALWAYS) | cluster("staging", ALWAYS, ALWAYS, ALWAYS)
+    series |= clients("large", *[ALWAYS] * 20) | clients("small", FAILS, FAILS)
+
+    assert [{("NomadManyClientsDown", "small"), ("NomadClientDown", "small")}] == firing(series, 15)
+
+
+def test_a_page_inhibits_only_the_alerts_of_its_own_scrape_job():
+    of_pages = [
+        rule
+        for rule in inhibit_rules(SHIPPED)
+        for name, alert in ALERTS.items()
+        if alert["labels"]["severity"] == "critical" and rule["source_matchers"] == [f'alertname="{name}"']
+    ]
+
+    assert {("cluster", "region", "scrape_job")} == {tuple(rule["equal"]) for rule in of_pages}
 
 
 @needs_promtool

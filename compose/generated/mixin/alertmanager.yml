@@ -8,6 +8,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadNoLeader"
   target_matchers:
@@ -15,6 +16,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadQuorumAtRisk"
   target_matchers:
@@ -22,6 +24,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadClusterShrunk"
   target_matchers:
@@ -29,6 +32,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadServerDown"
   target_matchers:
@@ -36,6 +40,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadRaftSaturated"
   target_matchers:
@@ -43,6 +48,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadLeaseLost"
   target_matchers:
@@ -50,6 +56,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadFollowersSlow"
   target_matchers:
@@ -57,6 +64,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadCommitSlow"
   target_matchers:
@@ -71,6 +79,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadClientDown"
   target_matchers:
@@ -78,6 +87,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - scrape_job
 - source_matchers:
   - alertname="NomadNoSchedulerWorkers"
   target_matchers:
@@ -85,6 +95,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - job
 - source_matchers:
   - alertname="NomadSchedulingSlow"
   target_matchers:
@@ -92,6 +103,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - job
 - source_matchers:
   - alertname="NomadEvaluationsStuck"
   target_matchers:
@@ -99,6 +111,7 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - job
 - source_matchers:
   - alertname="NomadPlanQueueBacklog"
   target_matchers:
@@ -106,3 +119,4 @@ inhibit_rules:
   equal:
   - cluster
   - region
+  - job

@@ -7,14 +7,21 @@ groups:
   rules:
 
   # 1 for each scrape job that has a series of Nomad. Other programs use the label `role` too, so the rules read only
-  # the targets of these jobs.
+  # the targets of these jobs. Without a label for the cluster, `scrape_job` has the job's name, and keeps the clusters
+  # apart.
   - record: outrider:scrape_job
     expr: |-
-      group by (cluster, region, job) (
-        nomad_runtime_num_goroutines
-        or nomad_raft_appliedIndex
-        or nomad_nomad_heartbeat_active
-        or nomad_client_allocations_running
+      label_replace(
+        label_replace(
+          group by (cluster, region, job) (
+            nomad_runtime_num_goroutines
+            or nomad_raft_appliedIndex
+            or nomad_nomad_heartbeat_active
+            or nomad_client_allocations_running
+          ),
+          "scrape_job", "$1", "job", "(.+)"
+        ),
+        "scrape_job", "", "cluster", ".+"
       )
 
   # `up` of the servers, with all its labels. A target is a server if its labels say so, or if it had a server's series
@@ -37,20 +44,19 @@ groups:
             )
           )
         )
-      )
-      and on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
+      ) * on (cluster, region, job) group_left (scrape_job) present_over_time(outrider:scrape_job[30d])
 
   # `up` of each server that is still a target.
   - record: outrider:server_up
-    expr: max by (cluster, region, instance) (outrider:server_target_up)
+    expr: max by (cluster, region, scrape_job, instance) (outrider:server_target_up)
 
   # Servers that are targets; absent at 0.
   - record: outrider:servers_targeted
-    expr: count by (cluster, region) (outrider:server_up)
+    expr: count by (cluster, region, scrape_job) (outrider:server_up)
 
   # The number of servers to remember. New servers run for a while beside those that they replace. So more than three
   # count only if the region has had as many for half of the time.
-  - record: outrider:servers_lasting
+  - record: outrider:servers_steady
     expr: |-
       outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[1d])
       or clamp_max(outrider:servers_targeted, 3)
@@ -58,7 +64,7 @@ groups:
   # The most servers within 1d, rounded down to an odd number. A stopped server leaves service discovery, and must still
   # count. A second or fourth server adds no failure tolerance, and is usually a replacement.
   - record: outrider:servers_remembered
-    expr: 2 * ceil(max_over_time(outrider:servers_lasting[1d]) / 2) - 1
+    expr: 2 * ceil(max_over_time(outrider:servers_steady[1d]) / 2) - 1
 
   # The number of servers that the region should have.
   - record: outrider:servers_expected
@@ -73,7 +79,7 @@ groups:
   # Servers whose last scrape succeeded.
   - record: outrider:servers_up
     expr: |-
-      sum by (cluster, region) (outrider:server_up)
+      sum by (cluster, region, scrape_job) (outrider:server_up)
       or 0 * outrider:servers_expected
 
   # 1 if a server is the leader, and otherwise 0. Only a leader measures its contact with followers, if it has any, and
@@ -82,9 +88,9 @@ groups:
   # Prometheus would return an old 1 for five minutes.
   - record: outrider:server_leads
     expr: |-
-      max by (cluster, region, instance) (
+      max by (cluster, region, scrape_job, instance) (
         outrider:server_target_up
-        and on (cluster, region, instance) (
+        and on (cluster, region, job, instance) (
           (
             irate(nomad_raft_leader_lastContact_count[3m]) > 0
             and nomad_raft_leader_lastContact_count
@@ -101,9 +107,9 @@ groups:
   # is lost. Nomad's gauges keep their values for a minute.
   - record: outrider:server_follows
     expr: |-
-      max by (cluster, region, instance) (
+      max by (cluster, region, scrape_job, instance) (
         outrider:server_target_up
-        and on (cluster, region, instance) (
+        and on (cluster, region, job, instance) (
           irate(nomad_raft_rpc_processHeartbeat_count[3m]) > 0
           and nomad_raft_rpc_processHeartbeat_count
         )
@@ -125,15 +131,14 @@ groups:
   # time for its first scrapes.
   - record: outrider:leader_signals
     expr: |-
-      count by (cluster, region) (
+      count by (cluster, region, scrape_job) (
         outrider:server_leads == 1
         or outrider:server_follows == 1
         or (
           outrider:leader_heard
-          unless on (cluster, region) (
-            count_over_time(up[3m])
-            and present_over_time(outrider:server_target_up[3m])
-          ) > 2
+          unless on (cluster, region, scrape_job) count_over_time(up[3m])
+            * ignoring (scrape_job) group_right () present_over_time(outrider:server_target_up[3m])
+            > 2
         )
       )
       or 0 * outrider:servers_expected offset 3m
@@ -142,18 +147,19 @@ groups:
   # server exports `appliedIndex`. A leader's gauge without its counters means that a filter drops them.
   - record: outrider:servers_blind
     expr: |-
-      count by (cluster, region) (
+      count by (cluster, region, scrape_job) (
         outrider:server_up == 1
-        unless on (cluster, region, instance) (
+        unless on (cluster, region, scrape_job, instance) (
           nomad_raft_appliedIndex
-          unless on (cluster, region, instance) (
+          unless on (cluster, region, job, instance) (
             nomad_nomad_autopilot_healthy
-            unless on (cluster, region, instance) (
+            unless on (cluster, region, job, instance) (
               nomad_raft_leader_lastContact_count
               or nomad_nomad_eval_dequeue_count
             )
           )
         )
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
       or 0 * outrider:servers_expected
 
@@ -168,7 +174,7 @@ groups:
       severity: critical
     annotations:
       title: Quorum lost
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has lost its quorum{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has lost its quorum{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Start the servers that are down, or restore the network to them. Most or all servers do not answer Prometheus. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
@@ -181,13 +187,14 @@ groups:
     expr: |-
       outrider:leader_signals == 0
       and outrider:servers_blind < outrider:servers_expected
-      unless on (cluster, region) (
-        nomad_nomad_autopilot_healthy
-        unless on (cluster, region) (
+      unless on (cluster, region, scrape_job) (
+        nomad_nomad_autopilot_healthy * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        unless on (cluster, region, scrape_job) (
           nomad_raft_leader_lastContact_count
           or nomad_nomad_eval_dequeue_count
           or nomad_raft_rpc_processHeartbeat_count
         )
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
     for: 1m30s
     keep_firing_for: 1m
@@ -195,7 +202,7 @@ groups:
       severity: critical
     annotations:
       title: No leader
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has no leader{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has no leader{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
@@ -204,15 +211,15 @@ groups:
   # Two leaders at once mean that the servers have split into two clusters. `for` is longer than a former leader can
   # still look like one.
   - alert: NomadTwoLeaders
-    expr: sum by (cluster, region) (outrider:server_leads) > 1
+    expr: sum by (cluster, region, scrape_job) (outrider:server_leads) > 1
     for: 3m30s
     keep_firing_for: 3m
     labels:
       severity: critical
     annotations:
       title: Two leaders
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has two leaders{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: Run `nomad operator raft list-peers -address SERVER_URL -region REGION` for each server, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. If you run several clusters or regions, give their targets different labels.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has two leaders{{ with $labels.region }} in region {{ . }}{{ end }}.
+      description: Run `nomad operator raft list-peers -address SERVER_URL -region REGION` for each server, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. If you run several clusters, give each its own label or scrape job.
       __dashboardUid__: outrider-raft
       __panelId__: '62430'
 
@@ -220,6 +227,17 @@ groups:
 - name: outrider-clients
   interval: 15s
   rules:
+
+  # 1 for each scrape job, with the `scrape_job` of its clients. If only one job has servers, all clients belong to
+  # them. Otherwise each job keeps its own name.
+  - record: outrider:client_job
+    expr: |-
+      present_over_time(outrider:scrape_job[30d])
+        * on (cluster, region) group_left (scrape_job) (
+          outrider:servers_expected > bool 0
+          and on (cluster, region) count by (cluster, region) (outrider:servers_expected) == 1
+        )
+      or on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
 
   # 1 for each client whose scrapes have just begun to fail. It has so few samples that the next rule can look a week
   # back.
@@ -244,62 +262,54 @@ groups:
           up == 0
           and on (cluster, region, job, instance) present_over_time(outrider:client_stopped[7d])
         )
-      )
-      and on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
+      ) * on (cluster, region, job) group_left (scrape_job) outrider:client_job
 
   # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. Also 1 when `serve` has
   # just found its replacement. It has so few samples that other rules can look a week back for the last one. Only
   # `serve` can tell that a client was replaced, and its verdict must outlast it.
   - record: outrider:client_stopped_drained
     expr: |-
-      group by (cluster, region, instance) (
-        (
-          resets(up[3m])
-          and present_over_time(outrider:client_target_up[3m])
-        ) > 0
-        and on (cluster, region, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[3m])
+      group by (cluster, region, scrape_job, instance) (
+        resets(up[3m]) * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m]) > 0
+        and on (cluster, region, job, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[3m])
       )
       or 0
-        * group by (cluster, region, instance) (
-          (
-            resets(up[3m])
-            and present_over_time(outrider:client_target_up[3m])
-          ) > 0
+        * group by (cluster, region, scrape_job, instance) (
+          resets(up[3m]) * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
+          > 0
         )
 
   # Clients that Prometheus scrapes.
   - record: outrider:clients_targeted
     expr: |-
-      count by (cluster, region) (outrider:client_target_up)
+      count by (cluster, region, scrape_job) (outrider:client_target_up)
       or 0 * outrider:servers_expected
 
   # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count. A
   # restarted Prometheus returns the last sample of a removed target for five minutes. The range leaves it out.
   - record: outrider:clients_down
     expr: |-
-      count by (cluster, region) (
+      count by (cluster, region, scrape_job) (
         outrider:client_target_up == 0
-        and (
-          present_over_time(up[3m])
-          and present_over_time(outrider:client_target_up[3m])
-        )
-        unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
+        and present_over_time(up[3m])
+          * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
+        unless on (cluster, region, scrape_job, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
       )
       or 0 * outrider:servers_expected
 
   # Clients that have a heartbeat timer on the current leader; absent without a leader.
   - record: outrider:heartbeats_active
     expr: |-
-      max by (cluster, region) (
-        nomad_nomad_heartbeat_active
-        and on (cluster, region, instance) outrider:leader
+      max by (cluster, region, scrape_job) (
+        nomad_nomad_heartbeat_active * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
   # Heartbeats that clients missed within 5m. A frozen leader finds all its timers expired when it continues. So only
   # the present leader counts.
   - record: outrider:heartbeats_missed
     expr: |-
-      sum by (cluster, region) (
+      sum by (cluster, region, scrape_job) (
         sum_over_time(
           clamp_min(
             nomad_nomad_heartbeat_invalidate_count
@@ -310,8 +320,8 @@ groups:
             ),
             0
           )[5m:1m]
-        )
-        and on (cluster, region, instance) outrider:leader
+        ) * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
   # The clients that do not answer Prometheus reach both a share and a number, so that one client of a small region does
@@ -323,7 +333,7 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: Many clients of Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} are down{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Many clients of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} are down{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients are down or unreachable. `nomad node status -address SERVER_URL -region REGION` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity.
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
@@ -337,9 +347,10 @@ groups:
         unless on (cluster, region) nomad_client_allocations_running{node_status="initializing"}
       )
       or (
-        sum by (cluster, region) (
+        sum by (cluster, region, scrape_job) (
           nomad_nomad_heartbeat_invalidate_count
-          and on (cluster, region, instance) outrider:leader
+            * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+          and on (cluster, region, scrape_job, instance) outrider:leader
         )
         and outrider:clients_gone == 0
       )
@@ -348,7 +359,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Some Nomad clients are running but have missed heartbeats{{ with $labels.cluster }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Some Nomad clients are running but have missed heartbeats{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad replaces their allocations if the jobs allow it, so two copies of an allocation may be running. Clients affected: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients.'
       ends_also_if: the client dies or the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -363,21 +374,19 @@ groups:
   # reported as a server. The range leaves out a target that was removed while Prometheus restarted.
   - alert: NomadClientDown
     expr: |-
-      max by (cluster, region, instance, datacenter) (
+      max by (cluster, region, scrape_job, instance, datacenter) (
         outrider:client_target_up == 0
-        and (
-          present_over_time(up[3m])
-          and present_over_time(outrider:client_target_up[3m])
-        )
+        and present_over_time(up[3m])
+          * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
         unless outrider:server_target_up
       )
-      unless on (cluster, region, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
+      unless on (cluster, region, scrape_job, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
     for: 3m
     labels:
       severity: warning
       role: client
     annotations:
-      summary: Nomad client {{ $labels.instance }}{{ with $labels.cluster }} of cluster {{ . }}{{ end }} is down.
+      summary: Nomad client {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is down.
       description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client. Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running.
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
@@ -389,23 +398,19 @@ groups:
 
   # 1 for each client whose last scrape failed; absent for other clients.
   - record: outrider:client_silent
-    expr: group by (cluster, region, instance) (outrider:client_target_up == 0)
+    expr: group by (cluster, region, scrape_job, instance) (outrider:client_target_up == 0)
 
   # Times that a client's scrapes began to fail within 10m, plus the clients that stayed down or were removed. A client
   # can miss a heartbeat each time it fails, so each failure counts.
   - record: outrider:clients_gone
     expr: |-
-      sum by (cluster, region) (
-        (
-          resets(up[10m])
-          and present_over_time(outrider:client_target_up[10m])
-        ) > 0
-        or on (cluster, region, instance) outrider:client_silent
+      sum by (cluster, region, scrape_job) (
+        resets(up[10m]) * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[10m]) > 0
+        or on (cluster, region, scrape_job, instance) outrider:client_silent
         or (
-          (
-            last_over_time(up[10m])
-            and present_over_time(outrider:client_target_up[10m])
-          ) == 1
+          last_over_time(up[10m])
+            * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[10m])
+            == 1
           unless outrider:client_target_up
         )
       )
@@ -414,7 +419,7 @@ groups:
   # Clients that answer scrapes but are not registered with the leader; 0 without a leader.
   - record: outrider:clients_unheard
     expr: |-
-      (sum by (cluster, region) (outrider:client_target_up) > 0) - outrider:heartbeats_active
+      (sum by (cluster, region, scrape_job) (outrider:client_target_up) > 0) - outrider:heartbeats_active
       or 0 * outrider:servers_expected
 
   # The leader limits the heartbeats per second. More clients get a longer interval, so a dead client is noticed later.
@@ -425,7 +430,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad has too many clients for its heartbeat rate limit{{ with $labels.cluster }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad has too many clients for its heartbeat rate limit{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Raise `max_heartbeats_per_second` on the servers. The servers are limited to 50 heartbeats per second. To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result, Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m.
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -440,12 +445,14 @@ groups:
   # it dies. Autopilot calls it healthy for another 37 to 66 s.
   - record: outrider:voters_healthy
     expr: |-
-      min by (cluster, region) (
+      min by (cluster, region, scrape_job) (
         1
-        + max by (cluster, region) (
-          count by (cluster, region, instance) (
-            irate(nomad_raft_replication_heartbeat_count[3m]) > 0
-            and nomad_raft_replication_heartbeat_count
+        + max by (cluster, region, scrape_job) (
+          count by (cluster, region, scrape_job, instance) (
+            (
+              irate(nomad_raft_replication_heartbeat_count[3m]) > 0
+              and nomad_raft_replication_heartbeat_count
+            ) * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
           )
         )
       )
@@ -454,11 +461,12 @@ groups:
   # which servers lag or have no vote, and the healthy voters show a death sooner.
   - record: outrider:failure_tolerance
     expr: |-
-      min by (cluster, region) (
+      min by (cluster, region, scrape_job) (
         label_replace(
-          max by (cluster, region) (
+          max by (cluster, region, scrape_job) (
             nomad_nomad_autopilot_failure_tolerance
-            and on (cluster, region, instance) outrider:leader
+              * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+            and on (cluster, region, scrape_job, instance) outrider:leader
           ),
           "count", "first", "", ""
         )
@@ -473,9 +481,9 @@ groups:
   # 1 while autopilot on the current leader reports every server as healthy; absent without a leader.
   - record: outrider:autopilot_healthy
     expr: |-
-      max by (cluster, region) (
-        nomad_nomad_autopilot_healthy
-        and on (cluster, region, instance) outrider:leader
+      max by (cluster, region, scrape_job) (
+        nomad_nomad_autopilot_healthy * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
   # Servers that are known to work, minus those whose last scrape succeeded. The leader knows how many servers work. If
@@ -487,20 +495,18 @@ groups:
         outrider:voters_healthy
         or (
           outrider:servers_quorum
-          and on (cluster, region) outrider:leader_heard
+          and on (cluster, region, scrape_job) outrider:leader_heard
         )
         or (
           outrider:servers_expected
-          unless on (cluster, region) (
-            last_over_time(up[3m])
-            and present_over_time(outrider:server_target_up[3m])
-          )
+          unless on (cluster, region, scrape_job) last_over_time(up[3m])
+            * ignoring (scrape_job) group_right () present_over_time(outrider:server_target_up[3m])
         )
       )
       - (
-        sum by (cluster, region) (
+        sum by (cluster, region, scrape_job) (
           last_over_time(up[3m])
-          and present_over_time(outrider:server_target_up[3m])
+          * ignoring (scrape_job) group_right () present_over_time(outrider:server_target_up[3m])
         )
         or 0 * outrider:servers_expected
       )
@@ -520,7 +526,7 @@ groups:
       severity: warning
     annotations:
       title: Quorum at risk
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has too few healthy servers{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has too few healthy servers{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Bring the missing server back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If you removed the server on purpose, remove the old targets from Prometheus, and silence this alert for 1d. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
@@ -538,7 +544,7 @@ groups:
       severity: warning
     annotations:
       title: Cluster shrunk
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has fewer servers than expected{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has fewer servers than expected{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Bring the dead servers back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If you shut them down on purpose, remove the old targets from Prometheus, and silence this alert for 1d. Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
@@ -557,7 +563,7 @@ groups:
       severity: warning
     annotations:
       title: Cluster unhealthy
-      summary: A Nomad server is unhealthy or is not a voter{{ with $labels.cluster }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: A Nomad server is unhealthy or is not a voter{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Run `nomad operator api -address SERVER_URL -region REGION /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a voter. The region tolerates fewer failures than it should.
       __dashboardUid__: outrider-raft
       __panelId__: '350998'
@@ -587,25 +593,26 @@ groups:
   # The present time for each server, while all expected servers are targets.
   - record: outrider:server_listed_seconds
     expr: |-
-      time() * group by (cluster, region, instance, datacenter) (outrider:server_target_up)
-      and on (cluster, region) count by (cluster, region) (outrider:server_target_up) >= outrider:servers_expected
+      time() * group by (cluster, region, scrape_job, instance, datacenter) (outrider:server_target_up)
+      and on (cluster, region, scrape_job) count by (cluster, region, scrape_job) (outrider:server_target_up)
+        >= outrider:servers_expected
 
   # 1 for each server that has left service discovery and has not been replaced. It was a target when the region last
   # had all its servers, within 1d.
   - record: outrider:server_vanished
     expr: |-
-      group by (cluster, region, instance, datacenter) (
+      group by (cluster, region, scrape_job, instance, datacenter) (
         last_over_time(outrider:server_listed_seconds[1d])
-        == on (cluster, region) group_left () max by (cluster, region) (
+        == on (cluster, region, scrape_job) group_left () max by (cluster, region, scrape_job) (
           last_over_time(outrider:server_listed_seconds[1d])
         )
       )
-      unless on (cluster, region, instance) outrider:server_up
+      unless on (cluster, region, scrape_job, instance) outrider:server_up
 
   # A server has not answered Prometheus for longer than a restart, or has left service discovery.
   - alert: NomadServerDown
     expr: |-
-      max by (cluster, region, instance, datacenter) (outrider:server_target_up) == 0
+      max by (cluster, region, scrape_job, instance, datacenter) (outrider:server_target_up) == 0
       or outrider:server_vanished
     for: 4m
     labels:
@@ -613,7 +620,7 @@ groups:
       role: server
     annotations:
       title: Server {{ $labels.instance }} is down
-      summary: Nomad server {{ $labels.instance }}{{ with $labels.cluster }} of cluster {{ . }}{{ end }} is down.
+      summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is down.
       description: Bring this server back before another one fails. Prometheus cannot scrape the server.
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
@@ -628,7 +635,7 @@ groups:
   # the growth of each step.
   - record: outrider:elections
     expr: |-
-      sum by (cluster, region) (
+      sum by (cluster, region, scrape_job) (
         sum_over_time(
           clamp_min(
             nomad_raft_state_leader
@@ -639,13 +646,13 @@ groups:
             ),
             0
           )[10m:1m]
-        )
+        ) * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
 
   # Times a leader lost its lease within 10m. Counted in the same way as `outrider:elections`.
   - record: outrider:lease_losses
     expr: |-
-      sum by (cluster, region) (
+      sum by (cluster, region, scrape_job) (
         sum_over_time(
           clamp_min(
             nomad_raft_transition_leader_lease_timeout
@@ -656,7 +663,7 @@ groups:
             ),
             0
           )[10m:1m]
-        )
+        ) * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
 
   # A leader steps down when it does not reach a majority within its lease.
@@ -667,7 +674,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The leader of Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} keeps losing its lease{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: The leader of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} keeps losing its lease{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the network between the servers. Also check whether the leader's host freezes from time to time. A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers.
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-cluster
@@ -681,7 +688,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} keeps changing its leader{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} keeps changing its leader{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within 10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds.
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-cluster
@@ -696,28 +703,35 @@ groups:
   # counts, because Nomad's quantiles are NaN after ten idle seconds.
   - record: outrider:commit_milliseconds
     expr: |-
-      max by (cluster, region) (
-        rate(nomad_raft_commitTime_sum[3m]) / (rate(nomad_raft_commitTime_count[3m]) > 0)
-        and on (cluster, region, instance) outrider:leader
+      max by (cluster, region, scrape_job) (
+        rate(nomad_raft_commitTime_sum[3m])
+          / (rate(nomad_raft_commitTime_count[3m]) > 0)
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
   # Mean time since the current leader last had contact with its voters.
   - record: outrider:contact_milliseconds
     expr: |-
-      max by (cluster, region) (
-        rate(nomad_raft_leader_lastContact_sum[3m]) / (rate(nomad_raft_leader_lastContact_count[3m]) > 0)
-        and on (cluster, region, instance) outrider:leader
+      max by (cluster, region, scrape_job) (
+        rate(nomad_raft_leader_lastContact_sum[3m])
+          / (rate(nomad_raft_leader_lastContact_count[3m]) > 0)
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
   # Saturation of a server's main Raft thread or its FSM thread, whichever is higher.
   - record: outrider:raft_busy_ratio
     expr: |-
-      max by (cluster, region, instance) (
-        label_replace(
-          rate(nomad_raft_thread_main_saturation_sum[3m]) / (rate(nomad_raft_thread_main_saturation_count[3m]) > 0),
-          "thread", "main", "", ""
-        )
-        or rate(nomad_raft_thread_fsm_saturation_sum[3m]) / (rate(nomad_raft_thread_fsm_saturation_count[3m]) > 0)
+      max by (cluster, region, scrape_job, instance) (
+        (
+          label_replace(
+            rate(nomad_raft_thread_main_saturation_sum[3m])
+            / (rate(nomad_raft_thread_main_saturation_count[3m]) > 0),
+            "thread", "main", "", ""
+          )
+          or rate(nomad_raft_thread_fsm_saturation_sum[3m]) / (rate(nomad_raft_thread_fsm_saturation_count[3m]) > 0)
+        ) * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
 
   # Log entries that a server has not applied, although they are older than two scrapes plus ten seconds. The offset is
@@ -725,8 +739,13 @@ groups:
   - record: outrider:raft_lag_entries
     expr: |-
       clamp_min(
-        max by (cluster, region) (nomad_raft_lastIndex offset 2m30s)
-        - on (cluster, region) group_right () max by (cluster, region, instance) (nomad_raft_appliedIndex),
+        max by (cluster, region, scrape_job) (
+          nomad_raft_lastIndex offset 2m30s * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        )
+        - on (cluster, region, scrape_job) group_right () max by (cluster, region, scrape_job, instance) (
+          nomad_raft_appliedIndex
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        ),
         0
       )
 
@@ -742,7 +761,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad server {{ $labels.instance }}{{ with $labels.cluster }} of cluster {{ . }}{{ end }} has a saturated Raft thread.
+      summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} has a saturated Raft thread.
       description: 'Give this server a faster disk or more CPU, or reduce the writes{{ with $labels.region }} in region {{ . }}{{ end }}. In the last 3m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are slow. Heartbeats and elections may soon be delayed too.'
       ends_also_if: a server dies
       __dashboardUid__: outrider-raft
@@ -751,14 +770,17 @@ groups:
   # Every change in Nomad waits for a Raft commit.
   - alert: NomadCommitSlow
     expr: |-
-      max by (cluster, region) (rate(nomad_raft_commitTime_sum[3m]) / (rate(nomad_raft_commitTime_count[3m]) > 0))
-      > 100
+      max by (cluster, region, scrape_job) (
+        rate(nomad_raft_commitTime_sum[3m])
+        / (rate(nomad_raft_commitTime_count[3m]) > 0)
+        * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+      ) > 100
     for: 3m30s
     keep_firing_for: 4m30s
     labels:
       severity: warning
     annotations:
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} has slow Raft commits{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has slow Raft commits{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-raft
@@ -769,9 +791,14 @@ groups:
   # index jumps when a snapshot is restored.
   - record: outrider:raft_log_entries
     expr: |-
-      0 * group by (cluster, region, instance) (present_over_time(nomad_raft_snapshot_persist_count[1h]))
-      or max by (cluster, region, instance) (
+      0
+        * group by (cluster, region, scrape_job, instance) (
+          present_over_time(nomad_raft_snapshot_persist_count[1h])
+          * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
+        )
+      or max by (cluster, region, scrape_job, instance) (
         sum_over_time(clamp(nomad_raft_lastIndex - nomad_raft_lastIndex offset 1m, 0, 40000 / 4)[1h:1m])
+        * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       )
 
   # A server that takes no snapshots fills its disk, and restarts slowly.
@@ -782,7 +809,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad server {{ $labels.instance }}{{ with $labels.cluster }} of cluster {{ . }}{{ end }} is not taking snapshots of its Raft log.
+      summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is not taking snapshots of its Raft log.
       description: Check the server's log for snapshot errors. Also check its free disk space. This server{{ with $labels.region }} in region {{ . }}{{ end }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log will fill the disk. After a restart, the server has to replay the whole log.
       ends_also_if: a server dies
       __dashboardUid__: outrider-raft
@@ -791,15 +818,17 @@ groups:
   # The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.
   - alert: NomadFollowersSlow
     expr: |-
-      max by (cluster, region) (
-        rate(nomad_raft_leader_lastContact_sum[3m]) / (rate(nomad_raft_leader_lastContact_count[3m]) > 0)
+      max by (cluster, region, scrape_job) (
+        rate(nomad_raft_leader_lastContact_sum[3m])
+        / (rate(nomad_raft_leader_lastContact_count[3m]) > 0)
+        * on (cluster, region, job) group_left (scrape_job) outrider:scrape_job
       ) > 250 < 20 * 250
     for: 6m
     keep_firing_for: 7m30s
     labels:
       severity: warning
     annotations:
-      summary: Nomad followers are slow to answer their leader{{ with $labels.cluster }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad followers are slow to answer their leader{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api -address SERVER_URL -region REGION /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower.'
       ends_also_if: a server dies
       __dashboardUid__: outrider-raft
@@ -813,7 +842,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad server {{ $labels.instance }}{{ with $labels.cluster }} of cluster {{ . }}{{ end }} lags behind its leader.
+      summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} lags behind its leader.
       description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft entries behind the leader{{ with $labels.region }} of region {{ . }}{{ end }} (alert threshold: 1000). The server is not catching up, so its schedulers are using outdated data.'
       ends_also_if: a server dies
       __dashboardUid__: outrider-raft
@@ -827,7 +856,7 @@ groups:
   # An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.
   - alert: NomadNoSchedulerWorkers
     expr: |-
-      max by (cluster, region) (
+      max by (cluster, region, job) (
         nomad_nomad_broker_total_ready > 0
         and avg_over_time(nomad_nomad_broker_total_unacked[3m]) < 0.5
       )
@@ -836,7 +865,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: No Nomad scheduler worker is processing the waiting evaluations{{ with $labels.cluster }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: No Nomad scheduler worker is processing the waiting evaluations{{ with or $labels.cluster $labels.job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{ $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -849,29 +878,29 @@ groups:
 
   # Plans that wait to be applied.
   - record: outrider:plan_queue
-    expr: max by (cluster, region) (nomad_nomad_plan_queue_depth)
+    expr: max by (cluster, region, job) (nomad_nomad_plan_queue_depth)
 
   # Mean duration of a scheduler run, by scheduler; absent while nothing is scheduled.
   - record: outrider:scheduling_milliseconds
     expr: |-
       label_replace(
-        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_sum[3m]))
-        / (sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_service_count[3m])) > 0),
+        sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_service_sum[3m]))
+        / (sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_service_count[3m])) > 0),
         "scheduler", "service", "", ""
       )
       or label_replace(
-        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_sum[3m]))
-        / (sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_batch_count[3m])) > 0),
+        sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_batch_sum[3m]))
+        / (sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_batch_count[3m])) > 0),
         "scheduler", "batch", "", ""
       )
       or label_replace(
-        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_sum[3m]))
-        / (sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_system_count[3m])) > 0),
+        sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_system_sum[3m]))
+        / (sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_system_count[3m])) > 0),
         "scheduler", "system", "", ""
       )
       or label_replace(
-        sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_sum[3m]))
-        / (sum by (cluster, region) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_count[3m])) > 0),
+        sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_sum[3m]))
+        / (sum by (cluster, region, job) (rate(nomad_nomad_worker_invoke_scheduler_sysbatch_count[3m])) > 0),
         "scheduler", "sysbatch", "", ""
       )
 
@@ -887,7 +916,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The {{ $labels.scheduler }} scheduler of Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} is slow{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: The {{ $labels.scheduler }} scheduler of Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} is slow{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are placed late.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -901,7 +930,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Scheduler plans are piling up on the leader of Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Scheduler plans are piling up on the leader of Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert threshold: 10). The leader applies plans one at a time and cannot keep up.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -910,7 +939,7 @@ groups:
   # Plans that the leader rejected within 10m, by client.
   - record: outrider:plan_rejections
     expr: |-
-      sum by (cluster, region, node_id) (
+      sum by (cluster, region, job, node_id) (
         sum_over_time(
           clamp_min(
             nomad_nomad_plan_node_rejected
@@ -931,7 +960,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} keeps rejecting plans for client {{ $labels.node_id }}.
+      summary: Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} keeps rejecting plans for client {{ $labels.node_id }}.
       description: 'Restart the agent of client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}. If other clients have room for its allocations, drain it first. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -944,47 +973,47 @@ groups:
 
   # Evaluations that wait for a worker. Every server exports this gauge, and all but the leader report 0.
   - record: outrider:evaluations_ready
-    expr: max by (cluster, region) (nomad_nomad_broker_total_ready)
+    expr: max by (cluster, region, job) (nomad_nomad_broker_total_ready)
 
   # Evaluations that workers are processing.
   - record: outrider:evaluations_unacked
-    expr: max by (cluster, region) (nomad_nomad_broker_total_unacked)
+    expr: max by (cluster, region, job) (nomad_nomad_broker_total_unacked)
 
   # Evaluations that wait for capacity. Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue
   # 17722). It is read only where the series of single jobs are missing.
   - record: outrider:evaluations_blocked
     expr: |-
-      sum by (cluster, region) (nomad_nomad_job_summary_queued > bool 0)
-      or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked), 0)
+      sum by (cluster, region, job) (nomad_nomad_job_summary_queued > bool 0)
+      or clamp_min(max by (cluster, region, job) (nomad_nomad_blocked_evals_total_blocked), 0)
 
   # 1 for each job with queued allocations, while evaluations are blocked. If jobs lack their series, one series without
   # a job stands for them.
   - record: outrider:job_waiting
     expr: |-
-      group by (cluster, region, namespace, exported_job) (
+      group by (cluster, region, job, namespace, exported_job) (
         nomad_nomad_job_summary_queued > 0
         or (
           label_replace(
             label_replace(outrider:evaluations_blocked, "namespace", "", "", ""),
             "exported_job", "", "", ""
           )
-          unless on (cluster, region) nomad_nomad_job_summary_queued
+          unless on (cluster, region, job) nomad_nomad_job_summary_queued
         )
       )
-      and on (cluster, region) outrider:evaluations_blocked > 0
+      and on (cluster, region, job) outrider:evaluations_blocked > 0
 
   # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
   # worker hangs on it too.
   - alert: NomadEvaluationsStuck
     expr: |-
       outrider:evaluations_unacked > 0
-      unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count[2m])) > 0
+      unless sum by (cluster, region, job) (increase(nomad_nomad_eval_ack_count[2m])) > 0
     for: 3m
     keep_firing_for: 4m30s
     labels:
       severity: warning
     annotations:
-      summary: Evaluations are stuck in Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Evaluations are stuck in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing new allocations. Evaluations in progress: {{ $value }}.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -998,7 +1027,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Evaluations are piling up in Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Evaluations are piling up in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -1009,7 +1038,7 @@ groups:
   - alert: NomadEvaluationsBlocked
     expr: |-
       outrider:evaluations_blocked > 0
-      and on (cluster, region) (
+      and on (cluster, region, job) (
         outrider:job_waiting
         and outrider:job_waiting offset 15m
         and count_over_time(outrider:job_waiting[15m:1m]) * 60 > 0.9 * 900
@@ -1018,7 +1047,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }} cannot place some jobs{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} cannot place some jobs{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Run `nomad eval list -address SERVER_URL -region REGION -namespace ''*'' -status blocked` to find the jobs. `nomad job status -address SERVER_URL -region REGION` then shows why Nomad cannot place each job. At least one job has waited for longer than 15m. Blocked evaluations: {{ $value }}.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
@@ -1027,7 +1056,7 @@ groups:
   # Evaluations that followed a failed one within 10m.
   - record: outrider:follow_up_evaluations
     expr: |-
-      sum by (cluster, region) (
+      sum by (cluster, region, job) (
         sum_over_time(
           clamp_min(
             nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up"}
@@ -1049,7 +1078,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Evaluations are failing in Nomad{{ with $labels.cluster }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
+      summary: Evaluations are failing in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m. Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds.
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
