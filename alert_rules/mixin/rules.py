@@ -13,6 +13,7 @@ from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Times
 from alert_rules.fallbacks import WHY_OVERRULED
+from alert_rules.mixin.conditions import with_own_condition
 from alert_rules.mixin.scrape_jobs import cluster_label_of, for_each_cluster
 from alert_rules.mixin.targets import EXPECTED_SERVERS, client_rules, server_rules, with_recorded_roles
 from alert_rules.mixin.texts import with_optional_places, with_own_texts
@@ -157,6 +158,7 @@ def _groups(settings: RuleSettings) -> list[RuleGroup]:
             recording.append(replace(rule, expr=expr))
     memory = windows(settings)["servers"]
     alerts = [_alone(with_own_texts(rule, memory), recording) for rule in full.alerts if rule.alert in ALERTS]
+    alerts = [with_own_condition(rule, memory) for rule in alerts]
     return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
 
 
@@ -202,7 +204,7 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
     """Return *rule* as an ordinary alert that no `serve` decides or overrules."""
     expr = _on_nomad(rule.expr, recording)
     parts = (replace(part, expr=_on_nomad(part.expr, recording)) for part in rule.parts)
-    rule = replace(
+    return replace(
         rule,
         expr=expr,
         parts=tuple(part for part in parts if part.expr),
@@ -212,15 +214,6 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
         unit=resolve(expr).shape.unit or rule.unit,
         is_judged=False,
         is_timed_by_serve=False,
-    )
-    if rule.alert != MISSING.alert:
-        return rule
-    # Without any target, no series has the labels of a cluster.
-    return replace(
-        rule,
-        expr=f"{expr} or absent(outrider:servers_expected)",
-        summary="Prometheus is missing metrics of Nomad.",
-        why=f"{rule.why} Or no target is a server.",
     )
 
 

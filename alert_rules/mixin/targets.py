@@ -30,22 +30,19 @@ EXPECTED_SERVERS = (
         Group.QUORUM,
         """
         outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[$servers])
-        or clamp_max(outrider:servers_targeted, 3)
+        or clamp_max(outrider:servers_targeted, 3) == 3
         """,
-        why="New servers run for a while beside those that they replace. So more than three count only if the region"
-        " has had as many for half of the time.",
-    ),
-    Recorded(
-        series.SERVERS_REMEMBERED,
-        Group.QUORUM,
-        "2 * ceil(max_over_time(outrider:servers_steady[$servers]) / 2) - 1",
-        why="A stopped server leaves service discovery, and must still count. A second or fourth server adds no"
-        " failure tolerance, and is usually a replacement.",
+        why="New servers run for a while beside those that they replace. So a number counts only if the region has had"
+        " as many for half of the time. Three count at once.",
     ),
     Recorded(
         replace(series.SERVERS_EXPECTED, meaning="The number of servers that the region should have."),
         Group.QUORUM,
-        "outrider:servers_targeted > outrider:servers_remembered or outrider:servers_remembered",
+        """
+        outrider:servers_targeted > max_over_time(outrider:servers_steady[$servers])
+        or max_over_time(outrider:servers_steady[$servers])
+        """,
+        why="A stopped server leaves service discovery, and must still count.",
     ),
 )
 

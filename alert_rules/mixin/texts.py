@@ -28,6 +28,7 @@ _REWORDED = {
     "Bring the missing server back.": f"Bring the missing server back. {_WHICH_SERVERS}",
     "Bring the dead servers back.": f"Bring the dead servers back. {_WHICH_SERVERS}",
     "Most servers do not answer Prometheus.": f"Most or all servers do not answer Prometheus. {_WHICH_SERVERS}",
+    "If you removed the server on purpose, lower `expected_servers` instead.": "If it is gone for good, add a new one.",
     "lower `expected_servers` instead": "remove the old targets from Prometheus, and silence this alert for {memory}",
     "Run `outrider check`.": "Open the list of targets in Prometheus.",
     ", but Outrider cannot see whether the jobs still run": "",
@@ -35,8 +36,13 @@ _REWORDED = {
 }
 """Replaces the advice that needs an installation."""
 
-_ENDED_BY_FORGETTING = {
-    spec.alert for spec in (quorum.QUORUM_LOST, quorum.NO_LEADER, quorum.AT_RISK, quorum.SHRUNK, quorum.SERVER_DOWN)
+_SERVERS_FORGOTTEN = "the servers left service discovery {memory} ago, even if they are still down"
+_ENDS_ALSO_IF = {
+    quorum.QUORUM_LOST.alert: _SERVERS_FORGOTTEN,
+    quorum.NO_LEADER.alert: _SERVERS_FORGOTTEN,
+    quorum.AT_RISK.alert: "service discovery has had one server or none for {memory}",
+    quorum.SHRUNK.alert: _SERVERS_FORGOTTEN,
+    quorum.SERVER_DOWN.alert: _SERVERS_FORGOTTEN,
 }
 
 _IN_PARENTHESES = re.compile(r"\((cluster \{\{[^}]+\}\}), (region \{\{[^}]+\}\})\)")
@@ -48,10 +54,8 @@ def with_own_texts(rule: AlertRule, memory: str) -> AlertRule:
     description = " ".join(rule.description.removesuffix(BY_NAME[rule.alert].closing).split())
     for ours, plain in _REWORDED.items():
         description = description.replace(ours, plain.format(memory=memory))
-    if rule.alert in _ENDED_BY_FORGETTING:
-        rule = replace(
-            rule, ends_also_if=f"the servers left service discovery {memory} ago, even if they are still down"
-        )
+    if rule.alert in _ENDS_ALSO_IF:
+        rule = replace(rule, ends_also_if=_ENDS_ALSO_IF[rule.alert].format(memory=memory))
     panel = _PANELS.get(rule.alert, On(rule.dashboard, rule.panel))
     return replace(
         rule,

@@ -97,9 +97,6 @@ SERVERS_TARGETED = _recorded(
 SERVERS_STEADY = _recorded(
     "outrider:servers_steady", "The number of servers to remember.", present=Presence.WHEN_CONFIGURED
 )
-SERVERS_REMEMBERED = _recorded(
-    "outrider:servers_remembered", "The most servers within `windows.servers`, rounded down to an odd number."
-)
 
 # Values from our agent and our exporter, deduplicated to one series per server.
 

@@ -212,6 +212,15 @@ def test_a_vanished_region_pages_for_a_day():
 
 
 @needs_promtool
+def test_the_quorum_stays_at_risk_after_the_missing_server_is_forgotten():
+    three_days = 3 * 24 * 60
+    series = cluster("nomad", ALWAYS, ALWAYS, VANISHES)
+    series = {selector: values.replace("x30", f"x{three_days}") for selector, values in series.items()}
+
+    assert [{"": 1}] * 3 == results("NomadQuorumAtRisk", series, 20, 25 * 60, three_days, every=180)
+
+
+@needs_promtool
 def test_the_warning_that_precedes_the_page_does_not_claim_a_quorum():
     """A new Prometheus cannot page for four minutes, so the warning is the only message until then."""
     series = servers("1 0x9", "s1", "s2", "s3")

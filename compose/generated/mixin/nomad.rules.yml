@@ -54,23 +54,18 @@ groups:
   - record: outrider:servers_targeted
     expr: count by (cluster, region, scrape_job) (outrider:server_up)
 
-  # The number of servers to remember. New servers run for a while beside those that they replace. So more than three
-  # count only if the region has had as many for half of the time.
+  # The number of servers to remember. New servers run for a while beside those that they replace. So a number counts
+  # only if the region has had as many for half of the time. Three count at once.
   - record: outrider:servers_steady
     expr: |-
       outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[1d])
-      or clamp_max(outrider:servers_targeted, 3)
+      or clamp_max(outrider:servers_targeted, 3) == 3
 
-  # The most servers within 1d, rounded down to an odd number. A stopped server leaves service discovery, and must still
-  # count. A second or fourth server adds no failure tolerance, and is usually a replacement.
-  - record: outrider:servers_remembered
-    expr: 2 * ceil(max_over_time(outrider:servers_steady[1d]) / 2) - 1
-
-  # The number of servers that the region should have.
+  # The number of servers that the region should have. A stopped server leaves service discovery, and must still count.
   - record: outrider:servers_expected
     expr: |-
-      outrider:servers_targeted > outrider:servers_remembered
-      or outrider:servers_remembered
+      outrider:servers_targeted > max_over_time(outrider:servers_steady[1d])
+      or max_over_time(outrider:servers_steady[1d])
 
   # The majority of the expected servers.
   - record: outrider:servers_quorum
@@ -512,14 +507,15 @@ groups:
       )
 
   # The region tolerates no further failure. Without a leader, the servers that answer count, so the alert goes on
-  # firing when the quorum is lost. One or two servers never tolerate a failure.
+  # firing when the quorum is lost. Two servers count too, because they may be left of three. A single server never
+  # tolerates a failure.
   - alert: NomadQuorumAtRisk
     expr: |-
       (
         outrider:failure_tolerance
         or outrider:servers_up - outrider:servers_quorum
       ) <= 0
-      and outrider:servers_expected > 2
+      and max_over_time(outrider:servers_steady[1d]) > 1
     for: 2m
     keep_firing_for: 30s
     labels:
@@ -527,8 +523,8 @@ groups:
     annotations:
       title: Quorum at risk
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has too few healthy servers{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Bring the missing server back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If you removed the server on purpose, remove the old targets from Prometheus, and silence this alert for 1d. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
-      ends_also_if: the servers left service discovery 1d ago, even if they are still down
+      description: 'Bring the missing server back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If it is gone for good, add a new one. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
+      ends_also_if: service discovery has had one server or none for 1d
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
