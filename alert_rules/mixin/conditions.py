@@ -2,26 +2,67 @@
 
 from dataclasses import replace
 
-from alert_rules.alerts import agents, quorum
-from alert_rules.model.rule_types import AlertRule, RuleError
+from alert_rules.alerts import agents, clients, quorum
+from alert_rules.choices.settings import RuleSettings
+from alert_rules.model import budget
+from alert_rules.model.rule_types import AlertRule, RecordingRule, RuleError
+from alert_rules.model.spec import windows
+from alert_rules.queries import series
 from alert_rules.queries.parsing import parse
 from alert_rules.queries.tree import Node, operands, walk, with_operands
 
+_HANDOVER_SECONDS = 30.0
+"""Two rules hand a dead client over when it leaves service discovery. An evaluation between them sees neither."""
 
-def with_own_condition(rule: AlertRule, memory: str) -> AlertRule:
-    """Return *rule* with the mixin's condition. *memory* is how long the rules remember an agent."""
+
+def remembers_clients(settings: RuleSettings) -> bool:
+    """Return whether a client that leaves service discovery counts as down. A very short memory turns that off."""
+    return settings.windows.servers_seconds > budget.range_seconds(settings.times)
+
+
+def with_own_condition(rule: AlertRule, settings: RuleSettings) -> AlertRule:
+    """Return *rule* with the mixin's condition."""
     if rule.alert == quorum.AT_RISK.alert:
-        return _at_risk(rule, memory)
+        return _at_risk(rule, windows(settings)["servers"])
     if rule.alert == agents.MISSING.alert:
         return _metrics_missing(rule)
+    if rule.alert == clients.CLIENT_DOWN.alert and remembers_clients(settings):
+        return _client_down(rule)
+    if rule.alert == clients.MANY_DOWN.alert and remembers_clients(settings):
+        return _many_clients_down(rule)
     return rule
+
+
+def with_own_recording(rule: RecordingRule) -> RecordingRule:
+    """Return *rule* so that it also counts the clients of a scrape job that belongs to no servers."""
+    if rule.record not in (series.CLIENTS_TARGETED, series.CLIENTS_DOWN):
+        return rule
+    places = "group by (cluster, region) (outrider:client_job)"
+    return replace(rule, expr=_replaced(rule.expr, {"outrider:servers_expected": places}), why="")
+
+
+def _client_down(rule: AlertRule) -> AlertRule:
+    vanished = "outrider:client_vanished unless on (cluster, region, instance) outrider:server_vanished"
+    return replace(
+        rule,
+        expr=f"({rule.expr}) or ({vanished})",
+        why="A client does not answer Prometheus, or has left service discovery. One that was drained before is left"
+        " out, and an agent that is also a server is reported as a server.",
+        keep_firing_seconds=_HANDOVER_SECONDS,
+    )
+
+
+def _many_clients_down(rule: AlertRule) -> AlertRule:
+    counts = (series.CLIENTS_DOWN.name, series.CLIENTS_TARGETED.name)
+    with_vanished = {count: f"{count} + outrider:clients_vanished" for count in counts}
+    return replace(rule, expr=_replaced(rule.expr, with_vanished))
 
 
 def _at_risk(rule: AlertRule, memory: str) -> AlertRule:
     has_several = f"max_over_time(outrider:servers_steady[{memory}]) > 1"
     return replace(
         rule,
-        expr=_replaced(rule, {"outrider:servers_expected > 2": has_several}),
+        expr=_replaced(rule.expr, {"outrider:servers_expected > 2": has_several}),
         why=rule.why.replace(
             "One or two servers never tolerate a failure.",
             "Two servers count too, because they may be left of three. A single server never tolerates a failure.",
@@ -39,12 +80,12 @@ def _metrics_missing(rule: AlertRule) -> AlertRule:
     )
 
 
-def _replaced(rule: AlertRule, replacements: dict[str, str]) -> str:
-    """Return the expression of *rule* with other parts. Raises RuleError if it lacks one of the parts."""
-    tree = parse(rule.expr)
+def _replaced(expr: str, replacements: dict[str, str]) -> str:
+    """Return *expr* with other parts. Raises RuleError if it lacks one of the parts."""
+    tree = parse(expr)
     new = {parse(part): parse(other) for part, other in replacements.items()}
     if missing := new.keys() - set(walk(tree)):
-        raise RuleError(f"{rule.alert} no longer has {missing.pop()}; adapt alert_rules/mixin/conditions.py")
+        raise RuleError(f"{expr} no longer has {missing.pop()}; adapt alert_rules/mixin/conditions.py")
 
     def rewritten(node: Node) -> Node:
         if node in new:

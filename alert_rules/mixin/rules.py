@@ -13,9 +13,15 @@ from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Times
 from alert_rules.fallbacks import WHY_OVERRULED
-from alert_rules.mixin.conditions import with_own_condition
+from alert_rules.mixin.conditions import with_own_condition, with_own_recording
 from alert_rules.mixin.scrape_jobs import cluster_label_of, for_each_cluster
-from alert_rules.mixin.targets import EXPECTED_SERVERS, client_rules, server_rules, with_recorded_roles
+from alert_rules.mixin.targets import (
+    EXPECTED_SERVERS,
+    VANISHED_CLIENTS,
+    client_rules,
+    server_rules,
+    with_recorded_roles,
+)
 from alert_rules.mixin.texts import with_optional_places, with_own_texts
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
@@ -67,6 +73,7 @@ _HAVE_SCRAPE_JOBS = (
     series.CLIENT_JOB,
     series.CLIENT_STOPPED,
     series.CLIENT_TARGET_UP,
+    series.CLIENT_VANISHED,
 )
 """Their rules are written for each scrape job already."""
 
@@ -103,7 +110,7 @@ def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
     content = group_documents(groups, settings, dialect)
     for group, written in zip(groups, content["groups"], strict=True):
         for rule, document in zip(group.rules, written["rules"], strict=True):
-            document |= _for_unlabelled_clusters(rule, group.subject, document, dialect)
+            document.update(_for_unlabelled_clusters(rule, group.subject, document, dialect))
     comments = comments_of(groups)
     for name, duration in windows(settings).items():
         comments = {rule: text.replace(f"`windows.{name}`", duration) for rule, text in comments.items()}
@@ -155,16 +162,17 @@ def _groups(settings: RuleSettings) -> list[RuleGroup]:
         if rule.record in _HAVE_SCRAPE_JOBS:
             recording.append(rule)
         elif expr := _on_nomad(rule.expr, recording):
-            recording.append(replace(rule, expr=expr))
+            recording.append(with_own_recording(replace(rule, expr=expr)))
     memory = windows(settings)["servers"]
     alerts = [_alone(with_own_texts(rule, memory), recording) for rule in full.alerts if rule.alert in ALERTS]
-    alerts = [with_own_condition(rule, memory) for rule in alerts]
+    alerts = [with_own_condition(rule, settings) for rule in alerts]
     return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
 
 
 def _with_targets(recording: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
     """Return *recording* with the mixin's rules about its targets. Each rule follows those that it reads."""
-    rules = {rule.record: rule for rule in recording if rule.record is not series.SERVERS_EXPECTED}
+    replaced = (series.SERVERS_EXPECTED, series.CLIENT_STOPPED_DRAINED)
+    rules = {rule.record: rule for rule in recording if rule.record not in replaced}
     server_up = rules.pop(series.SERVER_UP)
     majority = replace(rules.pop(series.SERVERS_QUORUM), group=Group.QUORUM)
     return [
@@ -174,6 +182,7 @@ def _with_targets(recording: Sequence[RecordingRule], settings: RuleSettings) ->
         majority,
         *filled(client_rules(settings.dialect), settings),
         *rules.values(),
+        *filled(VANISHED_CLIENTS, settings),
     ]
 
 

@@ -15,12 +15,14 @@ from alert_rules.queries.tree import Binary, Call, Matcher, Node, Selector, oper
 _TARGET = "cluster, region, job, instance"
 """Other exporters on an agent's host may have the same `instance`."""
 _OF_A_CLIENT = "nomad_client_allocations_running"
+_OF_A_DRAINED_CLIENT = f'{_OF_A_CLIENT}{{node_scheduling_eligibility="ineligible"}}'
 _OF_A_SERVER = "nomad_raft_appliedIndex or nomad_nomad_heartbeat_active"
 _NOMADS_JOBS = "present_over_time(outrider:scrape_job[30d])"
 """The range outlasts Prometheus's default retention, so the alerts about listed agents last as long as their outage."""
+_OF_CLIENTS = (Matcher(ROLE, "=", CLIENT_ROLE),)
 _UP_OF_ROLE: dict[tuple[Matcher, ...], str] = {
     (Matcher(ROLE, "=", SERVER_ROLE),): series.SERVER_TARGET_UP.name,
-    (Matcher(ROLE, "=", CLIENT_ROLE),): series.CLIENT_TARGET_UP.name,
+    _OF_CLIENTS: series.CLIENT_TARGET_UP.name,
 }
 
 EXPECTED_SERVERS = (
@@ -43,6 +45,33 @@ EXPECTED_SERVERS = (
         or max_over_time(outrider:servers_steady[$servers])
         """,
         why="A stopped server leaves service discovery, and must still count.",
+    ),
+)
+
+VANISHED_CLIENTS = (
+    Recorded(
+        series.CLIENT_VANISHED,
+        Group.CLIENTS,
+        f"""
+        group by (cluster, region, scrape_job, instance, datacenter) (
+          last_over_time(outrider:client_stopped[$servers])
+            * on (cluster, region, job) group_left (scrape_job) outrider:client_job == 0
+          unless on ({_TARGET}) up
+          unless on (cluster, region, instance) {_OF_A_CLIENT}
+        )
+        """,
+        why="A stopped Nomad leaves Consul's catalog. The last line leaves out a client that has moved to another job.",
+    ),
+    Recorded(
+        series.CLIENTS_VANISHED,
+        Group.CLIENTS,
+        """
+        max_over_time(outrider:clients_targeted[$servers]) - outrider:clients_targeted
+          < count by (cluster, region) (outrider:client_vanished)
+        or count by (cluster, region) (outrider:client_vanished)
+        or 0 * outrider:clients_targeted
+        """,
+        why="The lower of two numbers: the vanished clients, and the targets that the region has lost since its peak.",
     ),
 )
 
@@ -105,8 +134,11 @@ def client_rules(dialect: Dialect) -> list[Recorded]:
         Recorded(
             series.CLIENT_STOPPED,
             Group.CLIENTS,
-            f"group by ({_TARGET}) (up == 0 and on ({_TARGET}) present_over_time({_OF_A_CLIENT}[$range]))",
-            why="It has so few samples that the next rule can look a week back.",
+            f"""
+            ({_recent_clients(_OF_A_DRAINED_CLIENT)} or 0 * {_recent_clients(_OF_A_CLIENT)})
+            unless on ({_TARGET}) up == 1
+            """,
+            why="It has so few samples that other rules can look a week back for the last one.",
         ),
         Recorded(
             series.CLIENT_TARGET_UP,
@@ -127,6 +159,11 @@ def client_rules(dialect: Dialect) -> list[Recorded]:
 def with_recorded_roles(node: Node) -> Node:
     """Return *node* with the series of `server_rules` and `client_rules` in place of `up{role="..."}`."""
     match node:
+        case Selector(series.CLIENT_STOPPED_DRAINED.name):
+            return replace(node, name=series.CLIENT_STOPPED.name)
+        case Binary("and", left, Call("present_over_time", (Selector("up", matchers),))) if matchers == _OF_CLIENTS:
+            # The suite leaves out a client that is no longer a target. Here it is still down.
+            return with_recorded_roles(left)
         case Selector("up", matchers, None) if matchers in _UP_OF_ROLE:
             return replace(node, name=_UP_OF_ROLE[matchers], matchers=())
         case Call(function, (Selector("up", matchers) as scrapes,)) if scrapes.range and matchers in _UP_OF_ROLE:
@@ -135,6 +172,12 @@ def with_recorded_roles(node: Node) -> Node:
             of_role = replace(of_all, name=_UP_OF_ROLE[matchers])
             return Binary("and", Call(function, (of_all,)), Call("present_over_time", (of_role,)))
     return with_operands(node, tuple(map(with_recorded_roles, operands(node))))
+
+
+def _recent_clients(metric: str) -> str:
+    """Return PromQL for the targets that had *metric* a moment ago. It has the target's `datacenter`, not Nomad's."""
+    recent = f"present_over_time(up[$range]) and on ({_TARGET}) present_over_time({metric}[$range])"
+    return f"group by ({_TARGET}, datacenter) ({recent})"
 
 
 def _labelled(role: str, other: str, dialect: Dialect) -> str:

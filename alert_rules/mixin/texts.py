@@ -30,6 +30,7 @@ _REWORDED = {
     "Most servers do not answer Prometheus.": f"Most or all servers do not answer Prometheus. {_WHICH_SERVERS}",
     "If you removed the server on purpose, lower `expected_servers` instead.": "If it is gone for good, add a new one.",
     "lower `expected_servers` instead": "remove the old targets from Prometheus, and silence this alert for {memory}",
+    "Prometheus cannot scrape the client.": "Prometheus cannot scrape the client, or it has left service discovery.",
     "Run `outrider check`.": "Open the list of targets in Prometheus.",
     ", but Outrider cannot see whether the jobs still run": "",
     "changes will be lost.": "changes will be lost. If you run several clusters, give each its own label or scrape job.",
@@ -43,6 +44,8 @@ _ENDS_ALSO_IF = {
     quorum.AT_RISK.alert: "service discovery has had one server or none for {memory}",
     quorum.SHRUNK.alert: _SERVERS_FORGOTTEN,
     quorum.SERVER_DOWN.alert: _SERVERS_FORGOTTEN,
+    clients.CLIENT_DOWN.alert: "the client has left service discovery, and has been down for {memory}",
+    clients.MANY_DOWN.alert: "the clients have left service discovery, and have been down for {memory}",
 }
 
 _IN_PARENTHESES = re.compile(r"\((cluster \{\{[^}]+\}\}), (region \{\{[^}]+\}\})\)")

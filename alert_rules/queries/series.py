@@ -87,7 +87,18 @@ SCRAPE_JOB_LABEL = "scrape_job"
 _of_scrape_job = partial(_of_target, labels=(*_REGION, "job", SCRAPE_JOB_LABEL))
 SCRAPE_JOB = _of_scrape_job("outrider:scrape_job", "1 for each scrape job that has a series of Nomad.")
 CLIENT_JOB = _of_scrape_job("outrider:client_job", "1 for each scrape job, with the `scrape_job` of its clients.")
-CLIENT_STOPPED = _of_target("outrider:client_stopped", "1 for each client whose scrapes have just begun to fail.")
+CLIENT_STOPPED = _of_target(
+    "outrider:client_stopped",
+    "For a client that has just stopped answering or left service discovery: 1 if it was ineligible, and otherwise 0.",
+    labels=(*_INSTANCE, "job", "datacenter"),
+)
+CLIENT_VANISHED = _of_server(
+    "outrider:client_vanished",
+    "1 for each client that has left service discovery without a drain, and stopped within `windows.servers`.",
+    labels=(*_INSTANCE, "datacenter", SCRAPE_JOB_LABEL),
+    unit=Unit.BOOLEAN,
+)
+CLIENTS_VANISHED = _recorded("outrider:clients_vanished", "Clients that have vanished and have not been replaced.")
 _like_up = partial(_of_target, labels=(*sorted(TARGET_LABELS), SCRAPE_JOB_LABEL))
 SERVER_TARGET_UP = _like_up("outrider:server_target_up", "`up` of the servers, with all its labels.")
 CLIENT_TARGET_UP = _like_up("outrider:client_target_up", "`up` of the clients, with all its labels.")

@@ -21,12 +21,13 @@ GENERATED = ROOT / "compose/generated"
 ALERTS = {rule["alert"]: rule for rule in rules_in(mixin_file(SHIPPED)[0]) if "alert" in rule}
 OF_SERVER, OF_CLIENT = "nomad_raft_appliedIndex", "nomad_client_allocations_running"
 ALWAYS, FAILS, VANISHES = "1x30", "1x9 0x20", "1x9 stale"
+DRAINED = ',node_scheduling_eligibility="ineligible"'
 
 
 def target(name, up, *metrics, job="nomad", labels=""):
     """Return the series of a target, one sample a minute. It exports *metrics* while *up* is 1."""
     place = f'job="{job}",instance="{name}"'
-    values = re.sub(r" 0x\d+", " stale", up)
+    values = re.sub(r" 0x\d+( stale)?", " stale", up)
     return {f"up{{{place}}}": up} | {f"{metric}{{{place}{labels}}}": values for metric in metrics}
 
 
@@ -191,9 +192,52 @@ def test_a_page_inhibits_only_the_alerts_of_its_own_scrape_job():
 @needs_promtool
 def test_a_dead_client_is_reported_unless_it_was_drained():
     series = target("dead", FAILS, OF_CLIENT)
-    series |= target("drained", FAILS, OF_CLIENT, labels=',node_scheduling_eligibility="ineligible"')
+    series |= target("drained", FAILS, OF_CLIENT, labels=DRAINED)
 
     assert [{"dead": 1}] == results("NomadClientDown", series, 25)
+
+
+@needs_promtool
+def test_a_client_that_leaves_discovery_is_reported_until_it_returns_unless_it_was_drained():
+    series = target("gone", VANISHES, OF_CLIENT)
+    series |= target("dead and dropped", "1x9 0x4 stale", OF_CLIENT)
+    series |= target("back", "1x9 stale _x9 1x10", OF_CLIENT)
+    series |= target("drained", VANISHES, OF_CLIENT, labels=DRAINED)
+
+    still_gone = {"gone": 1, "dead and dropped": 1}
+    assert [{}, still_gone | {"back": 1}, still_gone] == results("NomadClientDown", series, 12, 18, 25)
+
+
+@needs_promtool
+def test_the_warning_about_a_dead_client_has_no_gap_when_discovery_drops_it():
+    series = cluster("nomad", ALWAYS, ALWAYS, ALWAYS) | clients("nomad", "1x9 0x6 stale", ALWAYS, ALWAYS)
+
+    assert [{("NomadClientDown", "nomad")}] * 16 == firing(series, *(15 + quarter / 4 for quarter in range(16)))
+
+
+@needs_promtool
+@pytest.mark.parametrize("up", [VANISHES, "1x9 0x4 stale"])
+def test_many_clients_that_leave_discovery_page(up):
+    series = cluster("prod", ALWAYS, ALWAYS, ALWAYS) | cluster("staging", ALWAYS, ALWAYS, ALWAYS)
+    series |= clients("workers", up, up)
+
+    assert [{("NomadManyClientsDown", "workers"), ("NomadClientDown", "workers")}] * 2 == firing(series, 14, 29)
+
+
+@needs_promtool
+def test_clients_that_were_replaced_without_a_drain_only_warn():
+    series = cluster("nomad", ALWAYS, ALWAYS, ALWAYS) | clients("nomad", VANISHES, VANISHES, "_x11 1x19", "_x11 1x19")
+
+    assert [{("NomadClientDown", "nomad")}] == firing(series, 20)
+
+
+@needs_promtool
+def test_a_short_memory_forgets_removed_clients():
+    settings = replace(SHIPPED, windows=Windows(servers_seconds=30.0))
+    series = clients("nomad", VANISHES, VANISHES)
+
+    assert not any(results("NomadClientDown", series, *range(20), settings=settings))
+    assert not any(results("NomadManyClientsDown", series, *range(20), settings=settings))
 
 
 @needs_promtool

@@ -234,14 +234,22 @@ groups:
         )
       or on (cluster, region, job) present_over_time(outrider:scrape_job[30d])
 
-  # 1 for each client whose scrapes have just begun to fail. It has so few samples that the next rule can look a week
-  # back.
+  # For a client that has just stopped answering or left service discovery: 1 if it was ineligible, and otherwise 0. It
+  # has so few samples that other rules can look a week back for the last one.
   - record: outrider:client_stopped
     expr: |-
-      group by (cluster, region, job, instance) (
-        up == 0
-        and on (cluster, region, job, instance) present_over_time(nomad_client_allocations_running[3m])
+      (
+        group by (cluster, region, job, instance, datacenter) (
+          present_over_time(up[3m])
+          and on (cluster, region, job, instance) present_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[3m])
+        )
+        or 0
+          * group by (cluster, region, job, instance, datacenter) (
+            present_over_time(up[3m])
+            and on (cluster, region, job, instance) present_over_time(nomad_client_allocations_running[3m])
+          )
       )
+      unless on (cluster, region, job, instance) up == 1
 
   # `up` of the clients, with all its labels. A target is a client if its labels say so, if it has a client's series, or
   # if it had them until it failed.
@@ -259,38 +267,20 @@ groups:
         )
       ) * on (cluster, region, job) group_left (scrape_job) outrider:client_job
 
-  # For a client whose scrapes have just begun to fail: 1 if it was ineligible, and otherwise 0. Also 1 when `serve` has
-  # just found its replacement. It has so few samples that other rules can look a week back for the last one. Only
-  # `serve` can tell that a client was replaced, and its verdict must outlast it.
-  - record: outrider:client_stopped_drained
-    expr: |-
-      group by (cluster, region, scrape_job, instance) (
-        resets(up[3m]) * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m]) > 0
-        and on (cluster, region, job, instance) last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[3m])
-      )
-      or 0
-        * group by (cluster, region, scrape_job, instance) (
-          resets(up[3m]) * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
-          > 0
-        )
-
   # Clients that Prometheus scrapes.
   - record: outrider:clients_targeted
     expr: |-
       count by (cluster, region, scrape_job) (outrider:client_target_up)
-      or 0 * outrider:servers_expected
+      or 0 * group by (cluster, region, scrape_job) (outrider:client_job)
 
-  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count. A
-  # restarted Prometheus returns the last sample of a removed target for five minutes. The range leaves it out.
+  # Clients whose last scrape failed. Clients that were ineligible before, or have been replaced, do not count.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region, scrape_job) (
         outrider:client_target_up == 0
-        and present_over_time(up[3m])
-          * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
-        unless on (cluster, region, scrape_job, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
+        unless on (cluster, region, job, instance) last_over_time(outrider:client_stopped[7d]) == 1
       )
-      or 0 * outrider:servers_expected
+      or 0 * group by (cluster, region, scrape_job) (outrider:client_job)
 
   # Clients that have a heartbeat timer on the current leader; absent without a leader.
   - record: outrider:heartbeats_active
@@ -319,10 +309,33 @@ groups:
         and on (cluster, region, scrape_job, instance) outrider:leader
       )
 
+  # 1 for each client that has left service discovery without a drain, and stopped within 1d. A stopped Nomad leaves
+  # Consul's catalog. The last line leaves out a client that has moved to another job.
+  - record: outrider:client_vanished
+    expr: |-
+      group by (cluster, region, scrape_job, instance, datacenter) (
+        last_over_time(outrider:client_stopped[1d])
+          * on (cluster, region, job) group_left (scrape_job) outrider:client_job
+          == 0
+        unless on (cluster, region, job, instance) up
+        unless on (cluster, region, instance) nomad_client_allocations_running
+      )
+
+  # Clients that have vanished and have not been replaced. The lower of two numbers: the vanished clients, and the
+  # targets that the region has lost since its peak.
+  - record: outrider:clients_vanished
+    expr: |-
+      max_over_time(outrider:clients_targeted[1d]) - outrider:clients_targeted
+        < count by (cluster, region, scrape_job) (outrider:client_vanished)
+      or count by (cluster, region, scrape_job) (outrider:client_vanished)
+      or 0 * outrider:clients_targeted
+
   # The clients that do not answer Prometheus reach both a share and a number, so that one client of a small region does
   # not page.
   - alert: NomadManyClientsDown
-    expr: outrider:clients_down >= clamp_min(0.2 * outrider:clients_targeted, 2)
+    expr: |-
+      outrider:clients_down + outrider:clients_vanished
+      >= clamp_min(0.2 * (outrider:clients_targeted + outrider:clients_vanished), 2)
     for: 2m30s
     keep_firing_for: 1m
     labels:
@@ -330,6 +343,7 @@ groups:
     annotations:
       summary: Many clients of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} are down{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients are down or unreachable. `nomad node status -address SERVER_URL -region REGION` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity.
+      ends_also_if: the clients have left service discovery, and have been down for 1d
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
 
@@ -365,24 +379,30 @@ groups:
   interval: 15s
   rules:
 
-  # A client does not answer Prometheus. One that was drained before is left out, and an agent that is also a server is
-  # reported as a server. The range leaves out a target that was removed while Prometheus restarted.
+  # A client does not answer Prometheus, or has left service discovery. One that was drained before is left out, and an
+  # agent that is also a server is reported as a server.
   - alert: NomadClientDown
     expr: |-
-      max by (cluster, region, scrape_job, instance, datacenter) (
-        outrider:client_target_up == 0
-        and present_over_time(up[3m])
-          * ignoring (scrape_job) group_right () present_over_time(outrider:client_target_up[3m])
-        unless outrider:server_target_up
+      (
+        max by (cluster, region, scrape_job, instance, datacenter) (
+          outrider:client_target_up == 0
+          unless outrider:server_target_up
+        )
+        unless on (cluster, region, instance) last_over_time(outrider:client_stopped[7d]) == 1
       )
-      unless on (cluster, region, scrape_job, instance) last_over_time(outrider:client_stopped_drained[7d]) == 1
+      or (
+        outrider:client_vanished
+        unless on (cluster, region, scrape_job, instance) outrider:server_vanished
+      )
     for: 3m
+    keep_firing_for: 30s
     labels:
       severity: warning
       role: client
     annotations:
       summary: Nomad client {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is down.
-      description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client. Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running.
+      description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client, or it has left service discovery. Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running.
+      ends_also_if: the client has left service discovery, and has been down for 1d
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
 
