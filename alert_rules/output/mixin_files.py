@@ -1,9 +1,11 @@
 """The files of the mixin: rules, and the few lines of configuration that they need."""
 
-from alert_rules.choices.settings import Choice, RuleSettings
+from importlib import resources
+
+from alert_rules.choices.settings import Choice, RuleSettings, Severity
 from alert_rules.mixin.rules import inhibit_rules, mixin_file, mixin_settings
 from alert_rules.output.yaml_files import GENERATED, rules_yaml, to_yaml
-from alert_rules.queries.dialect import INSTANCE, SERVER_ROLE
+from alert_rules.queries.dialect import CLIENT_ROLE, SERVER_ROLE
 
 RULES_FILE = "mixin/nomad.rules.yml"
 TEST_FILE = "mixin/nomad.rules.test.yml"
@@ -23,38 +25,7 @@ scrape_configs:
   - targets: ["client-1:4646", "client-2:4646"]
     labels: {cluster: nomad, region: global, role: client}
 """
-_TEST = """\
-# Run: promtool test rules nomad.rules.test.yml
-rule_files: [nomad.rules.yml]
-evaluation_interval: 15s
-tests:
-- name: server c leaves service discovery after 5 minutes, and the other two after 10
-  interval: 1m
-  input_series:
-  - {series: 'up{instance="a"}', values: 1x9 stale}
-  - {series: 'up{instance="b"}', values: 1x9 stale}
-  - {series: 'up{instance="c"}', values: 1x4 stale}
-  - {series: 'nomad_raft_appliedIndex{instance="a"}', values: 7x9 stale}
-  - {series: 'nomad_raft_appliedIndex{instance="b"}', values: 7x9 stale}
-  - {series: 'nomad_raft_appliedIndex{instance="c"}', values: 7x4 stale}
-  # Server a is the leader.
-  - {series: 'nomad_raft_leader_lastContact_count{instance="a"}', values: 0+250x9 stale}
-  - {series: 'nomad_nomad_autopilot_failure_tolerance{instance="a"}', values: 1x4 0x4 stale}
-  promql_expr_test:
-  - expr: &firing count by (alertname) (ALERTS{alertname=~"NomadQuorum.+", alertstate="firing"})
-    eval_time: 4m
-    exp_samples: []
-  - expr: *firing
-    eval_time: 8m
-    exp_samples:
-    - {labels: '{alertname="NomadQuorumAtRisk"}', value: 1}
-  - expr: *firing
-    eval_time: 20m
-    exp_samples:
-    - {labels: '{alertname="NomadQuorumAtRisk"}', value: 1}
-    - {labels: '{alertname="NomadQuorumLost"}', value: 1}
-"""
-_TESTED_ALERTS = ("NomadQuorumAtRisk", "NomadQuorumLost")
+_TESTED_ALERTS = ("NomadQuorumAtRisk", "NomadQuorumLost", "NomadNoLeader", "NomadTwoLeaders", "NomadManyClientsDown")
 _TESTED_SECONDS = 1_200.0
 _INHIBITIONS = "# Add these rules to your alertmanager.yml. Without them, one outage sends several notifications.\n"
 
@@ -68,11 +39,17 @@ def mixin_files(settings: RuleSettings) -> dict[str, str]:
     if not settings.label_names and not settings.dialect.tells_roles_otherwise:
         files[PROMETHEUS_FILE] = GENERATED + _PROMETHEUS
     if _fits_the_test(mixin_settings(settings)):
-        files[TEST_FILE] = GENERATED + _TEST
+        files[TEST_FILE] = GENERATED + resources.read_text("alert_rules.mixin", "nomad.rules.test.yml", encoding="utf-8")
     return files
 
 
 def _fits_the_test(settings: RuleSettings) -> bool:
-    reads_its_series = SERVER_ROLE not in settings.selectors and settings.dialect.label(INSTANCE) == INSTANCE
-    has_its_alerts = all(settings.choices.get(alert, Choice()).enabled for alert in _TESTED_ALERTS)
-    return reads_its_series and has_its_alerts and settings.windows.servers_seconds >= _TESTED_SECONDS
+    """Return whether the scenarios hold for *settings*. They have our labels, and expect the default alerts."""
+    has_selectors = SERVER_ROLE in settings.selectors or CLIENT_ROLE in settings.selectors
+    if has_selectors or settings.label_names:
+        return False
+    choices = [settings.choices.get(alert, Choice()) for alert in _TESTED_ALERTS]
+    has_other_pages = any(choice.severity is Severity.CRITICAL for choice in settings.choices.values())
+    if has_other_pages or any(choice != Choice() for choice in choices):
+        return False
+    return settings.windows.servers_seconds >= _TESTED_SECONDS

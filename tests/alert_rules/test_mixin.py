@@ -295,6 +295,14 @@ def test_the_committed_test_file_passes():
         assert 0 == done.returncode, done.stdout + done.stderr
 
 
+def test_the_committed_test_file_has_both_scenarios_for_each_page():
+    names = [test["name"] for test in yaml.safe_load((GENERATED / TEST_FILE).read_text())["tests"]]
+    pages = [name for name, rule in ALERTS.items() if rule["labels"]["severity"] == "critical"]
+    wanted = [f"{page} {outcome}" for page in pages for outcome in ("fires", "does not fire")]
+
+    assert [] == [start for start in wanted if not any(name.startswith(start) for name in names)]
+
+
 def test_no_text_has_a_gap_for_a_missing_label():
     texts = json.dumps([rule["annotations"] for rule in ALERTS.values()])
 
