@@ -22,7 +22,7 @@ from alert_rules.mixin.targets import (
     server_rules,
     with_recorded_roles,
 )
-from alert_rules.mixin.texts import with_optional_places, with_own_texts
+from alert_rules.mixin.texts import with_local_commands, with_optional_places, with_own_texts, with_servers
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, RecordingRule
@@ -110,7 +110,7 @@ def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
     content = group_documents(groups, settings, dialect)
     for group, written in zip(groups, content["groups"], strict=True):
         for rule, document in zip(group.rules, written["rules"], strict=True):
-            document.update(_for_unlabelled_clusters(rule, group.subject, document, dialect))
+            document.update(_for_any_cluster(rule, group.subject, document, dialect))
     comments = comments_of(groups)
     for name, duration in windows(settings).items():
         comments = {rule: text.replace(f"`windows.{name}`", duration) for rule, text in comments.items()}
@@ -142,8 +142,8 @@ def _causes_of(spec: AlertSpec) -> set[str]:
     return {*spec.silenced_by, *(page.name for page in pages)}
 
 
-def _for_unlabelled_clusters(rule: Rule, group: Group, document: dict[str, Any], dialect: Dialect) -> dict[str, Any]:
-    """Return the entries of the *document* of *rule* that change, because targets may lack the label `cluster`."""
+def _for_any_cluster(rule: Rule, group: Group, document: dict[str, Any], dialect: Dialect) -> dict[str, Any]:
+    """Return the entries of the *document* of *rule* that differ, because no settings name the clusters and servers."""
     if isinstance(rule, RecordingRule) and rule.record in _HAVE_SCRAPE_JOBS:
         return {}
     tree = rule.named()[1] if isinstance(rule, AlertRule) else parse(rule.expr)
@@ -151,6 +151,7 @@ def _for_unlabelled_clusters(rule: Rule, group: Group, document: dict[str, Any],
     if isinstance(rule, AlertRule):
         texts = document["annotations"]
         del texts["runbook_url"]
+        texts["description"] = with_servers(with_local_commands(texts["description"]), rule.alert, dialect)
         changed["annotations"] = {name: with_optional_places(text, group) for name, text in texts.items()}
     return changed
 

@@ -39,7 +39,9 @@ def mixin_files(settings: RuleSettings) -> dict[str, str]:
     if not settings.label_names and not settings.dialect.tells_roles_otherwise:
         files[PROMETHEUS_FILE] = GENERATED + _PROMETHEUS
     if _fits_the_test(mixin_settings(settings)):
-        files[TEST_FILE] = GENERATED + resources.read_text("alert_rules.mixin", "nomad.rules.test.yml", encoding="utf-8")
+        files[TEST_FILE] = GENERATED + resources.read_text(
+            "alert_rules.mixin", "nomad.rules.test.yml", encoding="utf-8"
+        )
     return files
 
 

@@ -10,7 +10,7 @@ import yaml
 from alert_rules.choices.settings import SHIPPED, Windows
 from alert_rules.mixin.rules import inhibit_rules, mixin_file
 from alert_rules.mixin.texts import DASHBOARDS
-from alert_rules.output.mixin_files import PROMETHEUS_FILE, TEST_FILE, mixin_files
+from alert_rules.output.mixin_files import PROMETHEUS_FILE, RULES_FILE, TEST_FILE, mixin_files
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 from tests.tools import ROOT, find_or_explain
@@ -60,6 +60,11 @@ def clients(job, *ups, labels=""):
     for number, up in enumerate(ups, start=1):
         series |= target(f"{job}-c{number}", up, OF_CLIENT, job=job, labels=labels)
     return series
+
+
+TWO_LEADERS = cluster("prod", ALWAYS, ALWAYS) | {
+    'nomad_raft_leader_lastContact_count{job="prod",instance="s2"}': "0+250x30"
+}
 
 
 def firing(series, *minutes):
@@ -286,6 +291,38 @@ def test_a_short_memory_forgets_removed_targets_without_a_page():
 @needs_promtool
 def test_a_prometheus_without_any_server_says_so():
     assert [{"": 1}] == results("NomadMetricsMissing", target("without metrics", "0x10"), 5)
+
+
+@needs_promtool
+@pytest.mark.parametrize(
+    ("alert", "series", "beginning"),
+    [
+        ("NomadQuorumLost", cluster("prod", FAILS, VANISHES, ALWAYS), "Missing servers: s1, s2. Start the servers"),
+        ("NomadQuorumAtRisk", cluster("prod", ALWAYS, ALWAYS, FAILS), "Missing servers: s3. Bring the missing"),
+        ("NomadNoLeader", servers(ALWAYS, "s1", "s2", "s3"), "Check the servers' disks"),
+        ("NomadTwoLeaders", TWO_LEADERS, "Leaders: s1, s2. Run `nomad operator raft list-peers -stale` on each"),
+    ],
+)
+def test_an_alert_about_the_quorum_names_the_servers_of_its_cluster(tmp_path, alert, series, beginning):
+    other = {selector.replace("{", '{cluster="other",'): values for selector, values in servers(VANISHES, "x").items()}
+    (tmp_path / "rules.yml").write_text(mixin_files(SHIPPED)[RULES_FILE])
+    # promtool prints the alerts only if they are not the expected ones.
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": selector, "values": values} for selector, values in (series | other).items()],
+        "alert_rule_test": [{"alertname": alert, "eval_time": "15m", "exp_alerts": []}],
+    }
+    (tmp_path / "test.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
+
+    for promtool in PROMTOOLS:
+        done = promtool.run("test", "rules", str(tmp_path / "test.yml"))
+        assert f'description="{beginning}' in done.stdout + done.stderr
+
+
+def test_no_description_has_a_placeholder_for_the_address():
+    texts = json.dumps([rule["annotations"] for rule in ALERTS.values()])
+
+    assert [] == re.findall("SERVER_URL|REGION", texts)
 
 
 @needs_promtool

@@ -170,7 +170,7 @@ groups:
     annotations:
       title: Quorum lost
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has lost its quorum{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Start the servers that are down, or restore the network to them. Most or all servers do not answer Prometheus. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task.'
+      description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Start the servers that are down, or restore the network to them. Most or all servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
@@ -198,7 +198,7 @@ groups:
     annotations:
       title: No leader
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has no leader{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
+      description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Check the servers'' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
       __panelId__: '178990'
@@ -214,7 +214,7 @@ groups:
     annotations:
       title: Two leaders
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has two leaders{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: Run `nomad operator raft list-peers -address SERVER_URL -region REGION` for each server, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. If you run several clusters, give each its own label or scrape job.
+      description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:leader%[1]s" | query | sortByLabel "instance" }}Leaders: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Run `nomad operator raft list-peers -stale` on each leader, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader''s changes will be lost. If you run several clusters, give each its own label or scrape job. Run `nomad` on a server of this cluster and region.'
       __dashboardUid__: outrider-raft
       __panelId__: '62430'
 
@@ -342,7 +342,7 @@ groups:
       severity: critical
     annotations:
       summary: Many clients of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} are down{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients are down or unreachable. `nomad node status -address SERVER_URL -region REGION` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity.
+      description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients are down or unreachable. `nomad node status` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity. Run `nomad` on a server of this cluster and region.
       ends_also_if: the clients have left service discovery, and have been down for 1d
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
@@ -543,7 +543,7 @@ groups:
     annotations:
       title: Quorum at risk
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has too few healthy servers{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Bring the missing server back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If it is gone for good, add a new one. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
+      description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Bring the missing server back. If it is gone for good, add a new one. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
       ends_also_if: service discovery has had one server or none for 1d
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
@@ -561,7 +561,7 @@ groups:
     annotations:
       title: Cluster shrunk
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has fewer servers than expected{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Bring the dead servers back. This query in Prometheus lists the missing servers: `outrider:server_up == 0 or outrider:server_vanished`. If you shut them down on purpose, remove the old targets from Prometheus, and silence this alert for 1d. Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures.'
+      description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Bring the dead servers back. If you shut them down on purpose, remove the old targets from Prometheus, and silence this alert for 1d. Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
@@ -580,7 +580,7 @@ groups:
     annotations:
       title: Cluster unhealthy
       summary: A Nomad server is unhealthy or is not a voter{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: Run `nomad operator api -address SERVER_URL -region REGION /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a voter. The region tolerates fewer failures than it should.
+      description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a voter. The region tolerates fewer failures than it should. Run `nomad` on a server of this cluster and region.
       __dashboardUid__: outrider-raft
       __panelId__: '350998'
 
@@ -845,7 +845,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad followers are slow to answer their leader{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api -address SERVER_URL -region REGION /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower.'
+      description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower. Run `nomad` on a server of this cluster and region.'
       ends_also_if: a server dies
       __dashboardUid__: outrider-raft
       __panelId__: '230874'
@@ -1064,7 +1064,7 @@ groups:
       severity: warning
     annotations:
       summary: Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} cannot place some jobs{{ with $labels.region }} in region {{ . }}{{ end }}.
-      description: 'Run `nomad eval list -address SERVER_URL -region REGION -namespace ''*'' -status blocked` to find the jobs. `nomad job status -address SERVER_URL -region REGION` then shows why Nomad cannot place each job. At least one job has waited for longer than 15m. Blocked evaluations: {{ $value }}.'
+      description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows why Nomad cannot place each job. At least one job has waited for longer than 15m. Blocked evaluations: {{ $value }}. Run `nomad` on a server of this cluster and region.'
       ends_also_if: the region loses its leader
       __dashboardUid__: outrider-scheduler
       __panelId__: '471612'
