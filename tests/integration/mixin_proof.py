@@ -8,6 +8,7 @@ import shutil
 import sys
 import tempfile
 import time
+import uuid
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -139,7 +140,8 @@ def make_faults(cluster, network, pager):
 def main(nomad=None):
     with tempfile.TemporaryDirectory(prefix="mixin-") as scratch:
         folder = Path(scratch)
-        chosen = local_settings(folder / "cluster", has_watchers=False, nomad=nomad and Path(nomad))
+        of_nomad = {"nomad": Path(nomad), "acl_token": str(uuid.uuid4())} if nomad else {}
+        chosen = local_settings(folder / "cluster", has_watchers=False, **of_nomad)
         settings, network = behind_relays(chosen, lambda: cluster.agent_pids())  # noqa: PLW0108 - the cluster comes later
         set_up = "listed Nomad" if nomad else "listed agent"
         with network, watched(settings) as cluster, monitored(folder, static_config(settings), set_up) as pager:
