@@ -93,13 +93,26 @@ def mixin_settings(chosen: RuleSettings) -> RuleSettings:
             recent_seconds=max(chosen.windows.recent_seconds, least),
             events_seconds=max(chosen.windows.events_seconds, least),
         ),
-        links=Links(dashboard_url=""),
+        links=_links(chosen.links),
         choices={alert: replace(choice, hold_seconds=None) for alert, choice in chosen.choices.items()},
         alert_labels=chosen.alert_labels,
         label_names=chosen.label_names,
         selectors=chosen.mixin_selectors or chosen.selectors,
         has_serve=True,
     )
+
+
+def _links(chosen: Links) -> Links:
+    """Return the links of the mixin. It keeps the address of the runbooks, unless those are the pages of `serve`."""
+    if chosen.runbook_takes_labels:
+        return Links(dashboard_url="")
+    return Links(dashboard_url="", runbook_base_url=chosen.runbook_base_url)
+
+
+def mixin_alerts(chosen: RuleSettings) -> list[AlertRule]:
+    """Return the enabled alerts of the mixin."""
+    groups = _groups(mixin_settings(chosen))
+    return [rule for group in groups for rule in group.rules if isinstance(rule, AlertRule)]
 
 
 def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
@@ -150,7 +163,6 @@ def _for_any_cluster(rule: Rule, group: Group, document: dict[str, Any], dialect
     changed: dict[str, Any] = {"expr": printed(dialect.translated(for_each_cluster(tree, group)))}
     if isinstance(rule, AlertRule):
         texts = document["annotations"]
-        del texts["runbook_url"]
         texts["description"] = with_servers(with_local_commands(texts["description"]), rule.alert, dialect)
         changed["annotations"] = {name: with_optional_places(text, group) for name, text in texts.items()}
     return changed

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from alert_rules.runbooks.pages import RunbookError, runbook_page, runbook_pages
+from alert_rules.runbooks.pages import RunbookError, mixin_runbook_pages, runbook_page, runbook_pages
 from alert_rules.runbooks.subject import VARIABLES, Subject
 
 __all__ = [
@@ -18,6 +18,7 @@ __all__ = [
     "Runbook",
     "RunbookError",
     "Subject",
+    "mixin_runbook_pages",
     "parse_runbook",
     "runbook_page",
     "runbook_pages",

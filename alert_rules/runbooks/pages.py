@@ -16,6 +16,7 @@ from importlib.resources import files
 
 from alert_rules.alerts import BY_NAME, silenced_by
 from alert_rules.choices.settings import SHIPPED, Choice, RuleSettings, Severity
+from alert_rules.mixin.rules import mixin_alerts, mixin_settings
 from alert_rules.model.spec import AlertSpec, standard, windows
 from alert_rules.queries.dialect import CLUSTER, REGION, Dialect, is_of_watchers
 from alert_rules.queries.parsing import parse
@@ -28,6 +29,7 @@ from alert_rules.queries.tree import (
     transformed,
 )
 from alert_rules.rule_set import rule_of, rule_set
+from alert_rules.runbooks.mixin import for_mixin
 from alert_rules.runbooks.older_commands import with_older_ways
 from alert_rules.runbooks.standalone import for_standalone
 from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
@@ -79,6 +81,22 @@ def runbook_page(alert: str, settings: RuleSettings = SHIPPED, subject: Subject 
     return dict(_pages([alert], settings, subject))[alert]
 
 
+def mixin_runbook_pages(chosen: RuleSettings) -> dict[str, str]:
+    """Return the page of each alert of the mixin by its name. Its queries show every cluster, whatever its labels."""
+    settings = mixin_settings(chosen)
+    rules = {rule.alert: rule for rule in mixin_alerts(chosen)}
+    prose, queries = _numbers(settings)
+    prose |= {f"{alert}.for": format_duration(rule.hold_seconds) for alert, rule in rules.items()}
+    dialect = replace(settings.dialect, clusters=())
+    pages = {}
+    for alert in sorted(rules):
+        text = for_mixin(_with_shared_checks(source(f"{alert}.md"), alert), alert, rules.keys())
+        text = with_older_ways(_with_queries(text, alert, queries, dialect, scope=()))
+        text = with_subject(_substitute(text, prose, alert), alert, Subject(has_outrider=False))
+        pages[alert] = _CHECK.sub(_with_samples, text)
+    return pages
+
+
 @cache
 def source(name: str) -> str:
     """Return the text of the file *name* in this package."""
@@ -95,7 +113,8 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
         text = _with_shared_checks(source(f"{alert}.md"), alert) + _generated_end(BY_NAME[alert])
         if subject.is_standalone:
             text = for_standalone(text, alert, own_labels(alert))
-        text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect), alert, dialect))
+        scope = [label for label in (CLUSTER, REGION) if label in own_labels(alert)]
+        text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect, scope), alert, dialect))
         yield alert, _CHECK.sub(_with_samples, with_subject(_substitute(text, prose, alert), alert, subject))
 
 
@@ -111,9 +130,8 @@ def _with_shared_checks(page: str, alert: str) -> str:
     return _CHECK.sub(check, page)
 
 
-def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Dialect) -> str:
-    """Return *page* with its queries for the alert's cluster and region, in the labels of *dialect*."""
-    scope = [label for label in (CLUSTER, REGION) if label in own_labels(alert)]
+def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Dialect, scope: Iterable[str]) -> str:
+    """Return *page* with its queries in the labels of *dialect*. They select the alert's values of the labels *scope*."""
 
     def scoped(node: Node) -> Node:
         if not isinstance(node, Selector) or is_of_watchers(node):

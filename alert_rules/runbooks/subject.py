@@ -71,6 +71,8 @@ class Subject:
     """Nomad's own name of the region, if it is known. The label can differ."""
     is_standalone: bool = False
     """Whether the installation is `serve --notify`, without Prometheus and Alertmanager."""
+    has_outrider: bool = True
+    """Whether the reader has the command `outrider`. The mixin needs no installation."""
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:
@@ -145,10 +147,12 @@ def _set_up(alert: str, names: list[str], subject: Subject) -> Iterator[str]:
         items = (f"- `{shown.get(name, name)}`: {VARIABLES[name]}." for name in unknown)
         yield "\n".join(["Set these shell variables:", *items])
     if labels := [name for name in unknown if name in LABELS]:
-        yield (
-            f"To set a name with special characters, run `read -r {labels[-1]}` and paste the name.\n"
-            f"While the alert fires, `{_own_command(alert, subject)}` fills in the labels for you."
-        )
+        lines_of_help = [f"To set a name with special characters, run `read -r {labels[-1]}` and paste the name."]
+        if subject.has_outrider:
+            lines_of_help.append(
+                f"While the alert fires, `{_own_command(alert, subject)}` fills in the labels for you."
+            )
+        yield "\n".join(lines_of_help)
     if SERVER in names:
         yield "If Nomad uses ACLs or TLS, export `NOMAD_TOKEN` and your certificate variables for this cluster."
 

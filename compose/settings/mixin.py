@@ -14,7 +14,7 @@ from compose.settings.short_file import completed, is_short, parse_mapping
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import Section, SettingsError
 
-_KEYS = ("cluster", "region", "labels", "selectors", "rules", "alert_labels", "windows")
+_KEYS = ("cluster", "region", "labels", "selectors", "rules", "alert_labels", "windows", "links")
 _SELECTORS = ("servers", "clients")
 _NO_EFFECT = "has no effect on the mixin"
 
@@ -45,6 +45,9 @@ def _ignored(top: Section, chosen: RuleSettings) -> Iterator[SettingsError]:
     for name in top.fields("selectors").names():
         if name not in _SELECTORS:
             yield top.error_at(("selectors", name), f"{_NO_EFFECT}, which reads only servers and clients; remove it")
+    for name in top.fields("links").names():
+        if name != "runbooks":
+            yield top.error_at(("links", name), f"{_NO_EFFECT}, which reads only runbooks; remove it")
     given = windows(chosen)
     used = windows(mixin_settings(chosen))
     for name in top.fields("windows").names():

@@ -118,7 +118,8 @@ def test_a_rule_whose_for_is_a_range_can_be_set_to_fire_at_once():
 
 def test_the_mixin_needs_nothing_of_outrider():
     read = set().union(*map(inputs, rules("mixin").values()))
-    texts = json.dumps([rule["annotations"] for rule in rules("mixin").values() if "alert" in rule])
+    annotations = [rule["annotations"] for rule in rules("mixin").values() if "alert" in rule]
+    texts = json.dumps([text for each in annotations for name, text in each.items() if name != "runbook_url"])
 
     assert set() == {name for name in read if name.startswith("outrider")} - rules("mixin").keys()
     assert [] == re.findall(r"`outrider |\bserve\b|expected_servers|[Rr]unbook|Outrider|https?:", texts)

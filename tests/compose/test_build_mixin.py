@@ -4,11 +4,14 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
+from alert_rules.mixin.rules import ALERTS
 from alert_rules.output.mixin_files import RULES_FILE, mixin_files
 from compose.commands.build import build_command
 from compose.settings.file import parse_settings
+from tests.alert_rules.asking import rules_in
 from tests.tools import ROOT
 
 ONE_JOB = """selectors: {servers: 'job="nomad"', clients: 'job="nomad"'}\n"""
@@ -69,14 +72,14 @@ def test_a_listed_server_does_not_change_the_mixin(build):
 
     assert "only the mixin" in build(ONE_JOB).output
     assert Path("generated", RULES_FILE).read_text() == mixin_files(listed.rules)[RULES_FILE]
-    assert [] == [path for path in Path("generated").glob("*/*") if ".invalid" in path.read_text()]
+    assert [] == [path for path in Path("generated").rglob("*.*") if ".invalid" in path.read_text()]
 
 
 @pytest.mark.parametrize(
     ("line", "error"),
     [
         ("expected_servers: 3", "expected_servers has no effect on the mixin"),
-        ("links: {runbooks: 'https://example.com'}", "links has no effect on the mixin"),
+        ("links: {dashboard: 'https://example.com'}", "links.dashboard has no effect on the mixin"),
         ("selectors: {exporters: 'job=\"e\"'}", "selectors.exporters has no effect"),
         ("windows: {mean: 1m}", "windows.mean is 1m, but the mixin must work with 60 s scrapes; write 3m or more"),
         ("rules: {NomadJobDown: {severity: warning}}", "rules.NomadJobDown is not an alert of the mixin"),
@@ -89,6 +92,18 @@ def test_a_setting_that_the_mixin_ignores_is_refused(build, line, error):
 
     assert (1, False) == (result.exit_code, Path("generated").exists())
     assert f"outrider.yaml:2: {error}" in result.output
+
+
+@pytest.mark.parametrize(
+    ("text", "address"), [("{}", "runbooks"), ("links: {runbooks: 'https://wiki.test/n/'}", "https://wiki.test/n")]
+)
+def test_each_alert_links_to_its_runbook_beside_the_rules(build, text, address):
+    build(text)
+
+    rules = rules_in(yaml.safe_load(Path("generated", RULES_FILE).read_text()))
+    links = {rule["annotations"]["runbook_url"] for rule in rules if "alert" in rule}
+    assert len(ALERTS) == len(links)
+    assert {f"{address}/{page.name}" for page in Path("generated/mixin/runbooks").iterdir()} == links
 
 
 def test_every_setting_is_optional(build):

@@ -172,6 +172,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has lost its quorum{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Start the servers that are down, or restore the network to them. Most or all servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. The loss of the quorum itself stops no task.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
+      runbook_url: runbooks/NomadQuorumLost.md
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
@@ -200,6 +201,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has no leader{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Check the servers'' disks and the network between the servers. The region has had no leader for longer than a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
+      runbook_url: runbooks/NomadNoLeader.md
       __dashboardUid__: outrider-cluster
       __panelId__: '178990'
 
@@ -215,6 +217,7 @@ groups:
       title: Two leaders
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has two leaders{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:leader%[1]s" | query | sortByLabel "instance" }}Leaders: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Run `nomad operator raft list-peers -stale` on each leader, and compare the output. Several servers act as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader''s changes will be lost. If you run several clusters, give each its own label or scrape job. Run `nomad` on a server of this cluster and region.'
+      runbook_url: runbooks/NomadTwoLeaders.md
       __dashboardUid__: outrider-raft
       __panelId__: '62430'
 
@@ -344,6 +347,7 @@ groups:
       summary: Many clients of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} are down{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Look for a common cause, such as a failed rack, a network outage or a recent update. At least 20 % of the clients are down or unreachable. `nomad node status` lists them. Nomad replaces their allocations on other clients if the jobs allow it and there is capacity. Run `nomad` on a server of this cluster and region.
       ends_also_if: the clients have left service discovery, and have been down for 1d
+      runbook_url: runbooks/NomadManyClientsDown.md
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
 
@@ -371,6 +375,7 @@ groups:
       summary: Some Nomad clients are running but have missed heartbeats{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked some clients as down, but Prometheus saw no outage of those clients. Nomad replaces their allocations if the jobs allow it, so two copies of an allocation may be running. Clients affected: {{ $value }}. On the leader, `journalctl -u nomad | grep ''node TTL expired''` shows the IDs of the clients.'
       ends_also_if: the client dies or the region loses its leader
+      runbook_url: runbooks/NomadHeartbeatsMissed.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '893715'
 
@@ -403,6 +408,7 @@ groups:
       summary: Nomad client {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is down.
       description: Check this client's host, its Nomad agent and its network. Prometheus cannot scrape the client, or it has left service discovery. Nomad replaces the client's allocations only if their jobs allow it. The old tasks may still be running.
       ends_also_if: the client has left service discovery, and has been down for 1d
+      runbook_url: runbooks/NomadClientDown.md
       __dashboardUid__: outrider-cluster
       __panelId__: '820744'
 
@@ -448,6 +454,7 @@ groups:
       summary: Nomad has too many clients for its heartbeat rate limit{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Raise `max_heartbeats_per_second` on the servers. The servers are limited to 50 heartbeats per second. To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result, Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m.
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadHeartbeatsStretched.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '214276'
 
@@ -545,6 +552,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has too few healthy servers{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Bring the missing server back. If it is gone for good, add a new one. If most servers are down, the quorum is already lost. The region tolerates no further failure. Without a quorum, Nomad cannot schedule work or accept changes.'
       ends_also_if: service discovery has had one server or none for 1d
+      runbook_url: runbooks/NomadQuorumAtRisk.md
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
@@ -563,6 +571,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has fewer servers than expected{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: '{{ with printf "{cluster=%q,region=%q,scrape_job=%q}" $labels.cluster $labels.region $labels.scrape_job | printf "outrider:server_up%[1]s == 0 or outrider:server_vanished%[1]s" | query | sortByLabel "instance" }}Missing servers: {{ range $place, $_ := . }}{{ if $place }}, {{ end }}{{ if match "[^ -_a-~]" .Labels.instance }}{{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .Labels.instance }}{{ end }}{{ end }}. {{ end }}Bring the dead servers back. If you shut them down on purpose, remove the old targets from Prometheus, and silence this alert for 1d. Autopilot has removed the dead servers from the cluster, so the cluster tolerates fewer failures.'
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
+      runbook_url: runbooks/NomadClusterShrunk.md
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
@@ -581,6 +590,7 @@ groups:
       title: Cluster unhealthy
       summary: A Nomad server is unhealthy or is not a voter{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a voter. The region tolerates fewer failures than it should. Run `nomad` on a server of this cluster and region.
+      runbook_url: runbooks/NomadServerUnhealthy.md
       __dashboardUid__: outrider-raft
       __panelId__: '350998'
 
@@ -598,6 +608,7 @@ groups:
     annotations:
       summary: Prometheus is missing metrics of Nomad.
       description: 'Open the list of targets in Prometheus. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft metrics. The cluster may be healthy, but a fault would be detected late or not at all. Agents affected: {{ $value }}.'
+      runbook_url: runbooks/NomadMetricsMissing.md
       __dashboardUid__: outrider-cluster
       __panelId__: '62430'
 
@@ -639,6 +650,7 @@ groups:
       summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is down.
       description: Bring this server back before another one fails. Prometheus cannot scrape the server.
       ends_also_if: the servers left service discovery 1d ago, even if they are still down
+      runbook_url: runbooks/NomadServerDown.md
       __dashboardUid__: outrider-cluster
       __panelId__: '62430'
 
@@ -693,6 +705,7 @@ groups:
       summary: The leader of Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} keeps losing its lease{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the network between the servers. Also check whether the leader's host freezes from time to time. A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers.
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadLeaseLost.md
       __dashboardUid__: outrider-cluster
       __panelId__: '973439'
 
@@ -707,6 +720,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} keeps changing its leader{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within 10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds.
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadLeaderFlapping.md
       __dashboardUid__: outrider-cluster
       __panelId__: '973439'
 
@@ -780,6 +794,7 @@ groups:
       summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} has a saturated Raft thread.
       description: 'Give this server a faster disk or more CPU, or reduce the writes{{ with $labels.region }} in region {{ . }}{{ end }}. In the last 3m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are slow. Heartbeats and elections may soon be delayed too.'
       ends_also_if: a server dies
+      runbook_url: runbooks/NomadRaftSaturated.md
       __dashboardUid__: outrider-raft
       __panelId__: '473465'
 
@@ -799,6 +814,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.scrape_job }} cluster {{ . }}{{ end }} has slow Raft commits{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadCommitSlow.md
       __dashboardUid__: outrider-raft
       __panelId__: '403519'
 
@@ -828,6 +844,7 @@ groups:
       summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} is not taking snapshots of its Raft log.
       description: Check the server's log for snapshot errors. Also check its free disk space. This server{{ with $labels.region }} in region {{ . }}{{ end }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log will fill the disk. After a restart, the server has to replay the whole log.
       ends_also_if: a server dies
+      runbook_url: runbooks/NomadRaftLogGrowing.md
       __dashboardUid__: outrider-raft
       __panelId__: '822565'
 
@@ -847,6 +864,7 @@ groups:
       summary: Nomad followers are slow to answer their leader{{ with or $labels.cluster $labels.scrape_job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower. Run `nomad` on a server of this cluster and region.'
       ends_also_if: a server dies
+      runbook_url: runbooks/NomadFollowersSlow.md
       __dashboardUid__: outrider-raft
       __panelId__: '230874'
 
@@ -861,6 +879,7 @@ groups:
       summary: Nomad server {{ $labels.instance }}{{ with or $labels.cluster $labels.scrape_job }} of cluster {{ . }}{{ end }} lags behind its leader.
       description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft entries behind the leader{{ with $labels.region }} of region {{ . }}{{ end }} (alert threshold: 1000). The server is not catching up, so its schedulers are using outdated data.'
       ends_also_if: a server dies
+      runbook_url: runbooks/NomadFollowerLagging.md
       __dashboardUid__: outrider-raft
       __panelId__: '570953'
 
@@ -884,6 +903,7 @@ groups:
       summary: No Nomad scheduler worker is processing the waiting evaluations{{ with or $labels.cluster $labels.job }} in cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{ $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadNoSchedulerWorkers.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
@@ -935,6 +955,7 @@ groups:
       summary: The {{ $labels.scheduler }} scheduler of Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} is slow{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are placed late.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadSchedulingSlow.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '563244'
 
@@ -949,6 +970,7 @@ groups:
       summary: Scheduler plans are piling up on the leader of Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert threshold: 10). The leader applies plans one at a time and cannot keep up.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadPlanQueueBacklog.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '74418'
 
@@ -979,6 +1001,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} keeps rejecting plans for client {{ $labels.node_id }}.
       description: 'Restart the agent of client {{ if match "[^ -_a-~]" $labels.node_id }}{{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ $labels.node_id }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}. If other clients have room for its allocations, drain it first. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert threshold: 15). Nomad places allocations on this client late or not at all.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadPlanRejections.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '303348'
 
@@ -1032,6 +1055,7 @@ groups:
       summary: Evaluations are stuck in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing new allocations. Evaluations in progress: {{ $value }}.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadEvaluationsStuck.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '108733'
 
@@ -1046,6 +1070,7 @@ groups:
       summary: Evaluations are piling up in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadEvaluationBacklog.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
@@ -1066,6 +1091,7 @@ groups:
       summary: Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }} cannot place some jobs{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows why Nomad cannot place each job. At least one job has waited for longer than 15m. Blocked evaluations: {{ $value }}. Run `nomad` on a server of this cluster and region.'
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadEvaluationsBlocked.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '471612'
 
@@ -1097,5 +1123,6 @@ groups:
       summary: Evaluations are failing in Nomad{{ with or $labels.cluster $labels.job }} cluster {{ . }}{{ end }}{{ with $labels.region }} in region {{ . }}{{ end }}.
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m. Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds.
       ends_also_if: the region loses its leader
+      runbook_url: runbooks/NomadEvaluationsFailing.md
       __dashboardUid__: outrider-scheduler
       __panelId__: '703281'

@@ -34,7 +34,7 @@ from alert_rules.output.kubernetes import prometheus_rule
 from alert_rules.output.mixin_files import mixin_files
 from alert_rules.output.yaml_files import rules_yaml, to_yaml
 from alert_rules.rule_set import rule_comments, rule_files, rule_set
-from alert_rules.runbooks import runbook_pages
+from alert_rules.runbooks import mixin_runbook_pages, runbook_pages
 from compose.alertmanager_api import notified
 from compose.alertmanager_api.conditions import conditions_in
 from compose.alertmanager_api.foreign_inhibitions import findings, our_alerts
@@ -124,6 +124,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     )
     for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
         files[f"runbooks/{name}.md"] = page
+    files |= _mixin_runbooks(settings.rules)
     files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
     files |= job_files(settings) | mixin_files(settings.rules) | _mixin_dashboards(settings.rules)
     for name, targets in target_files(settings.description).items():
@@ -133,7 +134,11 @@ def artefacts(settings: Settings) -> dict[str, str]:
 
 def mixin_artefacts(settings: RuleSettings) -> dict[str, str]:
     """Return the same for the mixin alone, with its dashboards."""
-    return mixin_files(settings) | dashboard_files(settings, MIXIN_DASHBOARDS)
+    return mixin_files(settings) | _mixin_runbooks(settings) | dashboard_files(settings, MIXIN_DASHBOARDS)
+
+
+def _mixin_runbooks(settings: RuleSettings) -> dict[str, str]:
+    return {f"mixin/runbooks/{name}.md": page for name, page in mixin_runbook_pages(settings).items()}
 
 
 def _mixin_dashboards(settings: RuleSettings) -> dict[str, str]:
