@@ -98,6 +98,7 @@ class ClientAgent:
         self._connected = 0
         self._node: Node | None = None
         self._sync: NodeSync | None = None
+        self._heartbeats: asyncio.Task[None] | None = None
         self._allocs: AllocSync | None = None
 
     @property
@@ -140,7 +141,7 @@ class ClientAgent:
         self._allocs = AllocSync(who.node_id, self.own_caller, self._context(), self._rng)
         self._allocs.restore()
         self._sync.on_registered(self._allocs.begin_anew)
-        self._background.spawn("client-heartbeat", self._sync.run, restart=True)
+        self._heartbeats = self._background.spawn("client-heartbeat", self._sync.run, restart=True)
         self._background.spawn("client-watch-allocs", self._watch, restart=True)
         self._background.spawn("client-push-allocs", self._push, restart=True)
 
@@ -150,7 +151,7 @@ class ClientAgent:
         With *leave*, and under -dev, tasks are stopped and the servers learn that the node is down, so that its work
         moves at once. The next agent runs again what the servers have not moved.
         """
-        if self._sync is None or self._allocs is None:
+        if self._sync is None or self._allocs is None or self._heartbeats is None:
             return
         if leave or self._settings.dev:
             await self._allocs.stop_all(self._settings.kill_timeout_max_seconds + LEAVE_SECONDS)
@@ -158,6 +159,7 @@ class ClientAgent:
             if self._sync.status().registered:
                 await self._allocs.flush(LEAVE_SECONDS if leave else FLUSH_SECONDS)
                 if leave:
+                    self._heartbeats.cancel()  # A later heartbeat would make the node ready again.
                     await self._sync.leave(LEAVE_SECONDS)
         except OutriderError as error:
             self._logger.warning("cannot notify the servers of the shutdown: reason=%s", error)

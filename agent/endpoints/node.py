@@ -65,7 +65,7 @@ class NodeEndpoint:
         after = self._context.state.node(node.id)
         evals: list[Evaluation] = []
         # Even if the client was ready before: a restarted client may have other attributes, which a system job asks
-        # for.
+        # for. A client that gets no answer registers again, so a cancelled request loses no evaluation.
         if after is not None and after.status == NodeStatus.READY:
             evals = await self._evaluate(after)
         return self._answer(node.id, after, result.index, evals)
@@ -221,12 +221,10 @@ class NodeEndpoint:
         return context.fresh(response, max(1, state.table_index(Table.ALLOCS, Table.HOST_VOLUMES)))
 
     def _answer(self, node_id: NodeID, node: Node | None, index: int, evals: list[Evaluation]) -> m.NodeUpdateResponse:
-        duties = self._context.duties
+        """Return the answer about a node. Pass *node* only if the client itself has called: that renews its deadline."""
         ttl = 0.0
         if node is not None and node.status != NodeStatus.DOWN:
-            ttl = duties.renew_heartbeat(node_id)
-        else:
-            duties.heartbeats.forget(node_id)
+            ttl = self._context.duties.renew_heartbeat(node_id)
         leader = self._context.status().leader
         response = m.NodeUpdateResponse(
             heartbeat_ttl_seconds=ttl,

@@ -51,7 +51,8 @@ class VolumesEndpoint:
             elif asked.state == old.state == VolumeState.DELETING:
                 await context.delete(HostVolume, old.id, "volume not found")
             elif old.state == VolumeState.PENDING:
-                await self._ready(replace(old, state=VolumeState.READY, host_path=asked.host_path))
+                # The client reports only a pending volume, so a cancelled request must still write the evaluations.
+                await asyncio.shield(self._ready(replace(old, state=VolumeState.READY, host_path=asked.host_path)))
         found = context.state.get(HostVolume, asked.id)
         return context.fresh(r.Found(records=[found] if found else []), context.state.index)
 

@@ -171,7 +171,7 @@ class LeaderDuties:
         self.oversized.forget()
 
     def on_changes(self, changes: Changes) -> None:
-        """Pass changes from the log to broker and blocked evaluations; does nothing on a server that does not lead."""
+        """Pass changes from the log to the leader's parts; does nothing on a server that does not lead."""
         if changes.restored:
             # The leader restarts all duties after a restore. Until then, no worker gets work that the restored state
             # may not know.
@@ -183,6 +183,8 @@ class LeaderDuties:
             evaluation = state.eval(eval_id)
             if evaluation is not None:
                 self._track(evaluation)
+        for node_id in changes.nodes:
+            self._track_node(node_id, state)
         if self._capacity_changed(changes, state):
             self._requeue(self.blocked.unblock(changes.index))
         for part in (self._drainer, self._deployer, self.launcher, self.locks):
@@ -204,6 +206,14 @@ class LeaderDuties:
         if ttl < IDLE_SECONDS:  # otherwise the loop wakes before this deadline anyway
             self._due_changed.set()
         return ttl
+
+    def _track_node(self, node_id: NodeID, state: State) -> None:
+        """Keep a deadline for exactly the clients that are not down. A handler cannot: its request may be cancelled."""
+        node = state.node(node_id)
+        if node is None or node.status == NodeStatus.DOWN:
+            self.heartbeats.forget(node_id)
+        elif node_id not in self.heartbeats:
+            self.renew_heartbeat(node_id)
 
     def _track(self, evaluation: Evaluation) -> None:
         match evaluation.status:

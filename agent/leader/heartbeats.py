@@ -44,6 +44,9 @@ class Heartbeats:
     def __len__(self) -> int:
         return len(self._deadlines)
 
+    def __contains__(self, node_id: NodeID) -> bool:
+        return node_id in self._deadlines
+
     def begin(self, node_ids: Iterable[NodeID], now: float) -> None:
         """Start after an election: every known client gets the fail-over time to find the new leader."""
         self._deadlines.clear()

@@ -70,6 +70,25 @@ async def test_a_client_keeps_its_id_and_registers_again_when_forgotten(tmp_path
             assert first == agent.node().id
 
 
+async def test_a_client_that_leaves_sends_no_further_heartbeat(tmp_path):
+    """A heartbeat during the slow write of its leave would make it ready again."""
+
+    class SlowLeader(Leader):
+        async def node_updatestatus(self, request):
+            answer = await super().node_updatestatus(request)
+            if request.status == "down":
+                await asyncio.sleep(4 * self.ttl_seconds)
+            return answer
+
+    leader = SlowLeader(ttl_seconds=0.2)
+    async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
+        await leader.until(lambda: leader.heartbeats)
+        # Just after a heartbeat, so that none is on its way.
+        await agent.stop(leave=True)
+
+    assert "down" == leader.heartbeats[-1][1]
+
+
 @pytest.mark.parametrize(("job_type", "is_replaced"), [("service", False), ("batch", False), ("batch", True)])
 async def test_a_client_that_leaves_strands_no_task(tmp_path, job_type, is_replaced):
     """The servers replace only a live allocation. If they have not, the client runs it again when it returns."""
