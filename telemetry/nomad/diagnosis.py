@@ -49,6 +49,9 @@ _SIGKILL_EXIT_CODE = 137
 """Docker and shells report a signal as 128 plus its number."""
 _BY_SIGNAL_9 = "signal 9, possibly out of memory"
 _BY_CODE_137 = "exit code 137 (SIGKILL), possibly out of memory"
+_STATUS_UNKNOWN = "exit status unknown"
+_UNSEEN_EXIT = re.compile(r"Exit status unknown|executor: error waiting on process")
+"""How Outrider's agent and Nomad say that nobody saw the task end. The event's code 0 then means nothing."""
 _CHECK_NAME = re.compile(r'healthcheck: check "([\w.:-]{1,60})" unhealthy')
 _FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
 
@@ -154,8 +157,8 @@ class Failure(NamedTuple):
 
     @property
     def is_like_a_stop(self) -> bool:
-        """Whether it ended as a container does that Docker stops: cleanly, by SIGKILL or by SIGTERM."""
-        return self.reason in {"exit code 0", _BY_CODE_137, "exit code 143"}
+        """Whether it ended as a container does that Docker stops: cleanly, by SIGKILL, by SIGTERM or unseen."""
+        return self.reason in {"exit code 0", _BY_CODE_137, "exit code 143", _STATUS_UNKNOWN}
 
     @property
     def is_of_driver(self) -> bool:
@@ -381,13 +384,19 @@ def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEve
 
 def _has_finished_its_work(end: TaskEvent, before: Sequence[TaskEvent]) -> bool:
     """If Nomad has dropped the event of the start, the task has run at least since the oldest event that is left."""
-    if end.ExitCode or end.Signal or not before:
+    if end.ExitCode or end.Signal or _is_unseen(end) or not before:
         return False
     start = next((each for each in reversed(before) if each.Type == "Started"), before[0])
     return (end.Time - start.Time) / NANOSECONDS >= WORKED_SECONDS
 
 
+def _is_unseen(end: TaskEvent) -> bool:
+    return not end.ExitCode and not end.Signal and _UNSEEN_EXIT.search(end.DisplayMessage) is not None
+
+
 def _crash(event: TaskEvent) -> _Cause:
+    if _is_unseen(event):
+        return Kind.EXIT, _STATUS_UNKNOWN, "ended with an unknown exit status, because its client did not see the end."
     # Nomad does not flag every memory kill: not for `raw_exec` with cgroups v1, and often not for Docker with v2.
     hint = "The kernel's log shows whether memory ran out."
     if event.Signal == _SIGKILL:

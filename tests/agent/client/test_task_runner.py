@@ -283,6 +283,16 @@ def test_the_exporter_counts_a_restart_as_a_failure_only_if_it_is_one(asked, fai
     assert failures == sum(bool(fault.counted_at) for fault in diagnose(allocation))
 
 
+def test_the_suite_reads_an_end_that_nobody_saw_as_unknown():
+    stage = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(known=False)))
+    state = msgspec.json.decode(msgspec.json.encode(stage.life.info), type=job_bodies.TaskState)
+    allocation = job_bodies.Allocation(
+        "a", "default", "web", "g", "web.g[0]", "running", "run", TaskStates={"t": state}
+    )
+
+    assert ["exit status unknown"] == [fault.reason for fault in diagnose(allocation)]
+
+
 def test_the_exporter_does_not_count_a_requested_restart_on_a_client_that_is_not_upgraded():
     event = job_bodies.TaskEvent("Restarting", SECOND_NS, RestartReason="User requested task to restart")
     states = {"t": job_bodies.TaskState("pending", Events=[event])}

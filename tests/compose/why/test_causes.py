@@ -229,6 +229,23 @@ def test_the_runs_of_earlier_versions_do_not_count_and_a_failed_run_is_called_th
     assert " succeeded at " in why(versions[1:], *complete).state
 
 
+@pytest.mark.parametrize("started", [25, 900])
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Exit status unknown: the task ended while no agent watched",
+        'Exit Code: 0, Exit Message: "executor: error waiting on process: rpc error: code = Unavailable"',
+    ],
+)
+def test_an_unknown_exit_status_is_not_called_code_0(started, message):
+    first, end, restart = crash(started, 20, ExitCode=0)
+
+    answer = why([OLD], allocation(1_000, [first, replace(end, DisplayMessage=message), restart], "pending"))
+
+    assert "ended with an unknown exit status" in answer.cause
+    assert "code 0" not in str(screen(answer, PLACE))
+
+
 def test_the_exits_of_a_worker_are_shown_although_it_is_healthy():
     events = [*crash(300, 200, ExitCode=0), *crash(195, 100, ExitCode=0), event("Started", 95)]
     answer = why([OLD], allocation(301, events, "running"))
