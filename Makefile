@@ -18,6 +18,7 @@ WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
 HAS_DOCKER := docker compose version >/dev/null 2>&1 && docker info >/dev/null 2>&1
 # Every clone has the same project name, so only this label tells whose containers they are.
 HAS_CONTAINERS := $(HAS_DOCKER) && [ -n "$$(docker ps -aq --filter "label=com.docker.compose.project.working_dir=$$PWD")" ]
+HAS_LOCAL_DEMO := [ -x $(BIN)/outrider ] && $(BIN)/outrider ps | grep -Eq '^[^ ]+ +[0-9]+ +(running|paused) '
 
 # Where the environment forbids it, every start of an agent would compile all modules anew: as long as the rest of it.
 export PYTHONDONTWRITEBYTECODE :=
@@ -30,7 +31,8 @@ help: ## List the main commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' Makefile
 
 up: ## Run a cluster with monitoring on this machine: in containers where Docker runs, else as local processes.
-	@if $(HAS_DOCKER); then $(MAKE) --no-print-directory up-docker; else $(MAKE) --no-print-directory up-local; fi
+	@if $(HAS_LOCAL_DEMO); then way=local; elif $(HAS_DOCKER); then way=docker; else way=local; fi; \
+		$(MAKE) --no-print-directory up-$$way
 
 down: ## Stop it, whichever way it runs.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider down $(ARGS); fi

@@ -263,12 +263,19 @@ def _attempt(command: str, *does: str) -> list[str]:
 @click.command("down")
 @_folder
 def down_command(directory: Path) -> None:
-    """Stop the local cluster."""
+    """Stop the local cluster.
+
+    The next start begins with an empty cluster.
+    """
     try:
         ended = LocalCluster(recall(directory)).stop()
     except LocalError as error:
         raise click.ClickException(str(error)) from error
-    click.echo(f"stopped {', '.join(ended)}" if ended else f"no cluster is running in {directory}")
+    if not ended:
+        click.echo(f"no cluster is running in {directory}")
+        return
+    click.echo(f"stopped {', '.join(ended)}")
+    click.echo("The next start begins with an empty cluster, without your jobs, incidents and metrics.")
 
 
 @click.command("ps")

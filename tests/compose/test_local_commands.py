@@ -2,6 +2,7 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.local import dir_option, down_command, ps_command, up_command
+from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.settings import LOCAL_FOLDER
 
 
@@ -46,6 +47,12 @@ def test_nothing_to_end_or_list_is_said(run, tmp_path):
     assert "no cluster is running" in results[0].output
     assert "no cluster is running" in results[1].output
     assert not (tmp_path / ".outrider").exists()
+
+
+def test_down_says_that_the_next_start_begins_empty(run, monkeypatch):
+    monkeypatch.setattr(LocalCluster, "stop", lambda _: ["server-1"])
+
+    assert "stopped server-1\nThe next start begins with an empty cluster" in run(down_command).output
 
 
 def test_only_another_folder_than_the_default_one_is_named(tmp_path, monkeypatch):
