@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Iterable, Mapping
 from importlib.metadata import version as distribution_version
+from importlib.util import find_spec
 
 import click
 
@@ -90,6 +91,7 @@ _NOT_ALL_OF_NOMAD = (
 )
 
 _AGENT_PACKAGES = frozenset({"dns", "jwt", "aiohttp", "grpc", "psutil", "pysyncobj", "rpds"})
+_HOW_TO_INSTALL = "Install Outrider again with the agent's packages; in a clone, run pip install '.[agent]'"
 
 
 class LazyGroup(click.Group):
@@ -104,13 +106,16 @@ class LazyGroup(click.Group):
         """Return one command, importing what it needs."""
         del ctx
         if cmd_name in _COMMANDS:
-            return _load(_COMMANDS[cmd_name][0])
-        return _load(SHORTHANDS[cmd_name]) if cmd_name in SHORTHANDS else None
+            return _load(cmd_name, _COMMANDS[cmd_name][0])
+        return _load(cmd_name, SHORTHANDS[cmd_name]) if cmd_name in SHORTHANDS else None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the main commands."""
+        """Write the main commands, and say which of them this installation cannot run."""
         del ctx
         _write_sections(formatter, _MAIN_COMMANDS)
+        if not all(map(find_spec, _AGENT_PACKAGES)):
+            note = f"The demo and `agent` are not installed. {_HOW_TO_INSTALL}"
+            formatter.write(f"\n{click.wrap_text(note, formatter.width)}\n")
 
     def invoke(self, ctx: click.Context) -> object:
         """Run a command. Exit with a short message for an unwritable file, an invalid pattern or a missing package."""
@@ -124,20 +129,44 @@ class LazyGroup(click.Group):
         except (NotWritten, InvalidPattern) as error:
             raise click.ClickException(str(error)) from None
         except ModuleNotFoundError as error:
-            if (error.name or "").partition(".")[0] not in _AGENT_PACKAGES:
+            if not _is_of_the_agent(error):
                 raise
-            click.echo(
-                f"Error: this command needs the package {error.name}. Install Outrider again with the agent's "
-                "packages; in a clone, run pip install '.[agent]'",
-                err=True,
-            )
-            ctx.exit(1)
+            raise click.ClickException(_needs(error)) from None
 
 
-def _load(place: str) -> click.Command:
+def _load(name: str, place: str) -> click.Command:
+    """Return the command at *place*. If it needs the agent's packages, return one that says how to install them."""
     module, _, attribute = place.partition(":")
-    command: click.Command = getattr(importlib.import_module(module), attribute)
+    try:
+        command: click.Command = getattr(importlib.import_module(module), attribute)
+    except ModuleNotFoundError as error:
+        if not _is_of_the_agent(error):
+            raise
+        return _unavailable(name, _needs(error))
     return command
+
+
+def _unavailable(name: str, reason: str) -> click.Command:
+    """Return a command that accepts any arguments, and fails with *reason*. Its help works."""
+
+    def refuse() -> None:
+        raise click.ClickException(reason)
+
+    summary = _COMMANDS[name][1] if name in _COMMANDS else ""
+    return click.Command(
+        name,
+        callback=refuse,
+        help=f"{summary}\n\nNot installed: {reason}",
+        context_settings={"ignore_unknown_options": True, "allow_extra_args": True},
+    )
+
+
+def _is_of_the_agent(error: ModuleNotFoundError) -> bool:
+    return (error.name or "").partition(".")[0] in _AGENT_PACKAGES
+
+
+def _needs(error: ModuleNotFoundError) -> str:
+    return f"this command needs the package {error.name}. {_HOW_TO_INSTALL}"
 
 
 def _write_sections(formatter: click.HelpFormatter, sections: Mapping[str, Iterable[str]]) -> None:

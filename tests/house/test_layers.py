@@ -43,17 +43,28 @@ def test_one_file_imports_pysyncobj():
     assert {"agent/consensus/engine/pysyncobj_adapter.py"} == importing
 
 
-@pytest.mark.parametrize("command", [["agent", "-dev"], ["up"]], ids=" ".join)
-def test_a_command_of_the_agent_says_what_to_install(command):
-    """Without the agent's packages its commands end with one sentence and no traceback."""
+def run_without_the_agents_packages(*arguments):
     code = (
         "import sys\n"
         "for name in ('grpc', 'pysyncobj', 'aiohttp', 'cryptography', 'psutil', 'rpds'): sys.modules[name] = None\n"
-        f"sys.argv = ['outrider', *{command}]\n"
+        f"sys.argv = ['outrider', *{arguments}]\n"
         "from compose.cli import main\nmain()\n"
     )
+    return subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
 
-    finished = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
+
+@pytest.mark.parametrize("command", [["up"], ["down"], []], ids=" ".join)
+def test_the_help_of_a_plain_installation_says_what_to_install(command):
+    finished = run_without_the_agents_packages(*command, "--help")
+
+    assert (0, "") == (finished.returncode, finished.stderr)
+    assert "pip install '.[agent]'" in " ".join(finished.stdout.split())
+
+
+@pytest.mark.parametrize("command", [["agent", "-dev"], ["up"], ["up", "--servers", "5"]], ids=" ".join)
+def test_a_command_of_the_agent_says_what_to_install(command):
+    """Without the agent's packages its commands end with one sentence and no traceback."""
+    finished = run_without_the_agents_packages(*command)
 
     assert 1 == finished.returncode
     assert "pip install '.[agent]'" in finished.stderr
