@@ -96,7 +96,8 @@ def _leader_uptime() -> str:
         f"{_DAY} * {leader} offset 1d",
         f"{_NOT_SEEN} * {leader}",
     )
-    return unless_outage(f"({' or '.join(first_that_applies)}) {LED}", WHERE)
+    uptime = " or on (cluster, region, instance) ".join(first_that_applies)
+    return unless_outage(f"({uptime}) {LED}", WHERE)
 
 
 _NUMBERS = (

@@ -183,6 +183,20 @@ def test_beside_several_clusters_each_scrape_job_of_clients_counts_alone():
     assert [{("NomadManyClientsDown", "small"), ("NomadClientDown", "small")}] == firing(series, 15)
 
 
+@needs_promtool
+def test_the_leader_of_a_cluster_without_labels_has_one_uptime():
+    dashboard = json.loads((GENERATED / "mixin/dashboards-by-hand/outrider-cluster.json").read_text())
+    [panel] = [panel for panel in dashboard["panels"] if panel["title"] == "Leader uptime"]
+    query = re.sub(r"\$(cluster|region)", "", panel["targets"][0]["expr"])
+    series = cluster("nomad", ALWAYS, ALWAYS, ALWAYS) | {
+        'nomad_raft_state_leader{job="nomad",instance="s1"}': "_x4 1x1"
+    }
+
+    [uptimes] = ask(PROMTOOLS[-1], [mixin_file(SHIPPED)[0]], series, 60, [Question(query, 600)], 15)
+
+    assert 1 == len(uptimes)
+
+
 def test_a_page_inhibits_only_the_alerts_of_its_own_scrape_job():
     of_pages = [
         rule
