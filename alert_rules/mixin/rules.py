@@ -13,20 +13,30 @@ from alert_rules.alerts.agents import MISSING
 from alert_rules.choices.backend import SLOWEST_SECONDS
 from alert_rules.choices.settings import ExpectedRegion, Links, RuleSettings, Times
 from alert_rules.fallbacks import WHY_OVERRULED
-from alert_rules.mixin.targets import EXPECTED_SERVERS, role_rules, with_recorded_roles
-from alert_rules.mixin.texts import with_optional_places, with_own_texts
+from alert_rules.mixin.conditions import with_own_condition, with_own_recording
+from alert_rules.mixin.scrape_jobs import cluster_label_of, for_each_cluster
+from alert_rules.mixin.targets import (
+    EXPECTED_SERVERS,
+    VANISHED_CLIENTS,
+    client_rules,
+    server_rules,
+    with_recorded_roles,
+)
+from alert_rules.mixin.texts import with_local_commands, with_optional_places, with_own_texts, with_servers
 from alert_rules.model import budget
 from alert_rules.model.groups import Group
 from alert_rules.model.rule_types import AlertRule, RecordingRule
-from alert_rules.model.spec import windows
+from alert_rules.model.spec import AlertSpec, windows
 from alert_rules.queries import series
+from alert_rules.queries.dialect import CLUSTER, REGION, Dialect
 from alert_rules.queries.matchers import equal, one_of
 from alert_rules.queries.parsing import parse
+from alert_rules.queries.printing import printed
 from alert_rules.queries.promql import resolve
 from alert_rules.queries.rewriting import without
 from alert_rules.queries.tree import Node, Selector, selectors, transformed
 from alert_rules.recording.rules import filled
-from alert_rules.rule_set import RuleGroup, RuleSet, comments_of, group_documents, rule_groups, rule_set
+from alert_rules.rule_set import Rule, RuleGroup, RuleSet, comments_of, group_documents, rule_groups, rule_set
 from telemetry.scrape.duration import format_duration
 
 _SPECS = (
@@ -57,6 +67,16 @@ _OF_DASHBOARDS = (
 _MEANS = (series.RAFT_BUSY_RATIO, series.SCHEDULING_MILLISECONDS)
 _OF_LEADERS = (series.LEADER, series.LEADER_HEARD)
 
+_HAVE_SCRAPE_JOBS = (
+    series.SCRAPE_JOB,
+    series.SERVER_TARGET_UP,
+    series.CLIENT_JOB,
+    series.CLIENT_STOPPED,
+    series.CLIENT_TARGET_UP,
+    series.CLIENT_VANISHED,
+)
+"""Their rules are written for each scrape job already."""
+
 _TIMES = Times(scrape_interval_seconds=SLOWEST_SECONDS, evaluation_interval_seconds=15.0)
 
 
@@ -73,7 +93,7 @@ def mixin_settings(chosen: RuleSettings) -> RuleSettings:
             recent_seconds=max(chosen.windows.recent_seconds, least),
             events_seconds=max(chosen.windows.events_seconds, least),
         ),
-        links=Links(dashboard_url=""),
+        links=_links(chosen.links),
         choices={alert: replace(choice, hold_seconds=None) for alert, choice in chosen.choices.items()},
         alert_labels=chosen.alert_labels,
         label_names=chosen.label_names,
@@ -82,14 +102,28 @@ def mixin_settings(chosen: RuleSettings) -> RuleSettings:
     )
 
 
+def _links(chosen: Links) -> Links:
+    """Return the links of the mixin. It keeps the address of the runbooks, unless those are the pages of `serve`."""
+    if chosen.runbook_takes_labels:
+        return Links(dashboard_url="")
+    return Links(dashboard_url="", runbook_base_url=chosen.runbook_base_url)
+
+
+def mixin_alerts(chosen: RuleSettings) -> list[AlertRule]:
+    """Return the enabled alerts of the mixin."""
+    groups = _groups(mixin_settings(chosen))
+    return [rule for group in groups for rule in group.rules if isinstance(rule, AlertRule)]
+
+
 def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the content of the rule file, and the comment above each group and rule by its name."""
     settings = mixin_settings(chosen)
     groups = _groups(settings)
-    content = group_documents(groups, settings, replace(settings.dialect, clusters=()))
-    for rule in (rule for group in content["groups"] for rule in group["rules"] if "alert" in rule):
-        del rule["annotations"]["runbook_url"]
-        rule["annotations"] = {name: with_optional_places(text) for name, text in rule["annotations"].items()}
+    dialect = replace(settings.dialect, clusters=())
+    content = group_documents(groups, settings, dialect)
+    for group, written in zip(groups, content["groups"], strict=True):
+        for rule, document in zip(group.rules, written["rules"], strict=True):
+            document.update(_for_any_cluster(rule, group.subject, document, dialect))
     comments = comments_of(groups)
     for name, duration in windows(settings).items():
         comments = {rule: text.replace(f"`windows.{name}`", duration) for rule, text in comments.items()}
@@ -98,39 +132,71 @@ def mixin_file(chosen: RuleSettings) -> tuple[dict[str, Any], dict[str, str]]:
 
 def inhibit_rules(chosen: RuleSettings) -> list[dict[str, Any]]:
     """Return the `inhibit_rules` that leave one notification for one fault."""
-    inhibited: dict[str, list[str]] = {}
-    for spec in _SPECS:
-        pages = (page.name for page in spec.fallback.inhibited_by) if spec.fallback else ()
-        for cause in ALERTS.intersection((*spec.silenced_by, *pages)):
-            inhibited.setdefault(cause, []).append(spec.alert)
-    return [
-        {
-            "source_matchers": [equal("alertname", spec.alert)],
-            "target_matchers": [one_of("alertname", inhibited[spec.alert])],
-            "equal": chosen.dialect.grouping(("cluster", "region")),
-        }
-        for spec in _SPECS
-        if spec.alert in inhibited
-    ]
+    rules = []
+    for cause in _SPECS:
+        inhibited = [spec for spec in _SPECS if cause.alert in _causes_of(spec)]
+        if not inhibited:
+            continue
+        shared = {cluster_label_of(spec.group) for spec in (cause, *inhibited)}
+        place = (CLUSTER, REGION, *shared) if len(shared) == 1 else (CLUSTER, REGION)
+        rules.append(
+            {
+                "source_matchers": [equal("alertname", cause.alert)],
+                "target_matchers": [one_of("alertname", [spec.alert for spec in inhibited])],
+                "equal": chosen.dialect.grouping(place),
+            }
+        )
+    return rules
+
+
+def _causes_of(spec: AlertSpec) -> set[str]:
+    """Return the alerts that inhibit the alert of *spec*."""
+    pages = spec.fallback.inhibited_by if spec.fallback else ()
+    return {*spec.silenced_by, *(page.name for page in pages)}
+
+
+def _for_any_cluster(rule: Rule, group: Group, document: dict[str, Any], dialect: Dialect) -> dict[str, Any]:
+    """Return the entries of the *document* of *rule* that differ, because no settings name the clusters and servers."""
+    if isinstance(rule, RecordingRule) and rule.record in _HAVE_SCRAPE_JOBS:
+        return {}
+    tree = rule.named()[1] if isinstance(rule, AlertRule) else parse(rule.expr)
+    changed: dict[str, Any] = {"expr": printed(dialect.translated(for_each_cluster(tree, group)))}
+    if isinstance(rule, AlertRule):
+        texts = document["annotations"]
+        texts["description"] = with_servers(with_local_commands(texts["description"]), rule.alert, dialect)
+        changed["annotations"] = {name: with_optional_places(text, group) for name, text in texts.items()}
+    return changed
 
 
 def _groups(settings: RuleSettings) -> list[RuleGroup]:
     full = rule_set(settings)
-    recording = filled(role_rules(settings.dialect), settings)
-    for rule in _with_expected_servers(full.recording, settings):
-        if expr := _on_nomad(rule.expr, recording):
-            recording.append(replace(rule, expr=expr))
+    recording: list[RecordingRule] = []
+    for rule in _with_targets(full.recording, settings):
+        if rule.record in _HAVE_SCRAPE_JOBS:
+            recording.append(rule)
+        elif expr := _on_nomad(rule.expr, recording):
+            recording.append(with_own_recording(replace(rule, expr=expr)))
     memory = windows(settings)["servers"]
     alerts = [_alone(with_own_texts(rule, memory), recording) for rule in full.alerts if rule.alert in ALERTS]
+    alerts = [with_own_condition(rule, settings) for rule in alerts]
     return rule_groups(RuleSet(recording=tuple(_needed(recording, alerts))[::-1], alerts=tuple(alerts)))
 
 
-def _with_expected_servers(recording: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
-    """Return *recording* with a measured number of expected servers. Each rule follows those that it reads."""
-    rules = {rule.record: rule for rule in recording if rule.record is not series.SERVERS_EXPECTED}
+def _with_targets(recording: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
+    """Return *recording* with the mixin's rules about its targets. Each rule follows those that it reads."""
+    replaced = (series.SERVERS_EXPECTED, series.CLIENT_STOPPED_DRAINED)
+    rules = {rule.record: rule for rule in recording if rule.record not in replaced}
     server_up = rules.pop(series.SERVER_UP)
     majority = replace(rules.pop(series.SERVERS_QUORUM), group=Group.QUORUM)
-    return [server_up, *filled(EXPECTED_SERVERS, settings), majority, *rules.values()]
+    return [
+        *filled(server_rules(settings.dialect), settings),
+        server_up,
+        *filled(EXPECTED_SERVERS, settings),
+        majority,
+        *filled(client_rules(settings.dialect), settings),
+        *rules.values(),
+        *filled(VANISHED_CLIENTS, settings),
+    ]
 
 
 def _on_nomad(expr: str, recording: Sequence[RecordingRule]) -> str:
@@ -160,7 +226,7 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
     """Return *rule* as an ordinary alert that no `serve` decides or overrules."""
     expr = _on_nomad(rule.expr, recording)
     parts = (replace(part, expr=_on_nomad(part.expr, recording)) for part in rule.parts)
-    rule = replace(
+    return replace(
         rule,
         expr=expr,
         parts=tuple(part for part in parts if part.expr),
@@ -170,15 +236,6 @@ def _alone(rule: AlertRule, recording: Sequence[RecordingRule]) -> AlertRule:
         unit=resolve(expr).shape.unit or rule.unit,
         is_judged=False,
         is_timed_by_serve=False,
-    )
-    if rule.alert != MISSING.alert:
-        return rule
-    # Without any target, no series has the labels of a cluster.
-    return replace(
-        rule,
-        expr=f"{expr} or absent(outrider:servers_expected)",
-        summary="Prometheus is missing metrics of Nomad.",
-        why=f"{rule.why} Or no target is a server.",
     )
 
 
