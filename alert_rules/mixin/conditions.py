@@ -34,7 +34,12 @@ def with_own_condition(rule: AlertRule, settings: RuleSettings) -> AlertRule:
 
 
 def with_own_recording(rule: RecordingRule) -> RecordingRule:
-    """Return *rule* so that it also counts the clients of a scrape job that belongs to no servers."""
+    """Return *rule* with the mixin's expression.
+
+    A server can vanish only from a cluster that these rules know. The clients of a scrape job count even without servers.
+    """
+    if rule.record is series.SERVER_VANISHED:
+        return replace(rule, expr=f"({rule.expr}) and on (cluster, region) outrider:servers_expected")
     if rule.record not in (series.CLIENTS_TARGETED, series.CLIENTS_DOWN):
         return rule
     places = "group by (cluster, region) (outrider:client_job)"

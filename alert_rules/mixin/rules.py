@@ -71,7 +71,7 @@ _HAVE_SCRAPE_JOBS = (
     series.SCRAPE_JOB,
     series.SERVER_TARGET_UP,
     series.CLIENT_JOB,
-    series.CLIENT_STOPPED,
+    series.CLIENT_RETIRED,
     series.CLIENT_TARGET_UP,
     series.CLIENT_VANISHED,
 )

@@ -82,7 +82,7 @@ def _with_scrape_job(node: Node) -> Node:
 def _has_scrape_job(node: Node) -> bool:
     source = _source_of_labels(node)
     if isinstance(source, Selector):
-        return ":" in source.name and source.name != series.CLIENT_STOPPED.name
+        return ":" in source.name and source.name != series.CLIENT_RETIRED.name
     return True
 
 
@@ -106,7 +106,7 @@ def _source_of_labels(node: Node) -> Node:
 def _is_scraped_from_clients(node: Node) -> bool:
     """Return whether *node* has only the labels of a client's target. Its job need not be that of its servers."""
     names = [each.name for each in selectors(node)]
-    return all(name.startswith("nomad_client_") or name == series.CLIENT_STOPPED.name for name in names)
+    return all(name.startswith("nomad_client_") or name == series.CLIENT_RETIRED.name for name in names)
 
 
 def _is_up_of_a_role(node: Binary) -> bool:

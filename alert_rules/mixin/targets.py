@@ -30,12 +30,15 @@ EXPECTED_SERVERS = (
     Recorded(
         series.SERVERS_STEADY,
         Group.QUORUM,
-        """
-        outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[$servers])
-        or clamp_max(outrider:servers_targeted, 3) == 3
+        f"""
+        (
+          outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[$servers])
+          or clamp_max(outrider:servers_targeted, 3) == 3
+        )
+        and on (cluster, region) {_NOMADS_JOBS}
         """,
         why="New servers run for a while beside those that they replace. So a number counts only if the region has had"
-        " as many for half of the time. Three count at once.",
+        " as many for half of the time. Three count at once. The last line ignores what other rules have left behind.",
     ),
     Recorded(
         replace(series.SERVERS_EXPECTED, meaning="The number of servers that the region should have."),
@@ -54,7 +57,7 @@ VANISHED_CLIENTS = (
         Group.CLIENTS,
         f"""
         group by (cluster, region, scrape_job, instance, datacenter) (
-          last_over_time(outrider:client_stopped[$servers])
+          last_over_time(outrider:client_retired[$servers])
             * on (cluster, region, job) group_left (scrape_job) outrider:client_job == 0
           unless on ({_TARGET}) up
           unless on (cluster, region, instance) {_OF_A_CLIENT}
@@ -132,7 +135,7 @@ def client_rules(dialect: Dialect) -> list[Recorded]:
             why="If only one job has servers, all clients belong to them. Otherwise each job keeps its own name.",
         ),
         Recorded(
-            series.CLIENT_STOPPED,
+            series.CLIENT_RETIRED,
             Group.CLIENTS,
             f"""
             ({_recent_clients(_OF_A_DRAINED_CLIENT)} or 0 * {_recent_clients(_OF_A_CLIENT)})
@@ -147,7 +150,7 @@ def client_rules(dialect: Dialect) -> list[Recorded]:
             (
               {_labelled(CLIENT_ROLE, SERVER_ROLE, dialect)}
               or ({_candidates(CLIENT_ROLE, dialect)} and on ({_TARGET}) {_OF_A_CLIENT})
-              or ({_candidates(CLIENT_ROLE, dialect)} == 0 and on ({_TARGET}) present_over_time(outrider:client_stopped[7d]))
+              or ({_candidates(CLIENT_ROLE, dialect)} == 0 and on ({_TARGET}) present_over_time(outrider:client_retired[7d]))
             )
             * on (cluster, region, job) group_left (scrape_job) outrider:client_job
             """,
@@ -160,7 +163,7 @@ def with_recorded_roles(node: Node) -> Node:
     """Return *node* with the series of `server_rules` and `client_rules` in place of `up{role="..."}`."""
     match node:
         case Selector(series.CLIENT_STOPPED_DRAINED.name):
-            return replace(node, name=series.CLIENT_STOPPED.name)
+            return replace(node, name=series.CLIENT_RETIRED.name)
         case Binary("and", left, Call("present_over_time", (Selector("up", matchers),))) if matchers == _OF_CLIENTS:
             # The suite leaves out a client that is no longer a target. Here it is still down.
             return with_recorded_roles(left)

@@ -87,8 +87,8 @@ SCRAPE_JOB_LABEL = "scrape_job"
 _of_scrape_job = partial(_of_target, labels=(*_REGION, "job", SCRAPE_JOB_LABEL))
 SCRAPE_JOB = _of_scrape_job("outrider:scrape_job", "1 for each scrape job that has a series of Nomad.")
 CLIENT_JOB = _of_scrape_job("outrider:client_job", "1 for each scrape job, with the `scrape_job` of its clients.")
-CLIENT_STOPPED = _of_target(
-    "outrider:client_stopped",
+CLIENT_RETIRED = _of_target(
+    "outrider:client_retired",
     "For a client that has just stopped answering or left service discovery: 1 if it was ineligible, and otherwise 0.",
     labels=(*_INSTANCE, "job", "datacenter"),
 )

@@ -147,6 +147,18 @@ def test_two_healthy_clusters_without_labels_raise_nothing():
 
 
 @needs_promtool
+def test_what_the_last_release_has_recorded_neither_raises_nor_hides_an_alert():
+    """Its series lack `scrape_job`. After a restart, Prometheus shows them for five more minutes."""
+    series = cluster("nomad", ALWAYS, ALWAYS, ALWAYS) | clients("nomad", FAILS, ALWAYS)
+    series['outrider:client_stopped{job="nomad",instance="nomad-c1",datacenter="old"}'] = "1"
+    for name in ("s1", "s2", "s3"):
+        series[f'outrider:server_target_up{{job="nomad",instance="{name}"}}'] = "1"
+        series[f'outrider:server_listed_seconds{{instance="{name}"}}'] = "_x7 1"
+
+    assert [set(), {("NomadClientDown", "nomad")}] == firing(series, 9, 25)
+
+
+@needs_promtool
 @pytest.mark.parametrize("up", [FAILS, VANISHES])
 def test_a_lost_quorum_pages_beside_a_healthy_cluster_with_the_same_server_names(up):
     series = cluster("prod", up, up, ALWAYS) | cluster("staging", ALWAYS, ALWAYS, ALWAYS)

@@ -55,11 +55,15 @@ groups:
     expr: count by (cluster, region, scrape_job) (outrider:server_up)
 
   # The number of servers to remember. New servers run for a while beside those that they replace. So a number counts
-  # only if the region has had as many for half of the time. Three count at once.
+  # only if the region has had as many for half of the time. Three count at once. The last line ignores what other rules
+  # have left behind.
   - record: outrider:servers_steady
     expr: |-
-      outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[1d])
-      or clamp_max(outrider:servers_targeted, 3) == 3
+      (
+        outrider:servers_targeted <= quantile_over_time(0.5, outrider:servers_targeted[1d])
+        or clamp_max(outrider:servers_targeted, 3) == 3
+      )
+      and on (cluster, region, scrape_job) present_over_time(outrider:scrape_job[30d])
 
   # The number of servers that the region should have. A stopped server leaves service discovery, and must still count.
   - record: outrider:servers_expected
@@ -239,7 +243,7 @@ groups:
 
   # For a client that has just stopped answering or left service discovery: 1 if it was ineligible, and otherwise 0. It
   # has so few samples that other rules can look a week back for the last one.
-  - record: outrider:client_stopped
+  - record: outrider:client_retired
     expr: |-
       (
         group by (cluster, region, job, instance, datacenter) (
@@ -266,7 +270,7 @@ groups:
         )
         or (
           up == 0
-          and on (cluster, region, job, instance) present_over_time(outrider:client_stopped[7d])
+          and on (cluster, region, job, instance) present_over_time(outrider:client_retired[7d])
         )
       ) * on (cluster, region, job) group_left (scrape_job) outrider:client_job
 
@@ -281,7 +285,7 @@ groups:
     expr: |-
       count by (cluster, region, scrape_job) (
         outrider:client_target_up == 0
-        unless on (cluster, region, job, instance) last_over_time(outrider:client_stopped[7d]) == 1
+        unless on (cluster, region, job, instance) last_over_time(outrider:client_retired[7d]) == 1
       )
       or 0 * group by (cluster, region, scrape_job) (outrider:client_job)
 
@@ -317,7 +321,7 @@ groups:
   - record: outrider:client_vanished
     expr: |-
       group by (cluster, region, scrape_job, instance, datacenter) (
-        last_over_time(outrider:client_stopped[1d])
+        last_over_time(outrider:client_retired[1d])
           * on (cluster, region, job) group_left (scrape_job) outrider:client_job
           == 0
         unless on (cluster, region, job, instance) up
@@ -393,7 +397,7 @@ groups:
           outrider:client_target_up == 0
           unless outrider:server_target_up
         )
-        unless on (cluster, region, instance) last_over_time(outrider:client_stopped[7d]) == 1
+        unless on (cluster, region, instance) last_over_time(outrider:client_retired[7d]) == 1
       )
       or (
         outrider:client_vanished
@@ -635,6 +639,7 @@ groups:
         )
       )
       unless on (cluster, region, scrape_job, instance) outrider:server_up
+      and on (cluster, region, scrape_job) outrider:servers_expected
 
   # A server has not answered Prometheus for longer than a restart, or has left service discovery.
   - alert: NomadServerDown
