@@ -28,7 +28,7 @@ _CONTENT = "__outrider_end__"
 _SUMMARY = "`outrider serve` notes here that it must post the end of a muted alert again. This notifies nobody."
 
 
-class _Content(msgspec.Struct, frozen=True):
+class _NotedEnd(msgspec.Struct, frozen=True):
     post: Post
     stamp: str
 
@@ -50,7 +50,7 @@ def note_of(incident: Incident, post: Post, signature: Signature, place: tuple[s
     """Return the note about the end of *post*. *now* is on Alertmanager's clock."""
     record = incident.as_labelled(incident.members[post.member].record)
     stamp = stamp_of(Stamped(record, post.posted_at, signature), "", place)
-    content = msgspec.json.encode(_Content(post, stamp)).decode()
+    content = msgspec.json.encode(_NotedEnd(post, stamp)).decode()
     digest = hashlib.sha256(repr(sorted(post.labels.items())).encode()).hexdigest()[:24]
     return PostedAlert(
         labels=_LABELS | {END_OF: digest},
@@ -70,7 +70,7 @@ def noted_in(note: ListedAlert) -> tuple[Post, ListedAlert] | None:
     if _CONTENT not in note.annotations:
         return None
     try:
-        content = msgspec.json.decode(note.annotations[_CONTENT], type=_Content)
+        content = msgspec.json.decode(note.annotations[_CONTENT], type=_NotedEnd)
     except msgspec.MsgspecError:
         return None
     alert = ListedAlert(labels=content.post.labels, annotations={STAMP: content.stamp}, starts_at=note.starts_at)
