@@ -317,9 +317,10 @@ DEPLOYMENT_STUCK = _of_job(
 )
 EXPECTATION_INVALID = _of_job(
     "NomadJobExpectationInvalid",
-    titles=Titles("{name} has an invalid expectation", "{name} has no invalid expectation"),
+    titles=Titles("{name} has an invalid expectation", "The expectations of {name} are valid"),
     step="Correct the job's meta.",
     phrase="has an invalid expectation",
+    is_of_any_job=True,
     for_seconds=30.0,
     advice=(CAUSE,),
 )

@@ -81,6 +81,8 @@ class AlertDefinition:
     """Whether the argument of its records is a title, such as "Quorum lost: 2 of 3 servers are down"."""
     is_of_runs: bool = False
     """Whether it is about the runs of a batch job. It ends if the job becomes a service."""
+    is_of_any_job: bool = False
+    """Whether it is about services and batch jobs alike."""
     is_notice: bool = False
     """Whether it reports the past. Its records have ended from the start, and its health is always good."""
     is_monthly: bool = False

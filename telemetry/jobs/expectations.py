@@ -55,10 +55,10 @@ def min_serving_of(spec: TaskGroup, kind: str, of_job: MinServing) -> MinServing
 
 def success_seconds_in(text: str) -> float:
     """Read how recently a batch job must have succeeded. Raises ValueError with what to write instead."""
-    seconds = parse_duration(text)
-    if not SUCCESS_SECONDS_MIN <= seconds <= SUCCESS_SECONDS_MAX:
-        raise ValueError('write a duration from a minute to 400 days, such as "26h"')
-    return seconds
+    with suppress(ValueError):
+        if SUCCESS_SECONDS_MIN <= (seconds := parse_duration(text)) <= SUCCESS_SECONDS_MAX:
+            return seconds
+    raise ValueError('write a duration from a minute to 400 days, such as "90m", "26h" or "7d"')
 
 
 def meta_key_in(text: str) -> str:

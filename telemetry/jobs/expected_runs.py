@@ -99,7 +99,10 @@ class Expectation:
             self.whole = self.whole.joined(outcomes)
             return
         is_new = name not in self.values
-        if name in self.retired_values or (is_new and not self._make_room()):
+        is_retired = name in self.retired_values
+        if is_retired and outcomes.failed_at < self.resumed_at:
+            return  # After a restart, Nomad lists the old runs again.
+        if is_retired or (is_new and not self._make_room()):
             name = UNTRACKED
         if name == UNTRACKED:
             outcomes = replace(outcomes, succeeded_at=0.0)  # It may be the success of another value.

@@ -5,6 +5,7 @@ from difflib import get_close_matches
 
 from telemetry.jobs.expectations import KEYS, min_serving_in
 from telemetry.jobs.owner import PREFIX, SETTINGS, problem_of
+from telemetry.nomad.group_bodies import StatedExpectations
 from telemetry.nomad.job_bodies import Job
 
 _SERVICES = ("service", "system")
@@ -35,6 +36,15 @@ def _of_groups(job: Job) -> Iterator[str]:
         value = spec.Meta.outrider_min_serving if spec.Meta else None
         if value is not None and (problem := _problem(job, "min_serving", value)):
             yield f"{PREFIX}min_serving of group {spec.Name:.100} {problem}."
+        yield from _misplaced(spec.Meta, f"group {spec.Name:.100}", allowed="min_serving")
+        for task in spec.Tasks or ():
+            yield from _misplaced(task.Meta, f"task {task.Name:.100}")
+
+
+def _misplaced(meta: StatedExpectations | None, place: str, allowed: str = "") -> Iterator[str]:
+    for name in KEYS if meta else ():
+        if name != allowed and getattr(meta, PREFIX + name) is not None:
+            yield f"{PREFIX}{name} has no effect in {place}: move it to the job's meta."
 
 
 def _problem(job: Job, name: str, value: str) -> str:
@@ -45,7 +55,7 @@ def _problem(job: Job, name: str, value: str) -> str:
     if name == "each" and job.ParameterizedJob is None:
         return "needs a parameterized job: remove it"
     if name == "each" and job.ParameterizedJob and value.strip() not in job.ParameterizedJob.keys:
-        return "names a key that no dispatch can set: write one of meta_required or meta_optional"
+        return f"is {value.strip()!r}, which no dispatch can set: write a key that meta_required or meta_optional lists"
     if name == "min_serving" and job.Type == "system" and min_serving_in(value.strip()).percent:
         return "is a share, but a system job has no count: write a number"
     return ""

@@ -106,6 +106,15 @@ class Secret(msgspec.Struct, frozen=True, gc=False):
         return self.Provider == "nomad" and is_local and _VARIABLE_PATH.fullmatch(self.Path) is not None
 
 
+class StatedExpectations(msgspec.Struct, frozen=True, gc=False):
+    """The expectations in the `meta` of a group or task. Most have no effect there, and their owner must learn that."""
+
+    outrider_min_serving: str | None = None
+    outrider_succeeds_within: str | None = None
+    outrider_each: str | None = None
+    outrider_target: str | None = None
+
+
 class Task(msgspec.Struct, frozen=True, gc=False):
     """A task of a group."""
 
@@ -122,6 +131,7 @@ class Task(msgspec.Struct, frozen=True, gc=False):
     User: str = ""
     Resources: TaskResources | None = None
     Secrets: list[Secret] | None = None
+    Meta: StatedExpectations | None = None
     image: str = ""
     command: str = ""
     ports: tuple[str, ...] = ()
@@ -187,10 +197,6 @@ class _Disk(msgspec.Struct, frozen=True, gc=False):
     Migrate: bool = False
 
 
-class _GroupMeta(msgspec.Struct, frozen=True, gc=False):
-    outrider_min_serving: str | None = None
-
-
 class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     """A group of a job."""
 
@@ -209,7 +215,7 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     PreventRescheduleOnLost: bool | None = None
     Volumes: dict[str, _VolumeRequest] | None = None
     Networks: list[_GroupNetwork] | None = None
-    Meta: _GroupMeta | None = None
+    Meta: StatedExpectations | None = None
 
     def task(self, name: str) -> Task | None:
         """Return the task with this name, if the group has one."""

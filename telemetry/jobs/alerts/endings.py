@@ -75,7 +75,8 @@ class Register:
         if not job.owner.has_alert(record.definition):
             return Ending.TURNED_OFF
         is_recreated = 0 < record.evidence.index < job.created and not self._may_have_vanished(record)
-        has_other_type = record.definition.is_of_runs != (job.runs is not None)
+        definition = record.definition
+        has_other_type = not definition.is_of_any_job and definition.is_of_runs != (job.runs is not None)
         if is_recreated or has_other_type:
             return Ending.PURGED
         if job.groups and not any(group.spec.Count for group in job.groups.values()):

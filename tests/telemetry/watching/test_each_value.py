@@ -114,6 +114,19 @@ def test_a_retired_customer_ends_both_alerts_without_a_recovery():
     assert (Ending.TURNED_OFF, Ending.TURNED_OFF) == (cluster.state(), cluster.state(RUN_FAILED))
 
 
+def test_only_a_new_failure_of_a_retired_customer_warns_after_a_restart():
+    cluster = exporting()
+    cluster.dispatch("1044", code=1)
+    cluster.dispatch("1044")
+    cluster.parent(EACH | {"outrider_retired": "1044"})
+    cluster.restart()
+    cluster.wait(MINUTE)
+    assert Ending.RECOVERED is cluster.state(RUN_FAILED)
+
+    cluster.dispatch("1044", code=1)
+    assert "open" == cluster.state(RUN_FAILED)
+
+
 def test_a_customer_without_runs_expires_after_a_week():
     cluster = exporting()
     cluster.dispatch("1044", code=1)

@@ -5,11 +5,14 @@ from random import Random
 import msgspec
 import pytest
 
+from telemetry.alerting.alerts import EXPECTATION_INVALID
+from telemetry.alerting.records import Ending
 from telemetry.jobs.expectations import KEYS
 from telemetry.jobs.intervals import Interval, at_least
 from telemetry.jobs.owner import owner_of, problem_of
 from telemetry.jobs.unusable_expectations import unusable_expectations
 from telemetry.nomad.job_bodies import Job, Parameters
+from tests.telemetry.watching.expected_batches import LIMIT, MINUTE, ExpectedBatches
 
 
 @pytest.mark.parametrize(("text", "count", "least"), [(" 8 ", 3, 8), ("50%", 5, 3), ("70 %", 10, 7), ("0,5%", 10, 1)])
@@ -53,6 +56,48 @@ def test_each_must_name_a_key_of_the_dispatches(key, is_usable):
     job = Job("j", "n", "batch", ParameterizedJob=Parameters(MetaRequired=["customer"], MetaOptional=["day"]))
 
     assert is_usable == (not unusable_expectations(job, {"outrider_each": key}))
+
+
+@pytest.mark.parametrize("key", ["succeeds_within", "each", "target"])
+@pytest.mark.parametrize("place", ["group", "task"])
+def test_a_key_for_the_whole_job_is_reported_in_a_group_or_task(key, place):
+    meta = {"Meta": {f"outrider_{key}": "1m", "other": "x"}}
+    group = {"Name": "g", "Tasks": [{"Name": "t"} | (meta if place == "task" else {})]}
+    body = {"ID": "j", "Namespace": "n", "Type": "batch", "TaskGroups": [group | (meta if place == "group" else {})]}
+
+    [problem] = unusable_expectations(msgspec.convert(body, Job), {})
+
+    assert problem.startswith(f"outrider_{key} has no effect in {place} ")
+
+
+def one_off(cluster, meta):
+    cluster.run("export", Meta=meta)
+
+
+@pytest.mark.parametrize("submit", [one_off, ExpectedBatches.parent])
+def test_the_warning_about_a_batch_job_stays_until_its_meta_is_corrected(submit):
+    cluster = ExpectedBatches()
+    submit(cluster, {"outrider_succeeds_within": "26"})
+    cluster.wait(5 * MINUTE)
+    assert "open" == cluster.state(EXPECTATION_INVALID)
+    assert [] == list(cluster.workload.alert_store.ended(EXPECTATION_INVALID, 0))
+
+    submit(cluster, LIMIT)
+    cluster.wait(MINUTE)
+    assert Ending.RECOVERED is cluster.state(EXPECTATION_INVALID)
+
+
+def test_the_warning_stays_when_nomad_collects_the_job():
+    cluster = ExpectedBatches()
+    one_off(cluster, {"outrider_succeeds_within": "26"})
+    cluster.wait(MINUTE)
+    cluster.collect()
+    cluster.wait(5 * MINUTE)
+    assert "open" == cluster.state(EXPECTATION_INVALID)
+
+    one_off(cluster, LIMIT)
+    cluster.wait(MINUTE)
+    assert Ending.RECOVERED is cluster.state(EXPECTATION_INVALID)
 
 
 def test_any_text_is_understood_or_refused():
