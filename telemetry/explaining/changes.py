@@ -3,13 +3,15 @@
 Nomad computes the difference, and gives it only to a token that may read both versions.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from telemetry.nomad.masking import masked_setting
+from telemetry.nomad.quoting import GAP
 
 _VALUE_LETTERS_MAX = 50
+_OF_CONTENT = ("Env[", "EmbeddedTmpl")
 _OF_PLACEMENT = frozenset(
     {"Resources", "EphemeralDisk", "Network", "Volume", "Constraint", "Datacenters", "NodePool", "Driver"}
 )
@@ -46,8 +48,12 @@ class ChangedField:
         return int(self.new) > int(self.old) if is_amount else self.path[1] in _OF_PLACEMENT
 
 
-def changes_of(diff: Mapping[str, Any]) -> list[ChangedField]:
-    """Return the changed fields in the *diff* of a job, those of tasks first."""
+def changes_of(diff: Mapping[str, Any], *, hides_content: bool = False) -> list[ChangedField]:
+    """Return the changed fields in the *diff* of a job, those of tasks first.
+
+    Values that look like secrets are always masked. *hides_content* masks all of environments and templates.
+    """
+    mask = _without_content if hides_content else masked_setting
     found = []
     for group in diff.get("TaskGroups") or ():
         name, path = group["Name"], (f'group "{group["Name"]}"',)
@@ -56,9 +62,10 @@ def changes_of(diff: Mapping[str, Any]) -> list[ChangedField]:
             continue
         for task in group.get("Tasks") or ():
             place = (f'task "{group["Name"]}/{task["Name"]}"',)
-            found += [_whole(name, place, task)] if task["Type"] in {"Added", "Deleted"} else _fields(name, place, task)
-        found += _fields(name, path, group)
-    return [*found, *_fields("", ("job",), diff)]
+            is_whole = task["Type"] in {"Added", "Deleted"}
+            found += [_whole(name, place, task)] if is_whole else _fields(name, place, task, mask)
+        found += _fields(name, path, group, mask)
+    return [*found, *_fields("", ("job",), diff, mask)]
 
 
 def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> ChangedField:
@@ -69,27 +76,31 @@ def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Change
     )
 
 
-def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Iterator[ChangedField]:
+def _fields(
+    group: str, path: tuple[str, ...], diff: Mapping[str, Any], mask: Callable[[str, str], str]
+) -> Iterator[ChangedField]:
     fields = [each for each in diff.get("Fields") or () if each["Old"] != each["New"]]
     if diff["Type"] == "Edited":
-        yield from (
-            ChangedField(group, (*path, each["Name"]), _value(each, "Old"), _value(each, "New")) for each in fields
-        )
+        for each in fields:
+            name = each["Name"]
+            yield ChangedField(group, (*path, name), mask(name, each["Old"]), mask(name, each["New"]))
     elif fields:
         # A whole block is one line, without the fields that are not set.
         old, new = (
             ", ".join(
-                f"{each['Name']}: {_value(each, side)}" for each in fields if each[side] not in {"", "false", "0"}
+                f"{each['Name']}: {mask(each['Name'], each[side])}"
+                for each in fields
+                if each[side] not in {"", "false", "0"}
             )
             for side in ("Old", "New")
         )
         yield ChangedField(group, path, old, new)
     for block in diff.get("Objects") or ():
-        yield from _fields(group, (*path, block["Name"]), block)
+        yield from _fields(group, (*path, block["Name"]), block, mask)
 
 
-def _value(field: Mapping[str, Any], side: str) -> str:
-    return masked_setting(field["Name"], field[side])
+def _without_content(name: str, value: str) -> str:
+    return GAP if value and name.startswith(_OF_CONTENT) else masked_setting(name, value)
 
 
 def _differing(old: str, new: str) -> tuple[str, str]:

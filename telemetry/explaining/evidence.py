@@ -24,6 +24,8 @@ class JobEvidence:
     """Newest first. Empty if Nomad does not have the job."""
     diffs: tuple[Mapping[str, Any], ...] = ()
     """Nomad's diff between each version and the next in *versions*."""
+    hides_content: bool = False
+    """Whether an answer must leave out the values of environments and templates, because it will be stored."""
     run: str = ""
     """For a periodic or parameterized job, the run that the allocations and evaluations belong to."""
     later_runs: int = 0

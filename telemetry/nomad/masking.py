@@ -20,7 +20,7 @@ _HARMLESS = re.compile(
 )
 """An option, a small number, a path, a variable, or what is already masked."""
 _URL = re.compile(r"[\w:+]+://.*")
-_NAMES_SECRET = re.compile(r"(?i)pass|pwd|token|secret|key|credential|auth|(?<![a-z])pin(?![a-z])")
+_NAMES_SECRET = re.compile(r"(?i)pass|pwd|token|secret|key|credential|auth(?!or(?![a-z]))|(?<![a-z])pin(?![a-z])")
 _SECRET_OPTION = re.compile(r"-p|-u|--user|-[\w-]*(?:pass|pwd|token|secret|key|credential|auth|pin)[\w-]*")
 _GLUED_PASSWORD = re.compile(r"-p[a-z-]{5,}")
 """As MySQL's client takes it."""

@@ -70,7 +70,7 @@ def test_a_snapshot_is_small_and_has_no_age_or_truncated_command():
     )
     evidence = JobEvidence(namespace="ns", name="web", now=5.0, allocations=tuple(map(allocation, range(1, 500))))
 
-    found = snapshot_of(answer, evidence, (1.0,), ())
+    found = snapshot_of(lambda _: answer, evidence, (1.0,), ())
 
     assert ("Down since 12:00:00 UTC.", ("a",), "and 491 more") == (found.state, found.next, found.allocations[-1])
     assert len(msgspec.json.encode(found)) < 6_000

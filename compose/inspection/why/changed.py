@@ -47,7 +47,8 @@ def _version_lines(evidence: JobEvidence, report: GroupReport, version: Job, beg
     if place >= len(evidence.diffs):
         yield f"{text} Nomad has no earlier version."
         return
-    changes = sorted(changes_of(evidence.diffs[place]), key=lambda change: change.group != report.group)
+    changes = changes_of(evidence.diffs[place], hides_content=evidence.hides_content)
+    changes.sort(key=lambda change: change.group != report.group)
     before = evidence.versions[place + 1].Version
     yield f"{text} Changes from version {before}:" if changes else f"{text} The job is unchanged from version {before}."
     yield from (f"  {change}" for change in changes[:CHANGES_MAX])

@@ -169,8 +169,10 @@ class SnapshotCollector:
             problem = "Nomad refused the token of `outrider serve`." if is_refused else str(error)[:LETTERS_MAX]
             snapshot = JobSnapshot(job, opened, self._clock.wall(), problem=problem, details=CauseDetails())
         else:
-            answer = explain(evidence, self._exporter.region_state.place(), reader.stderr if self.keeps_logs else None)
-            snapshot = snapshot_of(answer, evidence, opened, cause.namespaces if cause else ())
+            place = self._exporter.region_state.place()
+            stderr = reader.stderr if self.keeps_logs else None
+            namespaces = cause.namespaces if cause else ()
+            snapshot = snapshot_of(lambda found: explain(found, place, stderr), evidence, opened, namespaces)
             self._turns.done(snapshot)
         with self._lock:
             self._taken.append(snapshot)

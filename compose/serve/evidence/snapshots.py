@@ -1,8 +1,9 @@
 """What was known about a job when its alert fired, as the incident history stores it. Pure."""
 
+import dataclasses
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import msgspec
 from msgspec.structs import replace
@@ -60,9 +61,13 @@ def opening_of(record: AlertRecord) -> Opening:
 
 
 def snapshot_of(
-    answer: Answer, evidence: JobEvidence, opened: tuple[float, ...], namespaces: tuple[str, ...]
+    explain: Callable[[JobEvidence], Answer],
+    evidence: JobEvidence,
+    opened: tuple[float, ...],
+    namespaces: tuple[str, ...],
 ) -> JobSnapshot:
-    """Return *answer* in a bounded size. Its cause names jobs or variables of *namespaces*."""
+    """Return the answer about *evidence* in a bounded size. Its cause names jobs or variables of *namespaces*."""
+    answer = explain(dataclasses.replace(evidence, hides_content=True))
     return JobSnapshot(
         job=(evidence.namespace, evidence.name),
         opened=opened,

@@ -5,15 +5,19 @@ import time
 import msgspec
 import pytest
 
+from compose.inspection.why.job import explain
+from compose.serve.evidence.snapshots import snapshot_of
 from compose.settings.jobs import read_job_defaults
 from compose.settings.yaml_reader import read_sections
 from telemetry.explaining.changes import changes_of
+from telemetry.explaining.evidence import JobEvidence
 from telemetry.jobs.jobs import settings_in
 from telemetry.jobs.owner import problems
 from telemetry.nomad.job_bodies import Job, TaskEvent
 from telemetry.nomad.masking import masked
-from tests.compose.why.bodies import allocation, diff, event, version
+from tests.compose.why.bodies import NOW, allocation, diff, event, version
 from tests.compose.why.test_causes import OLD, why
+from tests.places import PLACE
 
 SECRETS = ("S3CRETx77", "hunter")
 ERRORS = (
@@ -106,6 +110,23 @@ def test_the_complaint_about_a_setting_has_no_secret(meta):
     [problem] = problems(settings_in(Job("web", "prod", "service", Meta=meta)))
 
     assert "hunter" not in problem
+
+
+@pytest.mark.parametrize("name", ["Env[STRIPE_SK]", "EmbeddedTmpl"])
+@pytest.mark.parametrize(("kind", "old"), [("Edited", "S3CRETx77"), ("Added", "")])
+def test_stored_evidence_has_no_value_of_an_environment_or_template(name, kind, old):
+    changed = diff(name, old, "hunter")
+    changed["TaskGroups"][0] = {"Name": "g", "Type": "Edited", "Objects": [changed["TaskGroups"][0] | {"Type": kind}]}
+    evidence = JobEvidence(namespace="prod", name="web", now=NOW, versions=(version(1, 100), OLD), diffs=(changed,))
+
+    stored = str(snapshot_of(lambda found: explain(found, PLACE, None), evidence, (1.0,), ()))
+
+    assert [True, False, False] == [text in stored for text in (name, *SECRETS)]
+
+
+@pytest.mark.parametrize(("name", "is_shown"), [("Meta[git_author]", True), ("Env[AUTHORIZATION]", False)])
+def test_an_author_is_no_secret(name, is_shown):
+    assert is_shown == ("ada" in str(changes_of(diff(name, "bob", "ada"))))
 
 
 def test_an_argument_without_a_label_passes_only_if_it_is_a_word():
