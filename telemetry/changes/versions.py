@@ -25,6 +25,8 @@ _SET_BY_NOMAD = frozenset(
     {"Version", "SubmitTime", "ModifyIndex", "JobModifyIndex", "Stable", "Status", "VersionTag", "NomadTokenID"}
 )
 _INPUT_OF_A_RUN = frozenset({"the meta", "the env", "the args"})
+_DEFAULT_MESSAGE = "submitted using the Nomad CLI"
+"""`nomad job scale` gives this reason for every scaling."""
 _OTHER_SETTINGS = "other settings"
 
 
@@ -220,5 +222,5 @@ def _origin(job: _TaggedJob, before: _TaggedJob | None, kind: ChangeKind, messag
         commit=quoted(in_tag.get("commit", commit)),
         author=quoted(in_tag.get("author", author)),
         tag=quoted(tag.Name),
-        message=quoted(message),
+        message="" if message == _DEFAULT_MESSAGE else quoted(message),
     )

@@ -8,6 +8,7 @@ import time
 import pytest
 import requests
 
+from compose.alertmanager_api.api import Alertmanagers
 from compose.install.builder import generate
 from compose.lab.local.settings import default_agent_command
 from compose.settings.file import load_settings
@@ -38,11 +39,12 @@ class BothDeliveries:
             "servers": [{"name": "nuc", "address": self.nomad.address}],
             "prometheus": f"127.0.0.1:{prometheus_port}",
             "alertmanager": f"127.0.0.1:{alertmanager_port}",
-            "serve": {"address": f"127.0.0.1:{other_port}"},
+            "serve": {"address": f"127.0.0.1:{other_port}", "signed_links": True},
             "receivers": [{"name": "mail", "email": email | {"smarthost": f"127.0.0.1:{self.found.smtp_port}"}}],
         }
         (folder / "o.yaml").write_text(json.dumps(settings))
         generate.build(load_settings(folder / "o.yaml"), folder / "out")
+        self.alertmanagers = Alertmanagers([settings["alertmanager"]])
         program, config = find("alertmanager")[-1].path, folder / "out/alertmanager.yml"
         stack.enter_context(run_alertmanager(program, config, folder / "alertmanager", alertmanager_port))
         self._options = (

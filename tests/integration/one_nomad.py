@@ -74,6 +74,7 @@ class OneNomad:
             return [node["ID"] for node in self.get("/v1/nodes") if (node["Name"], node["Status"]) == (name, "ready")]
 
         wait_until(ready, 60, f"client {name} is ready")
+        self._stack.callback(self._empty, ready()[0])
         return ready()[0]
 
     def get(self, path):
@@ -96,6 +97,15 @@ class OneNomad:
 
     def repair(self, name):
         (self.folder / f"broken-{name}").unlink()
+
+    def _empty(self, node):
+        """Only an agent in development mode stops its tasks when it ends."""
+        self.put(f"/v1/node/{node}/drain", {"DrainSpec": {"Deadline": -1}})
+
+        def is_empty():
+            return all(each["ClientStatus"] != "running" for each in self.get(f"/v1/node/{node}/allocations"))
+
+        wait_until(is_empty, 60, "the client has stopped its tasks")
 
     def _bootstrap(self):
         try:

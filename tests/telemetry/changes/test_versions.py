@@ -76,6 +76,12 @@ def test_a_scaling_has_its_message_and_not_the_author_of_the_last_release():
     assert "hunter2" not in scaled.description
 
 
+def test_a_scaling_by_the_command_line_has_no_message():
+    event = {"CreateIndex": 22, "Count": 3, "Message": "submitted using the Nomad CLI", "Time": 1_100 * SECOND}
+
+    assert "" == newest(version(1, count=3), version(0), events=[event]).origin.message
+
+
 def test_a_tag_gives_the_commit_and_the_author():
     tag = {"Name": "v2", "Description": "commit=1a2b, author=Bo Li"}
 
