@@ -112,6 +112,59 @@ def test_old_alerts_end_in_silence_and_their_successors_arrive(tmp_path, hook):
             assert "Labelled" not in silenced_after(rules(alert("Labelled", "vector(1) > 1")))
 
 
+@pytest.fixture
+def stack(tmp_path):
+    """Prometheus fires the critical alert Acme. `load` applies other rules, and `silenced` lists the severities."""
+    routes, file = tmp_path / "alertmanager.yml", tmp_path / "prometheus.yml"
+    routes.write_text(json.dumps({"route": {"receiver": "a"}, "receivers": [{"name": "a"}]}))
+    (tmp_path / "rules.yml").write_text(rules(alert("Acme")))
+    with run_alertmanager(find("alertmanager")[-1].path, routes, tmp_path / "a") as alertmanager:
+        address = f"127.0.0.1:{alertmanager.port}"
+        api = Alertmanagers([address])
+        config = "global: {external_labels: {site: old}}\nrule_files: [rules.yml]\n"
+        config += f"alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{address}']}}]}}]}}\n"
+        file.write_text(config)
+        flags = ["--rules.alert.resend-delay=3s"]
+        with run_prometheus(find("prometheus")[-1].path, file, tmp_path / "p", flags=flags) as prometheus:
+            settings = parse_settings(
+                "cluster: a\nservers: [{name: s, address: '127.0.0.1:1'}]\nscrape_interval: 1s\n"
+                f"evaluation_interval: 1s\nprometheus: 127.0.0.1:{prometheus.port}\nalertmanager: {address}\n"
+            )
+
+            def load(*listed, reloads=True):
+                text = rules(*listed)
+                merged = Merged(program=PROMETHEUS, theirs=file, text=config, beside={"rules.yml": text}, sign="")
+                handover = Handover("rules.yml", print)
+                handover.begin(settings, text, reloads=reloads)
+                list(apply(merged, [f"http://127.0.0.1:{prometheus.port}"]))
+                handover.finish(settings)
+
+            def silenced():
+                return {each.value for one in api.silences() for each in one.matchers if each.name == "severity"}
+
+            wait_until(api.alerts, 60, "the alert arrives")
+            yield SimpleNamespace(load=load, silenced=silenced)
+
+
+@pytest.mark.parametrize("later", [alert("Other"), alert("Acme", "vector(1) > 1", severity="warning")])
+def test_an_old_alert_stays_silenced_while_no_rule_can_fire_it(stack, later):
+    stack.load(alert("Acme", severity="warning"))
+
+    stack.load(later)
+
+    assert "critical" in stack.silenced()
+
+
+def test_an_alert_that_returns_after_a_restart_loses_its_silence(stack):
+    """After a restart, the silence also has the external labels."""
+    stack.load(alert("Other"), reloads=False)
+    assert "critical" in stack.silenced()
+
+    stack.load(alert("Other"), alert("Acme"))
+
+    assert "critical" not in stack.silenced()
+
+
 def test_a_resolved_alert_of_another_incident_is_not_silenced():
     """Its "resolved" may still be waiting in Alertmanager."""
     same, other = (SimpleNamespace(rule=SimpleNamespace(name="A"), labels={"about": each}) for each in "ab")

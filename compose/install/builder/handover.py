@@ -53,6 +53,11 @@ class _Rule:
     labels: frozenset[tuple[str, str]]
     for_seconds: float
 
+    def can_fire(self, labels: Labels) -> bool:
+        """Return whether an alert of this rule can have *labels*. A template can give any value."""
+        fixed = ((name, value) for name, value in self.labels if "{{" not in value)
+        return self.name == labels.get("alertname") and all(labels.get(name, "") == value for name, value in fixed)
+
 
 @dataclass(frozen=True, slots=True)
 class _Alert:
@@ -139,10 +144,13 @@ class Handover:
         for silence in earlier:
             labels = {each.name: each.value for each in silence.matchers if each.value and not each.is_regex}
             # A rewritten rule may give these labels to a new fault. Once the old fault is over, its "resolved" is true.
-            is_over = labels.get("alertname") in self._rewritten and not _has_successor(labels, alerts)
-            if not is_over and all(each.labels != labels for each in alerts):
+            can_fire = any(rule.name in self._rewritten and rule.can_fire(labels) for rule in loaded)
+            is_over = can_fire and not _has_successor(labels, alerts)
+            is_active = any(external | each.labels == external | labels for each in alerts)
+            if not is_over and not is_active:
                 # The new rules may add labels that the silence does not exclude yet.
-                api.add_silence(replace(silence, matchers=_only(labels, loaded, alerts, external)))
+                # The copy needs a new id: Alertmanager would otherwise update the silence that ends below.
+                api.add_silence(replace(silence, id="", matchers=_only(labels, loaded, alerts, external)))
             api.end_silence(silence.id)
         kept = [
             external | each.labels for each in alerts if each.is_firing or each.rule.for_seconds <= _PENDING_SECONDS
