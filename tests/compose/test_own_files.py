@@ -145,3 +145,39 @@ def test_a_target_in_the_settings_needs_the_history(tmp_path):
 
     with pytest.raises(SettingsError, match="target needs the history"):
         load_settings(tmp_path / "outrider.yaml")
+
+
+def build(folder, *options):
+    return CliRunner().invoke(build_command, ["-f", f"{folder}/outrider.yaml", "-o", f"{folder}/out", *options])
+
+
+def test_a_removed_dashboard_is_out_of_date_until_a_build_deletes_it(tmp_path):
+    written(tmp_path)
+    build(tmp_path)
+    build(tmp_path)
+    assert 0 == build(tmp_path, "--check").exit_code
+    (tmp_path / "outrider.yaml").write_text(SETTINGS + NAMING.splitlines()[0])
+    copy = tmp_path / "out/dashboards/checkout.json"
+
+    assert f"out of date: {copy}\n" in build(tmp_path, "--check").output
+    assert 0 == build(tmp_path).exit_code
+
+    assert not copy.exists()
+    assert 0 == build(tmp_path, "--check").exit_code
+
+
+def test_a_build_keeps_edited_dashboards_sources_and_the_files_of_a_script(tmp_path):
+    api.build(written(tmp_path), tmp_path / "out")
+    folder = tmp_path / "out/dashboards"
+    (folder / "source.json").write_text(json.dumps(BOARD | {"uid": "source"}))
+    (folder / "by-hand.json").write_text((folder / "checkout.json").read_text())
+    (tmp_path / "outrider.yaml").write_text(SETTINGS + "dashboard_files: [own/board.json, out/dashboards/source.json]")
+    assert 0 == build(tmp_path).exit_code
+    (folder / "checkout.json").write_text("{}")
+    before = set(folder.iterdir())
+    (tmp_path / "outrider.yaml").write_text(SETTINGS)
+
+    assert 0 == build(tmp_path).exit_code
+
+    assert before == set(folder.iterdir())
+    assert folder / "outrider-custom.json" in before

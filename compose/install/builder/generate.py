@@ -46,6 +46,7 @@ from compose.alertmanager_api.recipients import Recipients, recipients_of
 from compose.alertmanager_api.team_routes import TeamRoutes
 from compose.alertmanager_api.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
+from compose.install.builder.copies import RECORD, obsolete_copies, record_of
 from compose.install.builder.fingerprint import fingerprint, marked
 from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
@@ -337,9 +338,16 @@ def write(files: dict[str, str], out: Path, existing: Path | None = None, promet
     """Write all *files* below *out* or none, leave unchanged ones untouched, and return their paths in the order given.
 
     *existing* and *prometheus* are the operator's configurations, whose secrets the merged files hold. Raises NotWritten.
+    Afterwards, delete the copies of dashboards that the settings no longer name. Raises OSError if that fails.
     """
     sources = {MERGED_FILE: existing, MERGED_PROMETHEUS_FILE: prometheus}
-    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in files.items())
+    obsolete, record = obsolete_copies(files, out), record_of(files, out)
+    contents = files | {RECORD: record} if record else files
+    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in contents.items())
+    for path in obsolete:
+        path.unlink(missing_ok=True)
+    if not record:
+        (out / RECORD).unlink(missing_ok=True)
     return [out / name for name in files]
 
 
@@ -349,8 +357,8 @@ def stale(settings: Settings, out: Path) -> list[Path]:
 
 
 def differing(files: Mapping[str, str], out: Path) -> list[Path]:
-    """Return the paths of those *files* that are missing below *out*, or have another content."""
-    return [
+    """Return the paths of those *files* that are missing below *out*, or have another content, and of obsolete copies."""
+    return obsolete_copies(files, out) + [
         out / name
         for name, text in files.items()
         if not (out / name).is_file() or (out / name).read_text(encoding="utf-8", errors="replace") != text

@@ -14,6 +14,7 @@ from alert_rules.alerts import BY_NAME
 from alert_rules.model.groups import Group
 from alert_rules.queries.parsing import check_syntax
 from alert_rules.rule_set import GROUP
+from compose.install.builder.copies import CopiedDashboard
 from compose.settings.own_files import OwnFile
 from compose.settings.yaml_lists import as_written, items_at, node_at, text_at
 from compose.settings.yaml_reader import SettingsError, read_nodes
@@ -142,4 +143,5 @@ def _dashboard(file: OwnFile) -> Document:
 
 def own_dashboard_files(files: Iterable[OwnFile]) -> dict[str, str]:
     """Return the text of each dashboard by its name in the output folder. Raises SettingsError."""
-    return {f"{FOLDER}/{uid}.json": dashboard_text(document) for uid, document in own_dashboards(files).items()}
+    documents = own_dashboards(files)
+    return {f"{FOLDER}/{uid}.json": CopiedDashboard(dashboard_text(document)) for uid, document in documents.items()}
