@@ -181,3 +181,15 @@ def test_a_build_keeps_edited_dashboards_sources_and_the_files_of_a_script(tmp_p
 
     assert before == set(folder.iterdir())
     assert folder / "outrider-custom.json" in before
+
+
+@pytest.mark.usefixtures("prometheus_tools")
+def test_a_broken_template_is_refused_with_its_rule_before_anything_is_written(tmp_path):
+    written(tmp_path, RULES + '      - {alert: Typo, expr: up, labels: {severity: info, x: "{{ $lables.x }}"}}\n')
+
+    done = build(tmp_path)
+
+    assert 0 != done.exit_code
+    assert 'own/rules.yml:11: Prometheus would refuse the rule Typo: label "x"' in done.output
+    assert 'undefined variable "$lables"' in done.output
+    assert not (tmp_path / "out").exists()

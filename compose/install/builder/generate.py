@@ -113,7 +113,8 @@ def artefacts(settings: Settings) -> dict[str, str]:
         )
     comments = rule_comments(settings.rules)
     rules = rule_files(settings.rules)
-    rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own_groups(settings.own_files.rules)]}
+    own = own_groups(settings.own_files.rules, _promtool_refusal)
+    rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own]}
     files |= {name: rules_yaml(content, comments) for name, content in rules.items()}
     files |= nomad_templates(files)
     # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
@@ -393,6 +394,18 @@ def refuse_bad_rules(text: str) -> None:
         verdict = check_rules(*write({"rules.yml": text}, Path(scratch)))
     if verdict.passed is False:
         raise SettingsError(f"Prometheus would refuse your alerts: {verdict.output.replace(f'{scratch}/', '')}")
+
+
+def _promtool_refusal(group: dict[str, Any]) -> str:
+    """Return why promtool rejects *group*, without the place in the temporary file; empty if it does not."""
+    with tempfile.TemporaryDirectory() as scratch:
+        [file] = write({"rules.yml": to_yaml({"groups": [group]})}, Path(scratch))
+        verdict = check_rules(file)
+    if verdict.passed is not False:
+        return ""
+    place = re.compile(rf'{re.escape(str(file))}: (\d+:\d+: )*(group ".*?", rule \d+, ".*?": )?')
+    reasons = [place.sub("", line).strip() for line in verdict.output.splitlines() if place.search(line)]
+    return "; ".join(dict.fromkeys(reasons)) or verdict.output or "promtool failed"
 
 
 def check_merged_prometheus(out: Path, theirs: Path) -> Check:

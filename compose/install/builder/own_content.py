@@ -5,7 +5,7 @@ The rules join ours in one file. So every way of installing, reloading and remov
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import yaml
@@ -22,6 +22,8 @@ from dashboards.render import DASHBOARDS, FOLDER, TAG, dashboard_text
 from telemetry.scrape.duration import parse_duration
 
 Document = dict[str, Any]
+Refusal = Callable[[Document], str]
+"""Returns why Prometheus would refuse a group; empty if it would not."""
 
 _GROUP_KEYS = ("name", "rules", "interval", "limit", "query_offset", "labels")
 _RULE_KEYS = ("alert", "record", "expr", "for", "keep_firing_for", "labels", "annotations")
@@ -31,7 +33,7 @@ KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
 
 
-def own_groups(files: Iterable[OwnFile]) -> list[Document]:
+def own_groups(files: Iterable[OwnFile], refusal: Refusal) -> list[Document]:
     """Return the groups of the rule *files*. Raises SettingsError, because one bad rule would stop all of ours."""
     owners = dict.fromkeys((GROUP, *(group.title for group in Group)), "Outrider")
     groups = []
@@ -45,8 +47,22 @@ def own_groups(files: Iterable[OwnFile]) -> list[Document]:
                 problem = f"{owners[name]} also has a group {name!r}; rename this one" if name else "name this group"
                 raise _error(file, node, problem)
             owners[name] = str(file.path)
-            groups.append(_group(file, node))
+            group = _group(file, node)
+            _check_loadable(file, node, group, refusal)
+            groups.append(group)
     return groups
+
+
+def _check_loadable(file: OwnFile, node: yaml.Node, group: Document, refusal: Refusal) -> None:
+    """Raise SettingsError if Prometheus would refuse *group*. Each rule is then checked alone, to find its line."""
+    reason = refusal(group)
+    if not reason:
+        return
+    for rule_node, rule in zip(items_at(node, "rules"), group["rules"], strict=True):
+        if problem := refusal({"name": group["name"], "rules": [rule]}):
+            name = rule.get("alert") or rule["record"]
+            raise _error(file, rule_node, f"Prometheus would refuse the rule {name}: {problem}; correct it")
+    raise _error(file, node, f"Prometheus would refuse the group {group['name']}: {reason}; correct it")
 
 
 def _group(file: OwnFile, node: yaml.Node) -> Document:
