@@ -193,3 +193,36 @@ def test_a_broken_template_is_refused_with_its_rule_before_anything_is_written(t
     assert 'own/rules.yml:11: Prometheus would refuse the rule Typo: label "x"' in done.output
     assert 'undefined variable "$lables"' in done.output
     assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.parametrize(
+    ("labels", "problem"), [("severity: page, ", "has the severity 'page'"), ("", "has no label `severity`")]
+)
+def test_an_alert_that_no_generated_route_takes_is_refused(tmp_path, labels, problem):
+    settings = written(tmp_path, RULES.replace("severity: critical, ", labels))
+
+    with pytest.raises(
+        SettingsError, match=f"own/rules.yml:5: the alert CheckoutFailing {problem}.*critical or warning"
+    ):
+        generate.artefacts(settings)
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        RULES.replace("critical", "info"),
+        RULES.replace("critical", '"{{ $labels.level }}"'),
+        RULES.replace("severity: critical, ", "").replace("limit: 10", "labels: {severity: warning}"),
+        "groups: [{name: a, rules: [{record: 'a:b', expr: up}]}]",
+    ],
+)
+def test_a_severity_can_be_quiet_a_template_or_a_label_of_the_group(tmp_path, rules):
+    assert generate.artefacts(written(tmp_path, rules))
+
+
+@pytest.mark.parametrize("receivers", ["", "receivers: [{name: ops, existing: {receiver: ops}}]\n"])
+def test_any_severity_is_accepted_for_the_routes_of_the_operator(tmp_path, receivers):
+    written(tmp_path, RULES.replace("critical", "page"))
+    (tmp_path / "outrider.yaml").write_text(SETTINGS.partition("receivers:")[0] + receivers + NAMING)
+
+    assert "severity: page" in generate.artefacts(load_settings(tmp_path / "outrider.yaml"))["rules/nomad.yml"]

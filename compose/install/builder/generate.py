@@ -113,7 +113,9 @@ def artefacts(settings: Settings) -> dict[str, str]:
         )
     comments = rule_comments(settings.rules)
     rules = rule_files(settings.rules)
-    own = own_groups(settings.own_files.rules, _promtool_refusal)
+    # With the operator's own receivers, the operator's routes decide what a severity means.
+    has_our_routes = bool(settings.rules.receivers) and not settings.rules.has_existing_receivers
+    own = own_groups(settings.own_files.rules, _promtool_refusal, needs_severity=has_our_routes)
     rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own]}
     files |= {name: rules_yaml(content, comments) for name, content in rules.items()}
     files |= nomad_templates(files)

@@ -11,6 +11,7 @@ from typing import Any
 import yaml
 
 from alert_rules.alerts import BY_NAME
+from alert_rules.choices.settings import Severity
 from alert_rules.model.groups import Group
 from alert_rules.queries.parsing import check_syntax
 from alert_rules.rule_set import GROUP
@@ -33,7 +34,7 @@ KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
 
 
-def own_groups(files: Iterable[OwnFile], refusal: Refusal) -> list[Document]:
+def own_groups(files: Iterable[OwnFile], refusal: Refusal, *, needs_severity: bool) -> list[Document]:
     """Return the groups of the rule *files*. Raises SettingsError, because one bad rule would stop all of ours."""
     owners = dict.fromkeys((GROUP, *(group.title for group in Group)), "Outrider")
     groups = []
@@ -49,8 +50,26 @@ def own_groups(files: Iterable[OwnFile], refusal: Refusal) -> list[Document]:
             owners[name] = str(file.path)
             group = _group(file, node)
             _check_loadable(file, node, group, refusal)
+            if needs_severity:
+                _check_severities(file, node, group)
             groups.append(group)
     return groups
+
+
+def _check_severities(file: OwnFile, node: yaml.Node, group: Document) -> None:
+    """Raise SettingsError for an alert that the generated routes would drop unnoticed."""
+    for rule_node, rule in zip(items_at(node, "rules"), group["rules"], strict=True):
+        labels = group.get("labels", {}) | rule.get("labels", {})
+        severity = labels.get("severity", "")
+        if "record" in rule or "{{" in severity or severity in Severity:
+            continue
+        problem = f"has the severity {severity!r}" if severity else "has no label `severity`"
+        raise _error(
+            file,
+            rule_node,
+            f"the alert {rule['alert']} {problem}, so the generated routes send it to nobody; set `severity` under"
+            " `labels` to critical or warning, or to info for no notification",
+        )
 
 
 def _check_loadable(file: OwnFile, node: yaml.Node, group: Document, refusal: Refusal) -> None:
