@@ -226,3 +226,10 @@ def test_any_severity_is_accepted_for_the_routes_of_the_operator(tmp_path, recei
     (tmp_path / "outrider.yaml").write_text(SETTINGS.partition("receivers:")[0] + receivers + NAMING)
 
     assert "severity: page" in generate.artefacts(load_settings(tmp_path / "outrider.yaml"))["rules/nomad.yml"]
+
+
+def test_a_dashboard_in_the_form_of_grafanas_api_is_unwrapped(tmp_path):
+    files = generate.artefacts(written(tmp_path, board={"dashboard": BOARD, "meta": {"slug": "checkout"}}))
+
+    board = json.loads(files["dashboards/checkout.json"])
+    assert {"uid": "checkout", "title": "Checkout", "panels": [], "tags": ["outrider"]} == board

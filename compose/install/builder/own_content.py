@@ -163,6 +163,8 @@ def _dashboard(file: OwnFile) -> Document:
         document = json.loads(file.text())
     except json.JSONDecodeError as error:
         raise SettingsError(f"{file.path}:{error.lineno}: this is not JSON: {error.msg}; export it again") from None
+    if isinstance(document, dict) and "uid" not in document:
+        document = document.get("dashboard", document)  # Grafana's API wraps the dashboard.
     match document:
         case {"__inputs": [_, *_]}:
             raise SettingsError(
