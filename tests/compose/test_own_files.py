@@ -233,3 +233,12 @@ def test_a_dashboard_in_the_form_of_grafanas_api_is_unwrapped(tmp_path):
 
     board = json.loads(files["dashboards/checkout.json"])
     assert {"uid": "checkout", "title": "Checkout", "panels": [], "tags": ["outrider"]} == board
+
+
+def test_invalid_promql_is_shown_and_called_invalid_once(tmp_path):
+    settings = written(tmp_path, RULES.replace("> 0.10", "=== 1"))
+
+    with pytest.raises(SettingsError) as refusal:
+        generate.artefacts(settings)
+
+    assert str(refusal.value).endswith("is not valid PromQL: `rate(checkout_errors_total[5m]) === 1`; correct it")

@@ -31,6 +31,8 @@ _RULE_KEYS = ("alert", "record", "expr", "for", "keep_firing_for", "labels", "an
 _DURATIONS = ("interval", "query_offset", "for", "keep_firing_for")
 KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
 """Fields that Grafana adds to a stored dashboard."""
+_NO_REASON = "invalid promql query"
+"""The message of the PromQL parser when it has no details."""
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
 
 
@@ -102,10 +104,13 @@ def _rule(file: OwnFile, node: yaml.Node) -> Document:
         raise _error(file, node, "a rule needs either `alert` or `record`; write one of them")
     if name in BY_NAME or name.startswith("outrider:"):
         raise _error(file, node, f"Outrider uses the name {name!r}; rename this rule")
+    expr = text_at(node, "expr")
     try:
-        check_syntax(text_at(node, "expr"))
+        check_syntax(expr)
     except ValueError as error:
-        raise _error(file, node, f"the expr of {name} is not valid PromQL: {error}; correct it") from None
+        reason = "" if str(error) == _NO_REASON else f" ({error})"
+        shown = " ".join(expr.split())
+        raise _error(file, node, f"the expr of {name} is not valid PromQL: `{shown}`{reason}; correct it") from None
     return rule
 
 
