@@ -145,3 +145,100 @@ def test_a_target_in_the_settings_needs_the_history(tmp_path):
 
     with pytest.raises(SettingsError, match="target needs the history"):
         load_settings(tmp_path / "outrider.yaml")
+
+
+def build(folder, *options):
+    return CliRunner().invoke(build_command, ["-f", f"{folder}/outrider.yaml", "-o", f"{folder}/out", *options])
+
+
+def test_a_removed_dashboard_is_out_of_date_until_a_build_deletes_it(tmp_path):
+    written(tmp_path)
+    build(tmp_path)
+    build(tmp_path)
+    assert 0 == build(tmp_path, "--check").exit_code
+    (tmp_path / "outrider.yaml").write_text(SETTINGS + NAMING.splitlines()[0])
+    copy = tmp_path / "out/dashboards/checkout.json"
+
+    assert f"out of date: {copy}\n" in build(tmp_path, "--check").output
+    assert 0 == build(tmp_path).exit_code
+
+    assert not copy.exists()
+    assert 0 == build(tmp_path, "--check").exit_code
+
+
+def test_a_build_keeps_edited_dashboards_sources_and_the_files_of_a_script(tmp_path):
+    api.build(written(tmp_path), tmp_path / "out")
+    folder = tmp_path / "out/dashboards"
+    (folder / "source.json").write_text(json.dumps(BOARD | {"uid": "source"}))
+    (folder / "by-hand.json").write_text((folder / "checkout.json").read_text())
+    (tmp_path / "outrider.yaml").write_text(SETTINGS + "dashboard_files: [own/board.json, out/dashboards/source.json]")
+    assert 0 == build(tmp_path).exit_code
+    (folder / "checkout.json").write_text("{}")
+    before = set(folder.iterdir())
+    (tmp_path / "outrider.yaml").write_text(SETTINGS)
+
+    assert 0 == build(tmp_path).exit_code
+
+    assert before == set(folder.iterdir())
+    assert folder / "outrider-custom.json" in before
+
+
+@pytest.mark.usefixtures("prometheus_tools")
+def test_a_broken_template_is_refused_with_its_rule_before_anything_is_written(tmp_path):
+    written(tmp_path, RULES + '      - {alert: Typo, expr: up, labels: {severity: info, x: "{{ $lables.x }}"}}\n')
+
+    done = build(tmp_path)
+
+    assert 0 != done.exit_code
+    assert 'own/rules.yml:11: Prometheus would refuse the rule Typo: label "x"' in done.output
+    assert 'undefined variable "$lables"' in done.output
+    assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.parametrize(
+    ("labels", "problem"), [("severity: page, ", "has the severity 'page'"), ("", "has no label `severity`")]
+)
+def test_an_alert_that_no_generated_route_takes_is_refused(tmp_path, labels, problem):
+    settings = written(tmp_path, RULES.replace("severity: critical, ", labels))
+
+    with pytest.raises(
+        SettingsError, match=f"own/rules.yml:5: the alert CheckoutFailing {problem}.*critical or warning"
+    ):
+        generate.artefacts(settings)
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        RULES.replace("critical", "info"),
+        RULES.replace("critical", '"{{ $labels.level }}"'),
+        RULES.replace("severity: critical, ", "").replace("limit: 10", "labels: {severity: warning}"),
+        "groups: [{name: a, rules: [{record: 'a:b', expr: up}]}]",
+    ],
+)
+def test_a_severity_can_be_quiet_a_template_or_a_label_of_the_group(tmp_path, rules):
+    assert generate.artefacts(written(tmp_path, rules))
+
+
+@pytest.mark.parametrize("receivers", ["", "receivers: [{name: ops, existing: {receiver: ops}}]\n"])
+def test_any_severity_is_accepted_for_the_routes_of_the_operator(tmp_path, receivers):
+    written(tmp_path, RULES.replace("critical", "page"))
+    (tmp_path / "outrider.yaml").write_text(SETTINGS.partition("receivers:")[0] + receivers + NAMING)
+
+    assert "severity: page" in generate.artefacts(load_settings(tmp_path / "outrider.yaml"))["rules/nomad.yml"]
+
+
+def test_a_dashboard_in_the_form_of_grafanas_api_is_unwrapped(tmp_path):
+    files = generate.artefacts(written(tmp_path, board={"dashboard": BOARD, "meta": {"slug": "checkout"}}))
+
+    board = json.loads(files["dashboards/checkout.json"])
+    assert {"uid": "checkout", "title": "Checkout", "panels": [], "tags": ["outrider"]} == board
+
+
+def test_invalid_promql_is_shown_and_called_invalid_once(tmp_path):
+    settings = written(tmp_path, RULES.replace("> 0.10", "=== 1"))
+
+    with pytest.raises(SettingsError) as refusal:
+        generate.artefacts(settings)
+
+    assert str(refusal.value).endswith("is not valid PromQL: `rate(checkout_errors_total[5m]) === 1`; correct it")

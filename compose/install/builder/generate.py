@@ -46,6 +46,7 @@ from compose.alertmanager_api.recipients import Recipients, recipients_of
 from compose.alertmanager_api.team_routes import TeamRoutes
 from compose.alertmanager_api.their_routes import named_alerts, with_quiet_hours
 from compose.install.builder.alertmanager_login import alerting_of, with_login
+from compose.install.builder.copies import RECORD, obsolete_copies, record_of
 from compose.install.builder.fingerprint import fingerprint, marked
 from compose.install.builder.job import job_files
 from compose.install.builder.merged import ALERTMANAGER, Merged
@@ -112,7 +113,10 @@ def artefacts(settings: Settings) -> dict[str, str]:
         )
     comments = rule_comments(settings.rules)
     rules = rule_files(settings.rules)
-    rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own_groups(settings.own_files.rules)]}
+    # With the operator's own receivers, the operator's routes decide what a severity means.
+    has_our_routes = bool(settings.rules.receivers) and not settings.rules.has_existing_receivers
+    own = own_groups(settings.own_files.rules, _promtool_refusal, needs_severity=has_our_routes)
+    rules[NOMAD_FILE] = {"groups": [*rules[NOMAD_FILE]["groups"], *own]}
     files |= {name: rules_yaml(content, comments) for name, content in rules.items()}
     files |= nomad_templates(files)
     # These files are for the Prometheus Operator, and for a Prometheus whose configuration is managed elsewhere.
@@ -337,9 +341,16 @@ def write(files: dict[str, str], out: Path, existing: Path | None = None, promet
     """Write all *files* below *out* or none, leave unchanged ones untouched, and return their paths in the order given.
 
     *existing* and *prometheus* are the operator's configurations, whose secrets the merged files hold. Raises NotWritten.
+    Afterwards, delete the copies of dashboards that the settings no longer name. Raises OSError if that fails.
     """
     sources = {MERGED_FILE: existing, MERGED_PROMETHEUS_FILE: prometheus}
-    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in files.items())
+    obsolete, record = obsolete_copies(files, out), record_of(files, out)
+    contents = files | {RECORD: record} if record else files
+    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in contents.items())
+    for path in obsolete:
+        path.unlink(missing_ok=True)
+    if not record:
+        (out / RECORD).unlink(missing_ok=True)
     return [out / name for name in files]
 
 
@@ -349,8 +360,8 @@ def stale(settings: Settings, out: Path) -> list[Path]:
 
 
 def differing(files: Mapping[str, str], out: Path) -> list[Path]:
-    """Return the paths of those *files* that are missing below *out*, or have another content."""
-    return [
+    """Return the paths of those *files* that are missing below *out*, or have another content, and of obsolete copies."""
+    return obsolete_copies(files, out) + [
         out / name
         for name, text in files.items()
         if not (out / name).is_file() or (out / name).read_text(encoding="utf-8", errors="replace") != text
@@ -385,6 +396,18 @@ def refuse_bad_rules(text: str) -> None:
         verdict = check_rules(*write({"rules.yml": text}, Path(scratch)))
     if verdict.passed is False:
         raise SettingsError(f"Prometheus would refuse your alerts: {verdict.output.replace(f'{scratch}/', '')}")
+
+
+def _promtool_refusal(group: dict[str, Any]) -> str:
+    """Return why promtool rejects *group*, without the place in the temporary file; empty if it does not."""
+    with tempfile.TemporaryDirectory() as scratch:
+        [file] = write({"rules.yml": to_yaml({"groups": [group]})}, Path(scratch))
+        verdict = check_rules(file)
+    if verdict.passed is not False:
+        return ""
+    place = re.compile(rf'{re.escape(str(file))}: (\d+:\d+: )*(group ".*?", rule \d+, ".*?": )?')
+    reasons = [place.sub("", line).strip() for line in verdict.output.splitlines() if place.search(line)]
+    return "; ".join(dict.fromkeys(reasons)) or verdict.output or "promtool failed"
 
 
 def check_merged_prometheus(out: Path, theirs: Path) -> Check:

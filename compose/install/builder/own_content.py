@@ -5,15 +5,17 @@ The rules join ours in one file. So every way of installing, reloading and remov
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import yaml
 
 from alert_rules.alerts import BY_NAME
+from alert_rules.choices.settings import Severity
 from alert_rules.model.groups import Group
 from alert_rules.queries.parsing import check_syntax
 from alert_rules.rule_set import GROUP
+from compose.install.builder.copies import CopiedDashboard
 from compose.settings.own_files import OwnFile
 from compose.settings.yaml_lists import as_written, items_at, node_at, text_at
 from compose.settings.yaml_reader import SettingsError, read_nodes
@@ -21,16 +23,20 @@ from dashboards.render import DASHBOARDS, FOLDER, TAG, dashboard_text
 from telemetry.scrape.duration import parse_duration
 
 Document = dict[str, Any]
+Refusal = Callable[[Document], str]
+"""Returns why Prometheus would refuse a group; empty if it would not."""
 
 _GROUP_KEYS = ("name", "rules", "interval", "limit", "query_offset", "labels")
 _RULE_KEYS = ("alert", "record", "expr", "for", "keep_firing_for", "labels", "annotations")
 _DURATIONS = ("interval", "query_offset", "for", "keep_firing_for")
 KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
 """Fields that Grafana adds to a stored dashboard."""
+_NO_REASON = "invalid promql query"
+"""The message of the PromQL parser when it has no details."""
 _UID = re.compile(r"[A-Za-z0-9_-]{1,40}")
 
 
-def own_groups(files: Iterable[OwnFile]) -> list[Document]:
+def own_groups(files: Iterable[OwnFile], refusal: Refusal, *, needs_severity: bool) -> list[Document]:
     """Return the groups of the rule *files*. Raises SettingsError, because one bad rule would stop all of ours."""
     owners = dict.fromkeys((GROUP, *(group.title for group in Group)), "Outrider")
     groups = []
@@ -44,8 +50,40 @@ def own_groups(files: Iterable[OwnFile]) -> list[Document]:
                 problem = f"{owners[name]} also has a group {name!r}; rename this one" if name else "name this group"
                 raise _error(file, node, problem)
             owners[name] = str(file.path)
-            groups.append(_group(file, node))
+            group = _group(file, node)
+            _check_loadable(file, node, group, refusal)
+            if needs_severity:
+                _check_severities(file, node, group)
+            groups.append(group)
     return groups
+
+
+def _check_severities(file: OwnFile, node: yaml.Node, group: Document) -> None:
+    """Raise SettingsError for an alert that the generated routes would drop unnoticed."""
+    for rule_node, rule in zip(items_at(node, "rules"), group["rules"], strict=True):
+        labels = group.get("labels", {}) | rule.get("labels", {})
+        severity = labels.get("severity", "")
+        if "record" in rule or "{{" in severity or severity in Severity:
+            continue
+        problem = f"has the severity {severity!r}" if severity else "has no label `severity`"
+        raise _error(
+            file,
+            rule_node,
+            f"the alert {rule['alert']} {problem}, so the generated routes send it to nobody; set `severity` under"
+            " `labels` to critical or warning, or to info for no notification",
+        )
+
+
+def _check_loadable(file: OwnFile, node: yaml.Node, group: Document, refusal: Refusal) -> None:
+    """Raise SettingsError if Prometheus would refuse *group*. Each rule is then checked alone, to find its line."""
+    reason = refusal(group)
+    if not reason:
+        return
+    for rule_node, rule in zip(items_at(node, "rules"), group["rules"], strict=True):
+        if problem := refusal({"name": group["name"], "rules": [rule]}):
+            name = rule.get("alert") or rule["record"]
+            raise _error(file, rule_node, f"Prometheus would refuse the rule {name}: {problem}; correct it")
+    raise _error(file, node, f"Prometheus would refuse the group {group['name']}: {reason}; correct it")
 
 
 def _group(file: OwnFile, node: yaml.Node) -> Document:
@@ -66,10 +104,13 @@ def _rule(file: OwnFile, node: yaml.Node) -> Document:
         raise _error(file, node, "a rule needs either `alert` or `record`; write one of them")
     if name in BY_NAME or name.startswith("outrider:"):
         raise _error(file, node, f"Outrider uses the name {name!r}; rename this rule")
+    expr = text_at(node, "expr")
     try:
-        check_syntax(text_at(node, "expr"))
+        check_syntax(expr)
     except ValueError as error:
-        raise _error(file, node, f"the expr of {name} is not valid PromQL: {error}; correct it") from None
+        reason = "" if str(error) == _NO_REASON else f" ({error})"
+        shown = " ".join(expr.split())
+        raise _error(file, node, f"the expr of {name} is not valid PromQL: `{shown}`{reason}; correct it") from None
     return rule
 
 
@@ -127,6 +168,8 @@ def _dashboard(file: OwnFile) -> Document:
         document = json.loads(file.text())
     except json.JSONDecodeError as error:
         raise SettingsError(f"{file.path}:{error.lineno}: this is not JSON: {error.msg}; export it again") from None
+    if isinstance(document, dict) and "uid" not in document:
+        document = document.get("dashboard", document)  # Grafana's API wraps the dashboard.
     match document:
         case {"__inputs": [_, *_]}:
             raise SettingsError(
@@ -142,4 +185,5 @@ def _dashboard(file: OwnFile) -> Document:
 
 def own_dashboard_files(files: Iterable[OwnFile]) -> dict[str, str]:
     """Return the text of each dashboard by its name in the output folder. Raises SettingsError."""
-    return {f"{FOLDER}/{uid}.json": dashboard_text(document) for uid, document in own_dashboards(files).items()}
+    documents = own_dashboards(files)
+    return {f"{FOLDER}/{uid}.json": CopiedDashboard(dashboard_text(document)) for uid, document in documents.items()}
