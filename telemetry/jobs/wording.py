@@ -45,7 +45,10 @@ class _Ending(NamedTuple):
 
 def outage_text(timeline: Timeline, status: GroupStatus, cause: Cause | None = None) -> str:
     """Return the `outage_sentences` for the label of a series, without Nomad's own words."""
-    return " ".join(map(as_label, outage_sentences(timeline, status, cause)))[:LETTERS_MAX]
+    text = " ".join(map(as_label, outage_sentences(timeline, status, cause)))
+    if not text and timeline.minimum.number > 1:
+        return "Too few allocations serve."
+    return text[:LETTERS_MAX]
 
 
 def outage_sentences(
@@ -68,7 +71,10 @@ def outage_sentences(
     names_lost_client = cause is not None and cause.kind is CauseKind.CLIENTS and not cause.through
     if names_lost_client and as_label(last_ending) == CLIENT_LOST:
         return list(filter(None, sentences))
-    return list(filter(None, (last_ending, *sentences))) or ["No allocation runs."]
+    found = list(filter(None, (last_ending, *sentences)))
+    if timeline.minimum.number > 1 and timeline.counts.running:
+        return found  # `too_few` has the figures.
+    return found or ["No allocation runs."]
 
 
 def ending_within(timeline: Timeline, start: float, end: float) -> Sentence:

@@ -121,6 +121,7 @@ def test_a_new_job_with_too_low_a_count_pages(world):
     api(world, count=1)
 
     assert "shop/api has 1 of at least 8 instances. Its count is 1." in pages(world)[0]
+    assert "no allocation" not in pages(world)[0].lower()
 
 
 def test_a_new_job_that_starts_slowly_or_never_works_does_not_page(world):
