@@ -14,9 +14,10 @@ def recovered_from(timeline: Timeline, *, down_since: float, watched_from: float
         return running_since
     if timeline.services.checked or timeline.minimum.number > 1:
         return None  # Checks have no history, so a past run proves nothing. Nor does the run of one among several.
-    starts = (
-        allocation.served[-1].start for allocation in timeline.allocations if _was_replaced_while_steady(allocation)
-    )
+    # Before the minimum was lowered, one allocation was not enough.
+    counted_from = timeline.minimum.since
+    replaced = (each for each in timeline.allocations if _was_replaced_while_steady(each, counted_from))
+    starts = (max(counted_from, allocation.served[-1].start) for allocation in replaced)
     return max((start for start in starts if start > down_since), default=None)
 
 
@@ -67,10 +68,11 @@ def _last_sidecar_failure(allocation: ObservedAllocation) -> float:
     return 0.0
 
 
-def _was_replaced_while_steady(allocation: ObservedAllocation) -> bool:
+def _was_replaced_while_steady(allocation: ObservedAllocation, counted_from: float) -> bool:
     """Run time after the stop is ignored, because the client may have been dead. Its report may also bring failures."""
     if not allocation.replacement or not allocation.served or allocation.is_stopping:
         return False
     last_run = allocation.served[-1]
+    start = max(last_run.start, counted_from)
     end = min(last_run.end, allocation.end.stopped_at)
-    return allocation.was_stopped_at(last_run.end) and is_steady(end - last_run.start)
+    return allocation.was_stopped_at(last_run.end) and is_steady(end - start)

@@ -124,6 +124,24 @@ def test_a_new_job_with_too_low_a_count_pages(world):
     assert "no allocation" not in pages(world)[0].lower()
 
 
+@pytest.mark.parametrize("replaces_allocation", [False, True])
+@pytest.mark.parametrize("meta", [{"outrider_min_serving": "1"}, {}], ids=["lowered", "removed"])
+def test_the_outage_of_a_new_job_lasts_until_its_minimum_is_lowered(world, meta, replaces_allocation):
+    job = api(world, count=1, start_seconds=2)
+    world.run(240)
+    job.meta = meta
+    if replaces_allocation:
+        [old] = job.live()
+        [new] = job.submit().live()
+        old.write(NextAllocation=new.id)
+    else:
+        job.scale(1)
+    world.run(100)
+
+    assert ["CRITICAL: shop/api is down", "RESOLVED: shop/api works again"] == titles(world)
+    assert "It was down for 5m 3" in world.person.received[-1].text
+
+
 def test_a_new_job_that_starts_slowly_or_never_works_does_not_page(world):
     Job(world.region, "broken", count=10, meta={"outrider_min_serving": "8"}, crashes=always).submit()
     api(world, start_seconds=80, crashes=never)
