@@ -17,7 +17,7 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.policies.steadiness import is_steady
 from telemetry.jobs.statements import in_full
 from telemetry.jobs.timeline.model import Reason
-from telemetry.jobs.too_few import too_few
+from telemetry.jobs.too_few import sufficient_count, too_few
 from telemetry.jobs.wording import missed_deadline, not_replaced, predecessor_wait, templates_of, wait_of
 from telemetry.nomad.diagnosis import AFTER_WORK, BY_TEMPLATE, Fault, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
@@ -48,6 +48,10 @@ class GroupReport:
     """Names the old allocation that a new one waits for."""
     too_few: str = ""
     """Has the figures if fewer allocations serve than its `min_serving`."""
+    minimum: int = 1
+    """How many allocations must serve."""
+    sufficient_count: int | None = None
+    """The count to scale to, if the present one is below the *minimum*."""
     notes: tuple[str, ...] = ()
 
     @property
@@ -106,6 +110,8 @@ def _report(group: GroupEvidence, task_group: Group) -> GroupReport:
         wait=wait_of(group.timeline),
         predecessor_wait=in_full(predecessor_wait(group.timeline)),
         too_few=in_full(too_few(group.timeline, group.job.ID)),
+        minimum=group.timeline.minimum.number,
+        sufficient_count=sufficient_count(group.timeline),
         notes=tuple(filter(None, (unplaced.step, *_notes(group, has_service_fault=bool(of_services))))),
     )
 

@@ -10,7 +10,7 @@ def too_few(timeline: Timeline, name: str) -> Sentence:
     if least == 1 or timeline.instances >= least:
         return ""
     text = f"{name} has {timeline.instances} of at least {least} instances."
-    if timeline.is_system or count >= least:
+    if not timeline.has_low_count:
         return Statement(text, text)
     change = timeline.count_change
     reason = (
@@ -21,3 +21,11 @@ def too_few(timeline: Timeline, name: str) -> Sentence:
     return Statement(
         f"{text} {reason}", f"{text} {reason}", f"Raise the count to {least} or more, or lower min_serving."
     )
+
+
+def sufficient_count(timeline: Timeline) -> int | None:
+    """Return the count to scale to, or None if the count is not too low. An earlier count that was enough comes first."""
+    if not timeline.has_low_count:
+        return None
+    earlier = timeline.count_change.before if timeline.count_change else 0
+    return max(earlier, timeline.minimum.number)

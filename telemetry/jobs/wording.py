@@ -62,6 +62,8 @@ def outage_sentences(
     last_ending = _last_ending(timeline, status.since)
     if last_ending == _STOPPED_FOR_UPDATE and timeline.services.broken:
         last_ending = ""  # The update has started its tasks, so their checks are what is wrong.
+    if last_ending == _STOPPED_FOR_UPDATE and timeline.has_low_count:
+        last_ending = ""  # A scale-down looks like an update. `too_few` names the count.
     sentences = [_obstacle(timeline, status, check_errors or {}, survey)]
     if not timeline.counts.disconnected:
         barriers = (allocation.reach.barrier for allocation in timeline.allocations if allocation.runs)

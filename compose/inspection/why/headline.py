@@ -37,7 +37,7 @@ def headline(evidence: JobEvidence, reports: Sequence[GroupReport]) -> Answer:
         return _of_run(name, job, evidence, reports)
     working = sum(report.working for report in reports)
     wanted = sum(report.wanted for report in reports)
-    details = f"Working allocations: {working} of {wanted}.{_deployment(evidence)}"
+    details = f"Working allocations: {working} of {wanted}.{_missed_minimum(reports)}{_deployment(evidence)}"
     worst = reports[0]
     if worst.is_failing or worst.working < worst.wanted:
         state = f"{name} {_in_trouble(evidence, reports)}. {details}"
@@ -157,6 +157,14 @@ def _word(reports: Sequence[GroupReport]) -> str:
         # Checks that are not known to have passed cause no outage.
         return _DOWN if not_serving else "failing its health checks"
     return "degraded" if working < sum(report.wanted for report in reports) else "unstable"
+
+
+def _missed_minimum(reports: Sequence[GroupReport]) -> str:
+    short = next((report for report in reports if report.too_few), None)
+    if short is None:
+        return ""
+    where = f' in group "{short.group}"' if len(reports) > 1 else ""
+    return f" At least {short.minimum} must serve{where}."
 
 
 def _deployment(evidence: JobEvidence) -> str:

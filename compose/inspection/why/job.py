@@ -217,6 +217,8 @@ def _next(
     status = command(place, "nomad job status", *namespace, "--", name)
     if job is None:
         return command(place, "nomad job status", *namespace)
+    if answer.kind == Kind.LOW_COUNT.value and report.sufficient_count is not None:
+        return command(place, "nomad job scale", *namespace, "--", name, report.group, str(report.sufficient_count))
     if fault is None or not report.is_current or answer.kind == Kind.STOPPED.value:
         is_starting = subject is not None and answer.kind in {Kind.UNKNOWN.value, Kind.WAITING.value}
         return command(place, "nomad alloc status", *namespace, subject[0].ID) if subject and is_starting else status

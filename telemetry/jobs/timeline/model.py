@@ -269,6 +269,11 @@ class Timeline(NamedTuple):
         results = (self.services.results.get(allocation.id, {}) for allocation in self.serving)
         return sum(all(passes.get(service, True) for service in short) for passes in results)
 
+    @property
+    def has_low_count(self) -> bool:
+        """Whether the group's count is below the `minimum`. The count of a system job is per client."""
+        return not self.is_system and 0 < self.spec.Count < self.minimum.number
+
     def with_enough(self, periods: Iterable[Iterable[Interval]]) -> list[Interval]:
         """Return the time that the *periods* of enough allocations cover."""
         return at_least(self.minimum.number, periods)

@@ -5,7 +5,8 @@ import pytest
 from compose.inspection.servers.verdict import Code
 from compose.inspection.why.answer import screen
 from telemetry.jobs.owner import Default
-from telemetry.shared.commands import Place
+from telemetry.shared.commands import Place, command
+from tests.places import PLACE
 from tests.telemetry.recovery.commands import ok_to_stop, why
 from tests.telemetry.recovery.drains import Drainer
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -140,6 +141,23 @@ def test_the_outage_of_a_new_job_lasts_until_its_minimum_is_lowered(world, meta,
 
     assert ["CRITICAL: shop/api is down", "RESOLVED: shop/api works again"] == titles(world)
     assert "It was down for 5m 3" in world.person.received[-1].text
+
+
+def test_a_scale_down_is_not_called_an_update_and_why_scales_back(world):
+    job = api(world)
+    job.scale(3)
+    world.run(50)
+
+    assert "update" not in pages(world)[0]
+    answer = why(job)
+    assert answer.state.endswith("Working allocations: 3 of 3. At least 8 must serve.")
+    assert (command(PLACE, "nomad job scale", "-namespace", "shop", "api", "g", "10"),) == answer.next
+
+
+def test_why_scales_a_new_job_to_its_minimum(world):
+    [step] = why(api(world, count=1)).next
+
+    assert step.endswith(" api g 8")
 
 
 def test_a_new_job_that_starts_slowly_or_never_works_does_not_page(world):
