@@ -37,7 +37,7 @@ def test_the_target_warns_once_at_half_and_once_at_all_on_both_ways_of_delivery(
     if month.end - time.time() < 86_400:
         pytest.skip("the budget of a month's last day is too coarse")
     target = f"{100 * (1 - BUDGET_SECONDS / (month.end - time.time())):.6f}"
-    half, whole = (f"WARNING: api has spent {share} of its error budget" for share in ("half", "all"))
+    half, whole = (f"WARNING: api has spent {share} of its error budget" for share in ("over half", "all"))
     page = ["CRITICAL: db is down", "RESOLVED: db works again"]
     closed = "EXPIRED: the warning about the error budget of api"
     with ExitStack() as stack:

@@ -20,7 +20,7 @@ from telemetry.shared.months import CalendarMonth
 
 OPEN_SECONDS = 3 * 3_600.0
 """A warning expires before the default `repeat_interval` of four hours, so it is sent once."""
-_SHARES = {Spent.HALF: "half of", Spent.ALL: "all of"}
+_SHARES = {Spent.HALF: "over half of", Spent.ALL: "all of"}
 
 
 def evaluate_budgets(register: Register, moment: Moment, alert_store: AlertStore, *, is_complete: bool) -> None:
@@ -95,7 +95,8 @@ def _finding(case: JobCase, budget: Budget) -> Finding:
     month = CalendarMonth.named(budget.month)
     down = short_duration(budget.down_seconds)
     whole = short_duration(budget.budget_seconds)
-    text = f"It was down for {down} in {month.name}. Its target of {budget.target_percent:.10g} % allows {whole}."
+    allowed = f"Its target of {budget.target_percent:.10g} % allows {whole}."
+    text = f"{case.name_in_titles} was down for {down} in {month.name}. {allowed}"
     expires_at = min(case.moment.now + OPEN_SECONDS, month.end)
     finding = case.found(text, shares=False, evidence=AlertEvidence(spent=budget.spent.value, expires_at=expires_at))
     team, severity, runbook = finding.owner

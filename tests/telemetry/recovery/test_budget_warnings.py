@@ -12,7 +12,7 @@ from tests.telemetry.recovery.world import Delivery, living
 
 pytestmark = pytest.mark.slow
 
-HALF, ALL = (f"WARNING: shop/api has spent {share} of its error budget" for share in ("half", "all"))
+HALF, ALL = (f"WARNING: shop/api has spent {share} of its error budget" for share in ("over half", "all"))
 CLOSED = "EXPIRED: the warning about the error budget of shop/api"
 
 
@@ -70,7 +70,7 @@ def test_short_gaps_warn_once_at_half_and_once_at_all(past):
     interrupt(past, job)
     interrupt(past, job)
     assert [HALF] == titles(past)
-    assert texts(past)[0].splitlines()[1].startswith("It was down for 40s in ")
+    assert texts(past)[0].splitlines()[1].startswith("shop/api was down for 40s in ")
 
     restart(past)
     interrupt(past, job)

@@ -48,7 +48,7 @@ SHOWN = {
     "NomadSystemJobMissing": ("WARNING: shop/web is missing on some clients", "Exit code 1"),
     "NomadJobAtMaximum": ("WARNING: shop/web cannot scale up", "at its maximum count"),
     "NomadJobExpectationInvalid": ("WARNING: shop/web has an invalid expectation", "outrider_min_serving is 'eight'"),
-    "NomadJobErrorBudgetSpent": ("WARNING: shop/web has spent half of its error", "It was down for 30m 0s in"),
+    "NomadJobErrorBudgetSpent": ("WARNING: shop/web has spent over half of its", "shop/web was down for 30m 0s in"),
     "NomadJobCannotRestart": ("WARNING: shop/web would not survive a restart", "Variable web does not exist"),
     "NomadBatchJobFailed": ("WARNING: shop/web has a failed run", "Exit code 1"),
     "NomadBatchJobOverdue": ("WARNING: shop/web is overdue", "shop/web last succeeded"),
