@@ -11,6 +11,7 @@ from telemetry.alerting.definition import AlertDefinition
 from telemetry.alerting.health import RECOVERED_SECONDS
 from telemetry.alerting.lifecycle import Due
 from telemetry.alerting.records import (
+    ALL_SPENT,
     CAUSE_LETTERS_MAX,
     CAUSE_MARK,
     FLAPPING,
@@ -171,8 +172,10 @@ def _text(finding: Finding, prefix: str) -> str:
 
 
 def _phrase_of(record: AlertRecord) -> str:
-    """Alertmanager groups by the phrase, so each summary of failed runs needs another one."""
+    """Alertmanager groups by the phrase, so each summary of failed runs and each warning about a budget needs another one."""
     evidence = record.evidence
+    if evidence.spent == ALL_SPENT:
+        return "has spent all of its error budget"
     if evidence.usual_share is not None:
         return "is failing"
     if evidence.is_summary and evidence.each:

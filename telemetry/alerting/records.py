@@ -17,6 +17,8 @@ from telemetry.shared.commands import Place
 
 NAMES_MAX = 9
 """Maximum names in one sentence."""
+ALL_SPENT = 2
+"""The `spent` of a warning that the whole error budget is spent."""
 CAUSE_LETTERS_MAX = 500
 _TITLE_LETTERS_MAX = 350
 FLAPPING = "The job is flapping."

@@ -5,6 +5,8 @@ from enum import Enum, IntEnum
 
 import msgspec
 
+from telemetry.alerting.records import ALL_SPENT
+
 
 class Verdict(Enum):
     """Whether a month has reached its target. The value is shown to people, and sent as JSON."""
@@ -21,7 +23,7 @@ class Spent(IntEnum):
 
     LITTLE = 0
     HALF = 1
-    ALL = 2
+    ALL = ALL_SPENT
 
 
 class Budget(msgspec.Struct, frozen=True, kw_only=True, gc=False):

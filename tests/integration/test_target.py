@@ -40,6 +40,7 @@ def test_the_target_warns_once_at_half_and_once_at_all_on_both_ways_of_delivery(
     half, whole = (f"WARNING: api has spent {share} of its error budget" for share in ("over half", "all"))
     page = ["CRITICAL: db is down", "RESOLVED: db works again"]
     closed = "EXPIRED: the warning about the error budget of api"
+    replaced = "REPLACED: the warning about the error budget of api"
     with ExitStack() as stack:
         scene = Scene(stack, tmp_path)
         scene.submit("api", target, 14)
@@ -58,12 +59,12 @@ def test_the_target_warns_once_at_half_and_once_at_all_on_both_ways_of_delivery(
         budgets = json.loads(scene.outrider("report", "--month", str(month), "--format", "json"))["budgets"]
         series = metrics(scene.port)
         scene.submit("api", "", 14)
-        wait_until(lambda: scene.titles()[1].count(closed) == 2, 90, "Alertmanager closes the second warning")
+        wait_until(lambda: closed in scene.titles()[1], 90, "Alertmanager closes the second warning")
 
         print(text, *(f"{message.title}\n{message.text}\n" for message in scene.phone.messages), sep="\n")
         phone, mails = scene.titles()
         assert sorted([half, whole, *page]) == sorted(phone)
-        assert sorted([half, whole, *page, closed, closed]) == sorted(mails)
+        assert sorted([half, whole, *page, replaced, closed]) == sorted(mails)
         [phone_end] = (message.text for message in scene.phone.messages if message.title == page[1])
         [mail_end] = (mail.as_string() for mail in scene.found.messages if mail["Subject"] == page[1])
         assert "db has spent all of its error budget" in phone_end

@@ -189,12 +189,13 @@ class Wanted:
         if record.alert == AT_RISK.name and blamed and not set(member.caused_by) <= set(blamed.split(",")):
             return True
         is_of_several_runs = record.evidence.usual_share is not None or record.evidence.is_summary
-        has_more_failures = is_of_several_runs and post.labels.get(ABOUT, "") != record.about
+        can_get_worse = is_of_several_runs or record.definition.is_monthly
+        is_worse = can_get_worse and post.labels.get(ABOUT, "") != record.about
         owner = (
             self.messages.severity(record),
             self.messages.team(record) or self.messages.external_labels.get(TEAM, ""),
         )
-        return has_more_failures or owner != (post.labels.get("severity"), post.labels.get(TEAM, ""))
+        return is_worse or owner != (post.labels.get("severity"), post.labels.get(TEAM, ""))
 
     def _is_over(self, incident: Incident, member: Member, posts: Sequence[Post]) -> bool:
         record = member.record

@@ -244,12 +244,13 @@ def _with_end(record: AlertRecord, ended: AlertRecord | None) -> AlertRecord:
 
 
 def _is_another_alert(before: AlertRecord, latest: AlertRecord, messages: Messages) -> bool:
-    """A later record is news if it has another team or severity, or if it reports more failed runs."""
+    """A later record is news if it has another team or severity, or if it reports more failed runs or spent budget."""
     if latest.opened_at <= before.opened_at:
         return False
     has_begun_to_fail = before.evidence.usual_share is None and latest.evidence.usual_share is not None
     routes = {(messages.team(record), messages.severity(record)) for record in (before, latest)}
-    return len(routes) > 1 or has_begun_to_fail or latest.evidence.is_summary
+    has_spent_more = latest.evidence.spent > before.evidence.spent
+    return len(routes) > 1 or has_begun_to_fail or has_spent_more or latest.evidence.is_summary
 
 
 def _blames_another_server(before: AlertRecord, latest: AlertRecord, member: Member) -> bool:

@@ -20,6 +20,7 @@ DOWN_AGAIN = "earlier alert only, failing again:"
 
 _END_OF_NOTICE = "This only closes the notice about a past outage."
 _END_OF_MONTHLY = "This is no recovery. It only closes the warning, which is sent once."
+_REPLACED_MONTHLY = "This is no recovery. A newer warning has taken its place."
 _ACTS_ON_JOBS = frozenset({Ending.STOPPED, Ending.PURGED, Ending.SCALED_TO_ZERO})
 
 
@@ -129,6 +130,8 @@ def end_of(records: Sequence[AlertRecord], name: str, *, is_plural: bool = False
     ending = first.ending or Ending.RECOVERED
     if first.was_not_repeated:
         return _end_without_repeat(first, name)
+    if first.definition.is_monthly and ending is Ending.REPLACED:
+        return AlertEnd(ending.word, headline(titles.recovery, first, name), _REPLACED_MONTHLY)
     if first.definition.is_monthly:
         return AlertEnd(Ending.EXPIRED.word, headline(titles.recovery, first, name), _END_OF_MONTHLY)
     if ending is not Ending.RECOVERED:

@@ -2,9 +2,11 @@
 
 The job's last record says what was reported in this month. The alert store keeps it until the month is over, saves it,
 and gives it to a peer. The end of a page states the budget too, and then gets a record that has ended from the start.
+If a warning is open at that time, its record notes what the page has said.
 """
 
-from collections.abc import Iterator
+import dataclasses
+from collections.abc import Container, Iterator
 
 from msgspec.structs import replace
 
@@ -15,6 +17,7 @@ from telemetry.alerting.store import AlertStore
 from telemetry.jobs.alerts.cases import JobCase, Moment
 from telemetry.jobs.alerts.endings import Register
 from telemetry.jobs.budget import Budget, Spent
+from telemetry.jobs.jobs import JobKey
 from telemetry.shared.durations import short_duration
 from telemetry.shared.months import CalendarMonth
 
@@ -26,11 +29,16 @@ _SHARES = {Spent.HALF: "over half of", Spent.ALL: "all of"}
 def evaluate_budgets(register: Register, moment: Moment, alert_store: AlertStore, *, is_complete: bool) -> None:
     """Evaluate NomadJobErrorBudgetSpent. Call it after the pages have been evaluated."""
     records = alert_store.open(BUDGET_SPENT)
-    results = [result for record in records.values() if (result := _follow(record, register, moment))]
+    stated = _stated_by_pages(moment, alert_store) if moment.budgets.half_spent else set()
+    results = [result for record in records.values() if (result := _follow(record, register, moment, stated))]
     if moment.budgets.half_spent:
-        _note_ends_of_pages(register, moment, alert_store)
-        new = _new_findings(register, moment, alert_store)
-        results += (finding for finding in new if finding.subject not in records)
+        _note_ends_of_pages(stated - records.keys(), register, moment, alert_store)
+        for case, budget in _unreported(register, moment, alert_store):
+            record = records.get(case.key)
+            if record is None:
+                results.append(_finding(case, budget))
+            elif case.key not in stated and (successor := _successor(record, case, budget)):
+                results.append(successor)
     alert_store.evaluate({BUDGET_SPENT: results}, moment.now, is_complete=is_complete)
 
 
@@ -56,7 +64,7 @@ def _budget_of(case: JobCase) -> Budget | None:
     return budget if budget.month == str(CalendarMonth.of(case.moment.now)) else None
 
 
-def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result | None:
+def _follow(record: AlertRecord, register: Register, moment: Moment, stated: Container[JobKey]) -> Result | None:
     case = register.case_or_ending(record, moment)
     if not isinstance(case, JobCase):
         return case
@@ -65,12 +73,22 @@ def _follow(record: AlertRecord, register: Register, moment: Moment) -> Result |
     budget = _budget_of(case)
     if budget is None:
         return None
-    if budget.spent != record.evidence.spent:
-        return Clear(record.subject, Ending.EXPIRED)  # The target is lower now, or the second warning is due.
+    if budget.spent < record.evidence.spent:
+        return Clear(record.subject, Ending.EXPIRED)  # The target is lower now.
+    if case.key in stated:
+        return Finding(record.subject, evidence=replace(record.evidence, spent=budget.spent.value))
     return Finding(record.subject, evidence=record.evidence)
 
 
-def _new_findings(register: Register, moment: Moment, alert_store: AlertStore) -> Iterator[Finding]:
+def _successor(record: AlertRecord, case: JobCase, budget: Budget) -> Finding | None:
+    """Return the warning that replaces *record* now. It skips its `for`, because a gap would read like an all-clear."""
+    for_seconds = case.thresholds.for_seconds(BUDGET_SPENT)
+    if budget.spent <= record.evidence.spent or case.moment.now - record.opened_at < for_seconds:
+        return None
+    return dataclasses.replace(_finding(case, budget), replaces_record=True, age_seconds=for_seconds)
+
+
+def _unreported(register: Register, moment: Moment, alert_store: AlertStore) -> Iterator[tuple[JobCase, Budget]]:
     """A job with an outage gets no warning yet, because the outage may page."""
     paged = {record.job for record in alert_store.open(JOB_DOWN).values()}
     for key in moment.budgets.half_spent:
@@ -82,7 +100,7 @@ def _new_findings(register: Register, moment: Moment, alert_store: AlertStore) -
         case = JobCase(key, job, moment)
         budget = _budget_of(case)
         if budget is not None and budget.spent > _reported(case):
-            yield _finding(case, budget)
+            yield case, budget
 
 
 def _reported(case: JobCase) -> Spent:
@@ -111,11 +129,16 @@ def _finding(case: JobCase, budget: Budget) -> Finding:
     )
 
 
-def _note_ends_of_pages(register: Register, moment: Moment, alert_store: AlertStore) -> None:
-    """Record what the pages that have just ended say about the budget."""
-    for page in alert_store.ended(JOB_DOWN, moment.now - 1):
-        key = page.subject[0], page.subject[1]
-        if page.ended_at != moment.now or not page.brief.end_note or key not in register.jobs:
+def _stated_by_pages(moment: Moment, alert_store: AlertStore) -> set[JobKey]:
+    """Return the jobs whose page has just ended with a note about the budget."""
+    pages = (page for page in alert_store.ended(JOB_DOWN, moment.now - 1) if page.ended_at == moment.now)
+    return {(page.subject[0], page.subject[1]) for page in pages if page.brief.end_note}
+
+
+def _note_ends_of_pages(stated: set[JobKey], register: Register, moment: Moment, alert_store: AlertStore) -> None:
+    """Record what the pages of the *stated* jobs have said about the budget."""
+    for key in sorted(stated):
+        if key not in register.jobs:
             continue
         case = JobCase(key, register.jobs[key], moment)
         budget = _budget_of(case)

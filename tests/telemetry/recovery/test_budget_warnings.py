@@ -4,6 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from telemetry.alerting.alerts import BUDGET_SPENT
 from telemetry.shared.months import CalendarMonth
 from tests.telemetry.recovery.jobs import Job
 from tests.telemetry.recovery.region import DAY, HOUR
@@ -14,6 +15,7 @@ pytestmark = pytest.mark.slow
 
 HALF, ALL = (f"WARNING: shop/api has spent {share} of its error budget" for share in ("over half", "all"))
 CLOSED = "EXPIRED: the warning about the error budget of shop/api"
+REPLACED = "REPLACED: the warning about the error budget of shop/api"
 
 
 @contextmanager
@@ -53,7 +55,7 @@ def texts(past):
 
 
 def titles(past):
-    return [title for text in texts(past) if (title := text.partition("\n")[0]) != CLOSED]
+    return [title for text in texts(past) if (title := text.partition("\n")[0]) not in {CLOSED, REPLACED}]
 
 
 def restart(past):
@@ -76,6 +78,31 @@ def test_short_gaps_warn_once_at_half_and_once_at_all(past):
     interrupt(past, job)
     interrupt(past, job)
     assert [HALF, ALL] == titles(past)
+
+
+def test_the_warning_about_half_stays_until_the_one_about_all_replaces_it(past):
+    job = job_with_budget(past, 30)
+    interrupt(past, job)
+    job.live()[0].crash(delay=20)
+    for _ in range(60):
+        past.run(5)
+        assert past.world.first.region_state.alert_store.open(BUDGET_SPENT)
+
+    assert [HALF, ALL] == titles(past)
+    assert texts(past)[1].startswith(ALL)
+    assert not any("EXPIRED" in text for text in texts(past))
+
+
+def test_the_end_of_a_page_states_the_rest_while_the_warning_about_half_is_open(past):
+    job = job_with_budget(past, 30)
+    interrupt(past, job)
+    interrupt(past, job, seconds=60)
+    assert not any("EXPIRED" in text for text in texts(past))
+    past.world.leap(DAY, stride=2 * HOUR)
+    restart(past)
+    past.run(120)
+
+    assert [HALF, "CRITICAL: shop/api is down", "RESOLVED: shop/api works again"] == titles(past)
 
 
 def test_a_warning_is_not_repeated_days_later_nor_called_a_recovery(past):
