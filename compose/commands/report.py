@@ -12,7 +12,7 @@ import click
 from compose.commands.why import COULD_NOT_LOOK, history_source, history_url, nearby_source, url_option
 from compose.inspection.report import Reports, UnreadRegion, decode_reports
 from compose.inspection.report_formats import FORMATS, as_text
-from compose.inspection.report_period import DEFAULT_SINCE, asked_period, days_of_month
+from compose.inspection.report_period import DEFAULT_SINCE, PERIOD_REFUSED, asked_period, days_of_month
 from compose.inspection.why.history import HistorySource
 from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
 from compose.locating.request import NotLocated, Request
@@ -264,6 +264,8 @@ def _read_one(source: HistorySource, nomad: ApiSettings, login: str, query: dict
     except ApiError as error:
         is_older = error.status == 404 and error.body.startswith("Outrider: see")
         reason = "it is too old for reports; upgrade it" if is_older else printable(error.body.strip()[:2_000])
+        if error.status == PERIOD_REFUSED:
+            raise _NoReport(reason) from None
         raise _NoReport(f"{source.url} sent no report: {reason} ({error.status})") from None
     except ApiUnreachable:
         raise

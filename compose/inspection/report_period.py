@@ -1,15 +1,18 @@
 """The period that a report is asked about. The command and `outrider serve` check it in the same way. Pure."""
 
 from datetime import UTC, datetime
+from http import HTTPStatus
 from typing import NamedTuple
 
-from telemetry.history.availability import KEPT_SECONDS
+from telemetry.history.days import KEPT_DAYS
 from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.months import DAY_SECONDS, CalendarMonth, day_named, midnight
 
-PERIOD_SECONDS_MAX = 12 * KEPT_SECONDS
+PERIOD_SECONDS_MAX = KEPT_DAYS * DAY_SECONDS
 DEFAULT_SINCE = "7d"
+PERIOD_REFUSED = HTTPStatus.UNPROCESSABLE_CONTENT
+"""The status for a period that is in the future or too old. Only the clock of `serve` decides that."""
 
 
 class AskedPeriod(NamedTuple):
@@ -68,7 +71,7 @@ def _seconds_in(text: str) -> float:
         seconds = 0.0
     if not 1 <= seconds <= PERIOD_SECONDS_MAX:
         raise ValueError(
-            f"{text[:40]!r} is not a period; write a duration from 1s to 360d, such as 7d, 24h or 90m, or a date such as"
-            " 2026-12-01"
+            f"{text[:40]!r} is not a period; write a duration from 1s to {KEPT_DAYS}d, such as 7d, 24h or 90m, or a"
+            " date such as 2026-12-01"
         )
     return seconds

@@ -24,7 +24,7 @@ from compose.inspection.report import (
     worst_first,
 )
 from compose.inspection.report_formats import date_of
-from compose.inspection.report_period import DEFAULT_SINCE, AskedPeriod, asked_period
+from compose.inspection.report_period import DEFAULT_SINCE, PERIOD_REFUSED, AskedPeriod, asked_period
 from compose.serve.evidence.recorded import KEPT_MAX, RecordedIncident
 from compose.serve.evidence.tallies import record_id
 from compose.serve.messages.fields import trouble_of
@@ -245,10 +245,10 @@ def _period(asked: AskedPeriod, present: float, now: float, *, has_totals: bool)
     """The daily totals cannot divide a day, so a period that needs them begins at midnight. Raises CallerRefused."""
     since, until = asked.until(present)
     if since > until:
-        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"the period has not begun; it is {date_of(present)} UTC")
+        raise CallerRefused(PERIOD_REFUSED, f"the period has not begun; it is {date_of(present)} UTC")
     if day_of(since) < day_of(now) - KEPT_DAYS:
         oldest = date_of(midnight(day_of(now) - KEPT_DAYS))
-        raise CallerRefused(HTTPStatus.BAD_REQUEST, f"Outrider keeps {KEPT_DAYS} days; begin at {oldest} UTC or later")
+        raise CallerRefused(PERIOD_REFUSED, f"Outrider keeps {KEPT_DAYS} days; begin at {oldest} UTC or later")
     if has_totals and needs_totals(since, now):
         since = midnight(day_of(since))
     return Interval(since, until)

@@ -171,3 +171,9 @@ def test_a_wrong_period_is_refused_with_the_remedy(serving, words, error):  # no
     done = run("--history", serving.url, *words.split())
 
     assert (2, True) == (done.exit_code, error in done.stderr)
+    assert "sent no report" not in done.stderr
+
+
+def test_the_longest_duration_is_what_the_history_keeps(serving):  # noqa: F811
+    assert 0 == run("--history", serving.url, "--since", "400d").exit_code
+    assert "from 1s to 400d" in run("--history", serving.url, "--since", "401d").stderr
