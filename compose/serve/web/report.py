@@ -159,7 +159,7 @@ def _report(service: WatchedRegions, query: Mapping[str, str], token: str, *, ne
         except StoreError:
             return CallerRefused(HTTPStatus.SERVICE_UNAVAILABLE, UNREADABLE)
         except CallerRefused as error:
-            is_denied = error.status is not HTTPStatus.BAD_REQUEST and not rights.is_unverified
+            is_denied = error.status not in {HTTPStatus.BAD_REQUEST, PERIOD_REFUSED} and not rights.is_unverified
             return CallerRefused(HTTPStatus.FORBIDDEN, _WITHHELD) if is_denied and is_withheld else error
         if is_withheld:
             report.notes.append("This region was read without your token, which may belong to another cluster.")
