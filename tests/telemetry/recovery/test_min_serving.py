@@ -5,7 +5,8 @@ import pytest
 from compose.inspection.servers.verdict import Code
 from compose.inspection.why.answer import screen
 from telemetry.jobs.owner import Default
-from telemetry.shared.commands import Place
+from telemetry.shared.commands import Place, command
+from tests.places import PLACE
 from tests.telemetry.recovery.commands import ok_to_stop, why
 from tests.telemetry.recovery.drains import Drainer
 from tests.telemetry.recovery.jobs import Job, always, never
@@ -121,6 +122,42 @@ def test_a_new_job_with_too_low_a_count_pages(world):
     api(world, count=1)
 
     assert "shop/api has 1 of at least 8 instances. Its count is 1." in pages(world)[0]
+    assert "no allocation" not in pages(world)[0].lower()
+
+
+@pytest.mark.parametrize("replaces_allocation", [False, True])
+@pytest.mark.parametrize("meta", [{"outrider_min_serving": "1"}, {}], ids=["lowered", "removed"])
+def test_the_outage_of_a_new_job_lasts_until_its_minimum_is_lowered(world, meta, replaces_allocation):
+    job = api(world, count=1, start_seconds=2)
+    world.run(240)
+    job.meta = meta
+    if replaces_allocation:
+        [old] = job.live()
+        [new] = job.submit().live()
+        old.write(NextAllocation=new.id)
+    else:
+        job.scale(1)
+    world.run(100)
+
+    assert ["CRITICAL: shop/api is down", "RESOLVED: shop/api works again"] == titles(world)
+    assert "It was down for 5m 3" in world.person.received[-1].text
+
+
+def test_a_scale_down_is_not_called_an_update_and_why_scales_back(world):
+    job = api(world)
+    job.scale(3)
+    world.run(50)
+
+    assert "update" not in pages(world)[0]
+    answer = why(job)
+    assert answer.state.endswith("Working allocations: 3 of 3. At least 8 must serve.")
+    assert (command(PLACE, "nomad job scale", "-namespace", "shop", "api", "g", "10"),) == answer.next
+
+
+def test_why_scales_a_new_job_to_its_minimum(world):
+    [step] = why(api(world, count=1)).next
+
+    assert step.endswith(" api g 8")
 
 
 def test_a_new_job_that_starts_slowly_or_never_works_does_not_page(world):
