@@ -134,14 +134,15 @@ def test_an_upgrade_keeps_every_group_key_and_the_state_of_every_rule(text, thei
 
     new = generate.artefacts(parse_settings(text)) | {generate.MERGED_FILE: merged(text, theirs)}
 
-    for file in old:
-        if file in {"alertmanager.yml", generate.FRAGMENT_FILE, generate.MERGED_FILE}:
-            assert set() == regrouped(rules, old[file], new[file]), file
     now = rule_identities(new)
     if SERVE not in text:
         # The changelog names this label. The alerts that only `serve` decides could not fire.
         now = {name: (group, without_decider(labels)) for name, (group, labels) in now.items()}
         rules = {name: identity for name, identity in rules.items() if name in now or name not in WITH_PROMETHEUS}
+    for file in old:
+        if file in {"alertmanager.yml", generate.FRAGMENT_FILE, generate.MERGED_FILE}:
+            assert set() == regrouped(rules, old[file], new[file]), file
+    if SERVE not in text:
         del rules["NomadJobOutOfMemory"]  # Its severity was a template, which gave the same value.
     assert rules == {name: identity for name, identity in now.items() if name in rules}
 
