@@ -122,7 +122,8 @@ def test_a_wrong_token_is_refused_and_signing_out_ends_the_session(scene):
             visitor.post(scene.url, {"cluster": "prod", "token": each}).status_code for each in ("no", "ü\0")
         ]
         [link] = re.findall(r'href="(incident[^"]*)', visitor.post(scene.url, {"cluster": "prod", "token": ROOT}).text)
-        assert "Job search was submitted" in visitor.get(scene.url + unescape(link)).text
+        submitted = "search</a>: Version 0 was submitted"
+        wait_until(lambda: submitted in visitor.get(scene.url + unescape(link)).text, 30, "the page has the changes")
         cookies = visitor.cookies.copy()
         visitor.post(scene.url)
         visitor.cookies = cookies

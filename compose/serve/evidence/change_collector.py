@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from compose.serve.evidence.recorded import BEFORE_SECONDS
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload as series
 from telemetry.changes.change import Change, ChangeKind, Subject, job_topic
@@ -160,7 +161,7 @@ class ChangeCollector:
     def _compare_jobs(self, comparison: Comparison, nomad: Reader, jobs: list[_KnownJob], now: float) -> None:
         watched = self._exporter.region_state.visibility.watched
         again = {key: _AGAIN for key, times in self._again.items() if times[0] <= now}
-        due = {key: index for key, index in (again | _changed_jobs(comparison, jobs)).items() if key[0] in watched}
+        due = {key: index for key, index in (again | _changed_jobs(comparison, jobs, now)).items() if key[0] in watched}
         # A job that cannot be read must not keep the others waiting.
         self._tried_at = {key: at for key, at in self._tried_at.items() if key in due}
         for key in sorted(due, key=lambda key: (self._tried_at.get(key, 0.0), -due[key]))[:READS_MAX]:
@@ -220,8 +221,8 @@ class ChangeCollector:
             self._evictions |= unexplained
 
 
-def _changed_jobs(comparison: Comparison, jobs: list[_KnownJob]) -> dict[JobKey, int]:
-    """Return the jobs to read, each with its index. A job that is older than the list only gets its mark."""
+def _changed_jobs(comparison: Comparison, jobs: list[_KnownJob], now: float) -> dict[JobKey, int]:
+    """Return the jobs to read, each with its index. One that is well older than the list only gets its mark."""
     began_at = comparison.began_at(ChangeKind.VERSION)
     gone = comparison.marked(ChangeKind.VERSION)
     changed = {}
@@ -229,7 +230,9 @@ def _changed_jobs(comparison: Comparison, jobs: list[_KnownJob]) -> dict[JobKey,
         subject = Subject(ChangeKind.VERSION, *job.key)
         gone.discard(subject)
         mark = comparison.marks.get(subject)
-        if mark is None and job.submitted_at < began_at:
+        # A version from just before the list began can explain its first incident.
+        listed_from = began_at if job.is_run else min(began_at, now) - BEFORE_SECONDS
+        if mark is None and job.submitted_at < listed_from:
             comparison.mark(subject, f"{job.modified}{_OF_A_RUN if job.is_run else ''}")
         elif mark is None or _index_in(mark) != job.modified:
             changed[job.key] = job.modified
