@@ -216,7 +216,9 @@ def test_an_alert_that_no_generated_route_takes_is_refused(tmp_path, labels, pro
         "groups: [{name: a, rules: [{record: 'a:b', expr: up}]}]",
     ],
 )
-def test_a_severity_can_be_quiet_a_template_or_a_label_of_the_group(tmp_path, rules):
+def test_a_severity_can_be_quiet_a_template_or_a_label_of_the_group(tmp_path, rules, monkeypatch):
+    monkeypatch.setattr(generate, "_promtool_refusal", lambda _: "")  # A group has labels only from Prometheus 3 on.
+
     assert generate.artefacts(written(tmp_path, rules))
 
 

@@ -406,7 +406,8 @@ def _promtool_refusal(group: dict[str, Any]) -> str:
     if verdict.passed is not False:
         return ""
     place = re.compile(rf'{re.escape(str(file))}: (\d+:\d+: )*(group ".*?", rule \d+, ".*?": )?')
-    reasons = [place.sub("", line).strip() for line in verdict.output.splitlines() if place.search(line)]
+    lines = re.sub(r"\n +(?=line \d)", " ", verdict.output).splitlines()  # An error of YAML has a second line.
+    reasons = [place.sub("", line).strip() for line in lines if place.search(line)]
     return "; ".join(dict.fromkeys(reasons)) or verdict.output or "promtool failed"
 
 
