@@ -87,7 +87,7 @@ def amtool(request):
     return request.param
 
 
-OUR_ROUTES = 9
+OUR_ROUTES = 8
 """A new alert adds one."""
 
 

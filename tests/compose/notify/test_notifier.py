@@ -43,7 +43,8 @@ def test_every_alert_has_its_severity_and_a_text_that_needs_no_prometheus(name):
     world = fire(World(), alert).wait(40)
     world.findings[alert].clear()
 
-    assert ["CRITICAL" if alert.is_critical else "warning", "resolved"] == world.wait(90).phone.states
+    end = "expired" if alert.is_monthly else "resolved"
+    assert ["CRITICAL" if alert.is_critical else "warning", end] == world.wait(90).phone.states
     text = " ".join(world.phone.got[0].lines)
     assert "It failed." in text
     assert [] == [word for word in ("outrider check", "generated/", "Prometheus", "{{", "-cluster") if word in text]
