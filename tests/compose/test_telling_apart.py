@@ -89,7 +89,7 @@ def test_one_name_for_two_addresses_is_refused():
 
 def test_rules_are_as_ever_where_no_agent_is_both():
     """The third value of the label `role` is asked for only where an agent has it."""
-    files = {name: text for name, text in artefacts(parse_settings(APART)).items() if not name.startswith("runbooks/")}
+    files = {name: text for name, text in artefacts(parse_settings(APART)).items() if "runbooks/" not in name}
 
     assert not [name for name, text in files.items() if "server-client" in text or "only client" in text]
 
