@@ -60,7 +60,7 @@ LONGEST = (
     "test_both_pages", "test_main_job", "test_try_page", "test_runbooks", "test_finding_alertmanager", "test_random_drill", "test_drill", "test_real_nomad",
     "test_benchmarks", "test_corpus", "test_commands", "test_registers", "test_live", "test_gossip", "test_configure_nomad",
     "test_durability", "test_leader_loss", "test_operators",
-    "test_cases", "test_month", "test_rules_on_promtool", "test_yields", "test_gaps", "test_seeds",
+    "test_fixed_faults", "test_cases", "test_month", "test_rules_on_promtool", "test_yields", "test_gaps", "test_seeds",
 )  # fmt: skip
 """The longest files of the foreground workers, then those of the background workers."""
 
