@@ -7,30 +7,31 @@ from dashboards.selecting import (
     CLIENT,
     CLIENTS,
     CLUSTER,
+    NOT_OF_JOBS,
     PICKED,
     REGION,
     SHOWN_MAX,
     WHERE,
     Seen,
-    alerts_note,
-    concerning,
+    alert_notes,
     foremost,
     highest,
     last,
-    out_of,
+    no_data,
+    none_is_plain,
+    share,
     task_memory,
 )
 from dashboards.shared import FIRING_WORD, NEEDS_OURS, alert_bars
-from dashboards.state import clients_alive, fires, named
+from dashboards.state import clients_alive, named
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 
 _MINE = f"{CLIENTS}, {PICKED}"
-_OF_TASKS = f'{_MINE}, namespace=~"$namespace", exported_job=~"$job"'
+_OF_TASKS = f'{WHERE}, {PICKED}, namespace=~"$namespace", exported_job=~"$job"'
+_RESERVED = f"nomad_client_allocs_memory_allocated{{{_OF_TASKS}}}"
 _PAGES = (alerts.MANY_CLIENTS_DOWN, alerts.ZONE_DOWN)
-_ALIVE, _TARGETED = f"sum{clients_alive(WHERE)}", f"sum(outrider:clients_targeted{{{WHERE}}})"
-_CLIENTS_VERDICT = f"2 * sum({fires(WHERE, *_PAGES)}) or {_ALIVE} < bool {_TARGETED}"
-"""2 while clients page, 1 while a client is missing, and otherwise 0."""
+_ALIVE, _TARGETED = clients_alive(WHERE), f"sum(outrider:clients_targeted{{{WHERE}}})"
 _FULL = ((None, Color.GOOD), (0.8, Color.CAUTION), (0.95, Color.BAD))
 """HashiCorp advises to keep a fifth of the capacity free for the allocations of a lost client."""
 
@@ -47,7 +48,7 @@ def _busy(seen: Seen) -> str:
 
 def _memory_used(seen: Seen) -> str:
     available, total = (seen(f"nomad_client_host_memory_{each}{{{_MINE}}}") for each in ("available", "total"))
-    return f"1 - max by (instance) ({available}) / max by (instance) ({total})"
+    return f"max by (instance) (1 - {available} / {total})"
 
 
 def _disk_used(seen: Seen) -> str:
@@ -68,9 +69,9 @@ def _task_cpu(seen: Seen) -> str:
 
 
 def _of_largest_tasks(expr: str) -> str:
-    """Return PromQL for the sum of *expr* for each of the tasks that use the most memory."""
+    """Return PromQL for the sum of *expr* for each of the tasks that reserve the most memory."""
     by = "exported_job, task"
-    return foremost(f"sum by ({by}) ({expr})", f"sum by ({by}) ({task_memory(_OF_TASKS, last)})", by)
+    return foremost(f"sum by ({by}) ({expr})", f"sum by ({by}) ({last(_RESERVED)})", by)
 
 
 def _servers_connected(seen: Seen) -> str:
@@ -102,9 +103,14 @@ _CLIENTS = Row(
             ),
             unit=Unit.NONE,
             kind=PanelKind.STAT,
-            series=(out_of(_ALIVE, _TARGETED, _CLIENTS_VERDICT),),
+            series=(
+                share(0, f"{_ALIVE} >= {_TARGETED}", _TARGETED),
+                share(1, f"{_ALIVE} < {_TARGETED}", _TARGETED),
+                no_data(WHERE, "outrider:clients_targeted"),
+            ),
             shows_name=True,
-            steps=((None, Color.UNKNOWN), (0, Color.GOOD), (1, Color.CAUTION), (2, Color.BAD)),
+            # Not green: `serve` can know of dead clients before these metrics do.
+            steps=none_is_plain(Color.CAUTION),
             width=4,
         ),
         Panel(
@@ -245,15 +251,12 @@ _TASKS = Row(
         Panel(
             title="Task memory usage",
             description=(
-                f"Memory usage and limit of the {SHOWN_MAX} largest tasks. Raise the limit of a task that comes near "
+                f"Memory usage and limit of the {SHOWN_MAX} tasks that reserve most. Raise the limit of a task that comes near "
                 "it, or the kernel kills the task."
             ),
             series=(
                 Series(_of_largest_tasks(task_memory(_OF_TASKS)), "{{exported_job}} {{task}} usage"),
-                Series(
-                    _of_largest_tasks(f"nomad_client_allocs_memory_allocated{{{_OF_TASKS}}}"),
-                    "{{exported_job}} {{task}} limit",
-                ),
+                Series(_of_largest_tasks(_RESERVED), "{{exported_job}} {{task}} limit"),
             ),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
@@ -298,8 +301,6 @@ _OURS = Row(
     is_ours=True,
 )
 
-_ROWS = (_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS)
-
 CLIENTS_WORK = Dashboard(
     view=views.CLIENTS,
     description="Capacity and hosts of the clients of one region, and the allocations and tasks on them.",
@@ -318,6 +319,6 @@ CLIENTS_WORK = Dashboard(
             has_all=True,
         ),
     ),
-    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"),),
-    rows=_ROWS,
+    notes=alert_notes(f"{NOT_OF_JOBS}, {WHERE}"),
+    rows=(_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS),
 )

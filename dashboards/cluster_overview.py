@@ -7,19 +7,18 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Color, Dashboard, Lead, Limit, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
-    FIRING,
-    LED,
     NOTES,
+    NOTIFYING,
     OF_SERVERS,
     REGION,
     WHERE,
+    any_firing,
     counted,
+    no_data,
     none_is_good,
-    or_no_data,
-    out_of,
     rate,
-    took_the_lead,
-    with_text,
+    share,
+    tile,
 )
 from dashboards.shared import (
     NEEDS_OURS,
@@ -33,12 +32,11 @@ from dashboards.shared import (
 from dashboards.state import (
     TOLERATED_STEPS,
     TOLERATED_WORDS,
-    alert_count,
-    fires,
+    alert_counts,
+    named,
     outage,
     servers_with_leader,
     tolerated,
-    unless_outage,
 )
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
@@ -47,57 +45,40 @@ _DAY = 86_400
 _NOT_SEEN = -1
 _TROUBLE, _NOT_KNOWN = -1, -2
 _ALIVE, _MAJORITY, _EXPECTED = (f"sum(outrider:servers_{name}{{{WHERE}}})" for name in ("up", "quorum", "expected"))
-_SERVERS_VERDICT = (
-    f"0 * sum({fires(WHERE, alerts.QUORUM_LOST)}) or ({_ALIVE} >= bool {_MAJORITY}) + ({_ALIVE} >= bool {_EXPECTED})"
-)
-"""0 without a quorum, 1 while a server is missing, and otherwise 2."""
+_LEADER = f"outrider:leader{{{WHERE}}}"
+_NOTIFYING = f"{NOTIFYING}, {WHERE}"
 
 _TO_REVIEW = Lead("Fault review", views.REVIEW)
 _TO_RAFT = Lead("Raft & quorum", views.RAFT)
 _TO_SCHEDULER = Lead("Scheduler & heartbeats", views.SCHEDULER)
 
 
-def _leader() -> str:
-    """Return PromQL that is 1 for the leader, or else negative with a text in place of its name."""
-
-    def tile(value: int, expr: str, text: str) -> str:
-        return f"{value} * {with_text(f'group by (cluster, region) ({expr})', text, 'instance')}"
-
-    first_that_applies = (
-        tile(_TROUBLE, outage(WHERE), "no leader"),
-        tile(_TROUBLE, fires(WHERE, alerts.TWO_LEADERS), "two leaders"),
-        f"1 * outrider:leader{{{WHERE}}}",
-        # With slow scrapes, the followers show a new leader before its own counters do.
-        tile(_NOT_KNOWN, f"outrider:leader_signals{{{WHERE}}} > 0", "not known yet"),
-        tile(_TROUBLE, f"outrider:servers_expected{{{WHERE}}}", "no leader"),
+def _leader() -> tuple[Series, ...]:
+    """Return the tiles with the leader's name, or with the reason why there is none to show."""
+    lost, two = outage(WHERE), any_firing(f"{named(alerts.TWO_LEADERS)}, {WHERE}")
+    # With slow scrapes, the followers show a new leader before its own counters do.
+    followed = f"outrider:leader_signals{{{WHERE}}} > 0"
+    unled = f"outrider:servers_expected{{{WHERE}}} unless on () ({_LEADER} or {followed})"
+    return (
+        Series(f"1 * {_LEADER} unless on () ({lost} or {two})", "{{instance}}"),
+        tile(_TROUBLE, f"{lost} or {unled}", "no leader"),
+        tile(_TROUBLE, f"{two} unless on () {lost}", "two leaders"),
+        tile(_NOT_KNOWN, f"{followed} unless on () ({_LEADER} or {lost})", "not known yet"),
+        no_data(WHERE),
     )
-    return or_no_data(" or on (cluster, region) ".join(first_that_applies), "instance")
-
-
-def _elected() -> str:
-    """Return PromQL for the servers that have won an election within the last minute."""
-    wins = f"nomad_raft_state_leader{{{WHERE}}}"
-    # "Recent elections" reads the same counter. It also shows a leader that is elected again within seconds.
-    has_won = f"{wins} unless {wins} == {wins} offset 1m"
-    # The leader's series also begins when Prometheus starts. That takes up to four minutes at 60 s scrapes.
-    was_watched = f"outrider:servers_expected{{{WHERE}}} offset 5m"
-    had_another = f"count by (cluster, region) (last_over_time(outrider:leader{{{WHERE}}}[5m])) > 1"
-    is_new = f"({took_the_lead('1m')}) and on (cluster, region) ({was_watched} or {had_another})"
-    return f"group by (cluster, region, instance) ({has_won} or {is_new})"
 
 
 def _leader_uptime() -> str:
-    """Return PromQL for the time since the leader's election: 0 in its first minute, and at most one day."""
-    leader = f"outrider:leader{{{WHERE}}}"
-    elected = _elected()
+    """Return PromQL for the time since the leader last followed another one or won an election; at most one day."""
+    # The counter exists for a minute after an election. It also shows a leader that is elected again within seconds.
+    was_new = f"outrider:server_follows{{{WHERE}}} == 1 or nomad_raft_state_leader{{{WHERE}}}"
     first_that_applies = (
-        f"0 * ({elected})",
-        f"time() - max_over_time(timestamp({elected})[1d:1m])",
-        f"{_DAY} * {leader} offset 1d",
-        f"{_NOT_SEEN} * {leader}",
+        f"time() - max by (instance) (max_over_time(timestamp({was_new})[1d:1m]))",
+        f"{_DAY} * {_LEADER} offset 1d",
+        f"{_NOT_SEEN} * {_LEADER}",
     )
-    uptime = " or on (cluster, region, instance) ".join(first_that_applies)
-    return unless_outage(f"({uptime}) {LED}", WHERE)
+    uptime = " or on (instance) ".join(first_that_applies)
+    return f"({uptime}) and on (instance) {_LEADER} unless on () {outage(WHERE)}"
 
 
 _NUMBERS = (
@@ -106,10 +87,10 @@ _NUMBERS = (
         title="Leader",
         description=(
             "The server that leads the region. Without a leader Nomad cannot schedule work or accept changes: "
-            "check which servers are down."
+            "check which servers are down; `serve` notices that first."
         ),
         unit=Unit.BOOLEAN,
-        series=(Series(_leader(), "{{instance}}"),),
+        series=_leader(),
         shows_name=True,
         steps=((None, Color.UNKNOWN), (_TROUBLE, Color.BAD), (1, Color.GOOD)),
         # Do not link to the server, because the value may be "no leader".
@@ -135,9 +116,15 @@ _NUMBERS = (
             "Servers that are up, of those expected; red means fewer than the quorum. Restart the servers that are down."
         ),
         unit=Unit.NONE,
-        series=(out_of(_ALIVE, _EXPECTED, _SERVERS_VERDICT),),
+        series=(
+            share(0, f"{_ALIVE} < {_MAJORITY}", _EXPECTED),
+            share(1, f"{_ALIVE} >= {_MAJORITY} < {_EXPECTED}", _EXPECTED),
+            share(2, f"{_ALIVE} >= {_EXPECTED}", _EXPECTED),
+            no_data(WHERE),
+        ),
         shows_name=True,
-        steps=((None, Color.UNKNOWN), (0, Color.BAD), (1, Color.CAUTION), (2, Color.GOOD)),
+        # Not green: servers can answer scrapes without having a leader.
+        steps=((None, Color.UNKNOWN), (0, Color.BAD), (1, Color.CAUTION), (2, Color.PLAIN)),
         width=4,
     ),
     stat(
@@ -168,7 +155,7 @@ _NUMBERS = (
         title="Alerts",
         description="Critical and warning alerts that are firing. The table below lists them.",
         unit=Unit.COUNT,
-        series=(Series(alert_count(FIRING, WHERE), "firing"),),
+        series=(Series(f"sum({alert_counts(_NOTIFYING, WHERE)})", "firing"),),
         steps=none_is_good(Color.BAD),
         leads=(_TO_REVIEW,),
         width=4,
@@ -189,7 +176,7 @@ _QUORUM = Row(
             columns=("alertname", "severity", "namespace", "exported_job", "region"),
             series=(
                 Series(
-                    f"max by (alertname, severity, region, namespace, exported_job) ({FIRING})",
+                    f"max by (alertname, severity, region, namespace, exported_job) {any_firing(_NOTIFYING)}",
                     "state",
                     words=((1, "firing", Color.BAD),),
                 ),

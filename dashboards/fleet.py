@@ -8,17 +8,20 @@ from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, R
 from dashboards.selecting import (
     NOT_OF_JOBS,
     NOTIFYING,
-    alerts_note,
+    UNKNOWN,
+    UNKNOWN_WORD,
+    WARNING,
+    alert_notes,
+    any_firing,
     cell_steps,
     column,
-    firing,
     none_is_good,
 )
 from dashboards.state import (
     TOLERATED_STEPS,
     TOLERATED_WORDS,
-    alert_count,
-    clients_alive,
+    alert_counts,
+    clients_lost,
     servers_with_leader,
     tolerated,
     unless_outage,
@@ -27,9 +30,11 @@ from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster=~"$cluster"'
 _REGION = ("cluster", "region")
-_FIRING = firing(f"{NOTIFYING}, {_WHERE}")
-_OF_REGIONS = firing(f'{NOTIFYING}, {_WHERE}, region!=""')
+_FIRING = any_firing(f"{NOTIFYING}, {_WHERE}")
+_OF_REGIONS = f'{NOTIFYING}, {_WHERE}, region!=""'
 """Alerts about Prometheus and Alertmanager have no region and would make a row without a name."""
+_UNKNOWN = f"{UNKNOWN} * outrider:servers_expected{{{_WHERE}}}"
+_ALERTS = f"sum by (cluster, region) ({alert_counts(_OF_REGIONS, _WHERE)} or on (cluster, region) {_UNKNOWN})"
 _TO_REGION = Lead("Open region", views.CLUSTER, _REGION)
 
 
@@ -83,7 +88,7 @@ _SUMS = Row(
             title="Warning alerts",
             description="Warnings that are firing. Handle them before they become critical; the table below lists them.",
             unit=Unit.COUNT,
-            series=(Series(alert_count(firing(f'severity="warning", {_WHERE}'), _WHERE), "warning"),),
+            series=(Series(f"sum({alert_counts(f'{WARNING}, {_WHERE}', _WHERE)})", "warning"),),
             steps=none_is_good(Color.CAUTION),
             width=5,
         ),
@@ -104,20 +109,18 @@ _TABLES = Row(
             columns=_REGION,
             series=(
                 Series(
-                    _each(servers_with_leader(_WHERE)),
+                    servers_with_leader(_WHERE),
                     "servers with leader",
                     steps=((None, Color.BAD), (1, Color.GOOD)),
                 ),
                 # The columns that a phone has no room for come last.
                 Series(tolerated(_WHERE), "failures tolerated", words=TOLERATED_WORDS, steps=TOLERATED_STEPS),
-                _column(
-                    Series(alert_count(_OF_REGIONS, _WHERE, "cluster, region"), "alerts", steps=none_is_good(Color.BAD))
-                ),
+                Series(_ALERTS, "alerts", steps=none_is_good(Color.BAD), words=(UNKNOWN_WORD,)),
                 Series(_each(f"outrider:servers_up{{{_WHERE}}}"), "servers alive"),
                 Series(_each(f"outrider:servers_expected{{{_WHERE}}}"), "servers expected"),
                 Series(_each(f"outrider:clients_targeted{{{_WHERE}}}"), "clients"),
                 Series(
-                    _each(f"outrider:clients_targeted{{{_WHERE}}} - {clients_alive(_WHERE)}"),
+                    clients_lost(_WHERE),
                     "clients down",
                     steps=cell_steps(Color.CAUTION),
                 ),
@@ -214,6 +217,6 @@ FLEET = Dashboard(
     view=views.FLEET,
     description="All clusters and regions: leaders, failures tolerated, clients and alerts.",
     choices=(Choice("cluster", "Cluster", "outrider:servers_expected", "cluster", has_all=True),),
-    notes=(alerts_note(f"{NOT_OF_JOBS}, {_WHERE}", "{{cluster}} {{region}}"),),
+    notes=alert_notes(f"{NOT_OF_JOBS}, {_WHERE}", "{{cluster}} {{region}}"),
     rows=(_SUMS, _TABLES, _TIME),
 )

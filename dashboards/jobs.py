@@ -17,7 +17,7 @@ from dashboards.selecting import (
     SHOWN_MAX,
     TO_JOB,
     WHERE,
-    alerts_note,
+    alert_notes,
     cell_steps,
     column,
     counted,
@@ -283,6 +283,6 @@ JOBS = Dashboard(
         REGION,
         Choice("namespace", "Namespace", f"nomad_nomad_job_summary_running{{{SERVERS}}}", "namespace", has_all=True),
     ),
-    notes=(alerts_note(f'exported_job!="", {_ALL}'), versions_note(_ALL)),
+    notes=(*alert_notes(f'exported_job!="", {_ALL}'), versions_note(_ALL)),
     rows=(_SUMS, _TABLE, _TIME, _CAUSES),
 )

@@ -22,7 +22,7 @@ from alert_rules.queries.tree import (
     selectors,
 )
 from dashboards.lint_shapes import foreign_keys
-from dashboards.panel import GRID_WIDTH, VARIABLES, substituted
+from dashboards.panel import GRID_WIDTH, NO_DATA, VARIABLES, substituted
 
 Document = dict[str, Any]
 
@@ -38,6 +38,8 @@ _BUILT_IN = re.compile(r"__\w+\Z")
 _FIXED_RATE = re.compile(r"\b(?:rate|irate|increase)\([^()]*\[(?!\$__rate_interval\])[^\]]*\]")
 _RATE_FOR_SLOW_SCRAPES = re.compile(r"rate\(([^()]*)\[\$__rate_interval\]\) or \(?rate\(\1\[\w+\]\)")
 """A fixed range is right as the second choice, for scrapes that are slower than the data source assumes."""
+_RATE_OF_SUMMARY = re.compile(r"rate\(\w+_(?:sum|count)\{[^()]*\[3m\]\)")
+"""A mean over three minutes works at every scrape interval. Like a recorded mean, a long range shows samples of it."""
 _FIXED_TIME = re.compile(r"\boffset\s+\d|\[\d")
 _FALLBACK = re.compile(r"\bor\s+vector\(|\babsent(_over_time)?\(")
 _OF_WATCHERS = ("prometheus_", "alertmanager_")
@@ -216,12 +218,16 @@ def _no_value_problems(document: Document) -> _Found:
     """Yield the panels that show no message, or a wrong message, when their queries return no data."""
     for panel in _panels(document):
         shows_names = panel["type"] == "stat" and (panel.get("options") or {}).get("textMode") == "name"
-        if shows_names and not any(" or " in (target.get("expr") or "") for target in panel.get("targets") or []):
+        if shows_names and not any(map(_has_last_resort, panel.get("targets") or [])):
             yield _name(panel), "it shows names, and an empty box where there is none; add 'or' and one that says so"
         if panel["type"] == "state-timeline" and not any(
             each.get("id") == "filterFieldsByName" for each in panel.get("transformations") or []
         ):
             yield _name(panel), _NO_TIME_FIELD
+
+
+def _has_last_resort(target: dict[str, Any]) -> bool:
+    return target.get("legendFormat") == NO_DATA or " or " in (target.get("expr") or "")
 
 
 def _targets(document: Document) -> _Found:
@@ -249,14 +255,14 @@ def _of_target(target: dict[str, Any], kind: str) -> Iterator[str]:
         yield f"{expr!r} is asked for {'a moment' if target.get('instant') else 'a range'}, unlike what its panel shows"
     if (kind == "table") != (target.get("format") == "table"):
         yield f"{expr!r} has the format {target.get('format')!r}; a table, and nothing else, takes 'table'"
+    if _FALLBACK.search(expr) and target.get("legendFormat") != NO_DATA:
+        yield f"{expr!r} makes a value where there is none; say what emptiness means with noValue"
     yield from _of_query(expr)
 
 
 def _of_query(expr: str) -> Iterator[str]:
-    if _FIXED_RATE.search(_RATE_FOR_SLOW_SCRAPES.sub("", expr)):
+    if _FIXED_RATE.search(_RATE_OF_SUMMARY.sub("", _RATE_FOR_SLOW_SCRAPES.sub("", expr))):
         yield f"{expr!r} has a rate over a fixed time, empty or late at other steps; write [$__rate_interval]"
-    if _FALLBACK.search(expr):
-        yield f"{expr!r} makes a value where there is none; say what emptiness means with noValue"
     try:
         tree = parse(substituted(_plain(expr)))
     except (QueryError, ValueError) as error:

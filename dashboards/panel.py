@@ -28,6 +28,10 @@ from telemetry.catalogue.metric import Unit
 GRID_WIDTH = 24
 """Columns of Grafana's grid."""
 
+NO_DATA = "no data"
+NOTE_STEP = "15s"
+"""The shortest step of an annotation's query."""
+
 VARIABLES = {
     "$__rate_interval": "1m",
     "$__interval": "15s",
@@ -175,8 +179,10 @@ class Panel:
     highest_first: tuple[str, ...] = ()
     """For a `TABLE`: the legends of the columns to sort by, primary key first."""
     shows_name: bool = False
-    """For a `STAT`: show the series name instead of its value. Its query needs `or_no_data`, or it can be blank."""
-    when_empty: str = "no data"
+    """For a `STAT`: show the series name instead of its value. It needs the tile `no_data`, or it can be blank."""
+    names: tuple[tuple[str, str], ...] = ()
+    """Pairs of a series' name and the text to show in its place."""
+    when_empty: str = NO_DATA
     stacks: bool = False
 
     def __post_init__(self) -> None:
@@ -234,6 +240,12 @@ class Panel:
             )
         below = ((None, Color.GOOD),) if self.steps == _PLAIN else self.steps
         return (*below, *((value, limit.color) for value, limit in lines))
+
+    @property
+    def has_counts(self) -> bool:
+        """Whether all its values are whole numbers, which change in steps."""
+        is_counted = self.shown_unit in {Unit.COUNT, Unit.INDEX, Unit.TERM}
+        return is_counted and not any("rate(" in series.expr for series in self.series)
 
     @property
     def shown_unit(self) -> Unit:

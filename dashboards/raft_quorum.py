@@ -7,17 +7,15 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
-    LEADERS_NOTE,
     LED,
+    NOTES,
     OF_SERVERS,
     PICKED,
     REGION,
     SERVER,
     WHERE,
-    alerts_note,
-    concerning,
-    last,
     mean,
+    running_mean,
     with_names,
 )
 from dashboards.shared import (
@@ -39,6 +37,10 @@ def _counted(entries: float, settings: RuleSettings) -> float:
     """Return *entries* unchanged. This skips the panel's unit check: a difference of Raft indexes is a count."""
     del settings
     return entries
+
+
+def _of_servers(series: str) -> str:
+    return f"{mean(series, _MINE)} {OF_SERVERS}"
 
 
 _WHO = Row(
@@ -119,28 +121,18 @@ _LOG = Row(
                 "give it more CPU."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(mean("nomad_raft_fsm_apply", _MINE, OF_SERVERS), "{{instance}}"),),
+            series=(Series(_of_servers("nomad_raft_fsm_apply"), "{{instance}}"),),
             when_empty="nothing applied",
         ),
     ),
 )
 
 
-def _of_event(series: str, matchers: str) -> str:
-    """Return PromQL for the mean of the summary *series*, which measures a rare event.
-
-    The series has no useful rate: it appears with the event, never increases, and expires a minute later. This query
-    shows the value for that whole minute; `mean` shows it only for the first rate interval.
-    """
-    return f"{series}_sum{{{matchers}}} / {series}_count{{{matchers}}} {OF_SERVERS}"
-
-
-def _to_followers(series: str) -> str:
-    """Return PromQL for the mean of *series* by follower. Each follower keeps one line across leader changes."""
-    members = last(f"outrider_autopilot_member{{{WHERE}}}")
+def _to_followers(series: str) -> tuple[Series, Series]:
+    """Return the mean of *series* by follower. Each follower keeps one line across leader changes."""
     # A member's name in gossip ends with its region.
-    names = f'label_replace({members}, "name", "$1", "member", "(.+?)([.][^.]+)?")'
-    return with_names(f"max by (peer_id) ({mean(series, WHERE, LED)})", "peer_id", names)
+    members, without_region = f"outrider_autopilot_member{{{WHERE}}}", "(.+?)([.][^.]+)?"
+    return with_names(f"{running_mean(series, WHERE)} {LED}", "peer_id", members, "member", without_region)
 
 
 _REPLICATION = Row(
@@ -154,17 +146,17 @@ _REPLICATION = Row(
                 "leader."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(_to_followers("nomad_raft_replication_heartbeat"), "{{name}}"),),
+            series=_to_followers("nomad_raft_replication_heartbeat"),
             when_empty="no followers or no leader",
         ),
         Panel(
             title="Replication latency by follower",
             description=(
-                "Mean time to replicate log entries to each follower, its disk write included. If a follower is "
+                "Mean time to replicate log entries to each follower, its disk write included; names need `serve`. If one is "
                 "slow, check its disk and network."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(_to_followers("nomad_raft_replication_appendEntries_rpc"), "{{name}}"),),
+            series=_to_followers("nomad_raft_replication_appendEntries_rpc"),
             when_empty="no writes",
         ),
         Panel(
@@ -174,7 +166,7 @@ _REPLICATION = Row(
                 "move the server to a faster disk."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(mean("nomad_raft_rpc_appendEntries_storeLogs", _MINE, OF_SERVERS), "{{instance}}"),),
+            series=(Series(_of_servers("nomad_raft_rpc_appendEntries_storeLogs"), "{{instance}}"),),
             when_empty="nothing stored",
         ),
     ),
@@ -190,7 +182,7 @@ _SNAPSHOTS = Row(
                 "disk of the server."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(_of_event("nomad_raft_snapshot_takeSnapshot", _MINE), "{{instance}}"),),
+            series=(Series(_of_servers("nomad_raft_snapshot_takeSnapshot"), "{{instance}}"),),
             when_empty="none recently",
         ),
         Panel(
@@ -284,12 +276,10 @@ _OURS = Row(
     is_ours=True,
 )
 
-_ROWS = (_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS)
-
 RAFT_QUORUM = Dashboard(
     view=views.RAFT,
     description="Leadership, log, replication and gossip of the servers of one region.",
     choices=(CLUSTER, REGION, SERVER),
-    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"), LEADERS_NOTE),
-    rows=_ROWS,
+    notes=NOTES,
+    rows=(_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS),
 )

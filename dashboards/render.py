@@ -23,7 +23,7 @@ from dashboards.fleet import FLEET
 from dashboards.job import JOB
 from dashboards.jobs import JOBS
 from dashboards.modern import DATASOURCE, modernized
-from dashboards.panel import GRID_WIDTH, Choice, Dashboard, Note, Panel, PanelKind, Row
+from dashboards.panel import GRID_WIDTH, NOTE_STEP, Choice, Dashboard, Note, Panel, PanelKind, Row
 from dashboards.raft_quorum import RAFT_QUORUM
 from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
@@ -256,7 +256,7 @@ def _note(note: Note, dialect: Dialect) -> dict[str, Any]:
         "enable": True,
         "expr": dialect.expression(note.expr),
         "iconColor": note.color.value,
-        "step": "15s",
+        "step": NOTE_STEP,
         "tagKeys": dialect.label(note.tag) or note.tag,
         "textFormat": legend(note.text, dialect),
         "titleFormat": legend(note.title, dialect),

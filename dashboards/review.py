@@ -5,11 +5,10 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
-    LEADERS_NOTE,
     NOTES,
     REGION,
     WHERE,
-    firing,
+    any_firing,
 )
 from dashboards.selecting import SERVERS as IN_SERVERS
 from dashboards.shared import clients_down, elections_started, elections_won, leases_lost, server_state
@@ -33,7 +32,7 @@ _LINES = Row(
             series=(
                 # One query, so that an alert is one bar that turns from pending to firing.
                 Series(
-                    f"max by (alertname) (2 * {firing(WHERE)})"
+                    f"max by (alertname) (2 * {any_firing(WHERE)})"
                     f' or max by (alertname) (ALERTS{{alertstate="pending", {WHERE}}})',
                     "{{alertname}}",
                 ),
@@ -107,6 +106,6 @@ REVIEW = Dashboard(
     view=views.REVIEW,
     description="An incident on one timeline. Select its time, then read from the top.",
     choices=(CLUSTER, REGION),
-    notes=(LEADERS_NOTE, NOTES[0]),
+    notes=NOTES,
     rows=(_LINES, _ELECTIONS, _WORK),
 )

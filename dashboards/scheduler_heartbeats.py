@@ -7,14 +7,11 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
-    LEADERS_NOTE,
     LED,
+    NOTES,
     OF_SERVERS,
     REGION,
     WHERE,
-    alerts_note,
-    concerning,
-    last,
     mean,
     rate,
     with_names,
@@ -23,17 +20,6 @@ from telemetry.catalogue.metric import Unit
 
 _MIN_HEARTBEAT_TTL = 10
 """The default of `min_heartbeat_ttl`, in seconds. No metric has the servers' setting."""
-
-
-def _by_type(series: str) -> str:
-    """Return PromQL for the mean of *series* by type of evaluation, as `mean` does."""
-    total, count = (f"{series}_{part}{{{WHERE}}}" for part in ("sum", "count"))
-    rates = (rate(total), rate(count))
-    new = (f"{each} unless {count} offset $__rate_interval" for each in (total, count))
-    return " or ".join(
-        f"sum by (eval_type) ({above} {OF_SERVERS}) / (sum by (eval_type) ({below} {OF_SERVERS}) > 0)"
-        for above, below in (rates, new)
-    )
 
 
 def _heartbeat_ttl(times: int, legend: str) -> Series:
@@ -46,10 +32,13 @@ def _heartbeat_ttl(times: int, legend: str) -> Series:
     )
 
 
-def _plan_rejections() -> str:
-    clients = last(f"nomad_client_allocations_running{{{WHERE}}}")
-    names = f'label_replace({clients}, "name", "$1", "instance", "(.+)")'
-    return with_names(f"max by (node_id) (nomad_nomad_plan_node_rejected{{{WHERE}}} {LED})", "node_id", names)
+def _plan_rejections() -> tuple[Series, Series]:
+    rejected = f"nomad_nomad_plan_node_rejected{{{WHERE}}} {LED}"
+    return with_names(rejected, "node_id", f"nomad_client_allocations_running{{{WHERE}}}", "instance")
+
+
+def _mean(name: str, keeping: str) -> str:
+    return f"{mean(f'nomad_nomad_{name}', WHERE)} {keeping}"
 
 
 def _lacking(resource: str) -> str:
@@ -60,7 +49,6 @@ def _lacking(resource: str) -> str:
     return f"max by (namespace, exported_job) ({lacking} and on (instance, namespace, exported_job) ({is_blocked}))"
 
 
-_WAITING, _PROCESSING = _by_type("nomad_nomad_broker_wait_time"), _by_type("nomad_nomad_broker_process_time")
 _COMPLETED = rate(f"nomad_nomad_eval_ack_count{{{WHERE}}}")
 
 _BROKER = Row(
@@ -115,15 +103,13 @@ _BROKER = Row(
         Panel(
             title="Evaluation latency by type",
             description=(
-                "Mean time that evaluations wait, are processed and take in total, by type. If most of it is "
+                "Mean time that evaluations wait and are processed, by type. If most of it is "
                 "waiting, add scheduler workers or CPU."
             ),
             unit=Unit.MILLISECONDS,
             series=(
-                Series(_WAITING, "{{eval_type}} waiting"),
-                Series(_PROCESSING, "{{eval_type}} processing"),
-                # For an evaluation that was blocked, Nomad's own `response_time` is far below its processing time.
-                Series(f"({_WAITING}) + ({_PROCESSING})", "{{eval_type}} total"),
+                Series(mean("nomad_nomad_broker_wait_time", WHERE, "eval_type"), "{{eval_type}} waiting"),
+                Series(mean("nomad_nomad_broker_process_time", WHERE, "eval_type"), "{{eval_type}} processing"),
             ),
             when_empty="nothing evaluated",
         ),
@@ -135,9 +121,9 @@ _BROKER = Row(
             ),
             unit=Unit.MILLISECONDS,
             series=(
-                Series(mean("nomad_nomad_plan_evaluate", WHERE, LED), "{{instance}} checking"),
-                Series(mean("nomad_nomad_plan_apply", WHERE, LED), "{{instance}} applying"),
-                Series(mean("nomad_nomad_worker_submit_plan", WHERE, OF_SERVERS), "{{instance}} waiting"),
+                Series(_mean("plan_evaluate", LED), "{{instance}} checking"),
+                Series(_mean("plan_apply", LED), "{{instance}} applying"),
+                Series(_mean("worker_submit_plan", OF_SERVERS), "{{instance}} waiting"),
             ),
             when_empty="no plans",
         ),
@@ -181,7 +167,7 @@ _TROUBLE = Row(
                 "its agent."
             ),
             unit=Unit.COUNT,
-            series=(Series(_plan_rejections(), "{{name}}"),),
+            series=_plan_rejections(),
             when_empty="none recently",
         ),
         Panel(
@@ -207,7 +193,7 @@ _TROUBLE = Row(
                 "check its disk and CPU."
             ),
             unit=Unit.MILLISECONDS,
-            series=(Series(mean("nomad_nomad_worker_wait_for_index", WHERE, OF_SERVERS), "{{instance}}"),),
+            series=(Series(_mean("worker_wait_for_index", OF_SERVERS), "{{instance}}"),),
             when_empty="nothing scheduled",
             width=12,
         ),
@@ -270,12 +256,10 @@ _OURS = Row(
     is_ours=True,
 )
 
-_ROWS = (_BROKER, _TROUBLE, _HEARTBEATS, _OURS)
-
 SCHEDULER_HEARTBEATS = Dashboard(
     view=views.SCHEDULER,
     description="Evaluations, plans, workers and heartbeats of one region.",
     choices=(CLUSTER, REGION),
-    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"), LEADERS_NOTE),
-    rows=_ROWS,
+    notes=NOTES,
+    rows=(_BROKER, _TROUBLE, _HEARTBEATS, _OURS),
 )

@@ -7,11 +7,8 @@ values for a minute, and a sum would count them twice.
 from collections.abc import Callable
 from dataclasses import replace
 
-from alert_rules.alerts import SPECS
-from alert_rules.model.spec import OUTAGE
 from alert_rules.texts import views
-from dashboards.panel import Choice, Color, Lead, Note, Row, Series
-from telemetry.catalogue.verdicts import SUBJECTS
+from dashboards.panel import NO_DATA, NOTE_STEP, Choice, Color, Lead, Note, Series
 
 WHERE = 'cluster="$cluster", region="$region"'
 SERVERS = f'role="server", {WHERE}'
@@ -22,19 +19,13 @@ OF_SERVERS = f"and on (cluster, region, instance) outrider:server_up{{{WHERE}}}"
 """Keeps the series of servers. Unlike `SERVERS`, it works with the mixin, whose targets may have no label `role`."""
 PICKED = 'instance=~"$instance"'
 CRITICAL = 'severity="critical"'
+WARNING = 'severity="warning"'
 NOTIFYING = 'severity=~"critical|warning"'
-_SUBJECTS = ", ".join(views.label_of(name) for name in SUBJECTS)
 
 CLUSTER = Choice("cluster", "Cluster", "outrider:servers_expected", "cluster")
 REGION = Choice("region", "Region", 'outrider:servers_expected{cluster="$cluster"}', "region")
 SERVER = Choice("instance", "Server", f"outrider:server_up{{{WHERE}}}", "instance", has_all=True)
 CLIENT = Choice("instance", "Client", f"up{{{CLIENTS}}}", "instance", has_all=True)
-
-
-def took_the_lead(within: str) -> str:
-    """Return PromQL for the servers that lead now and did not lead *within* ago."""
-    led = f"outrider:leader{{{WHERE}}}"
-    return f"{led} unless on (cluster, region, instance) {led} offset {within}"
 
 
 def marked(alerts: str) -> str:
@@ -52,30 +43,28 @@ def firing_in_serve(matchers: str) -> str:
     return f"outrider_alert_firing{{{matchers}}}"
 
 
-def firing(matchers: str, seen: Callable[[str], str] = str) -> str:
-    """Return PromQL with one series for each firing alert, whether Prometheus or `serve` sends it.
-
-    Two `serve` processes export the same alerts, and a fall-back can fire beside them. *seen* wraps each selector.
-    """
-    of_rules = seen(firing_in_rules(matchers))
-    of_serve = seen(firing_in_serve(matchers))
-    merged = f"max by (alertname, severity, cluster, region, {_SUBJECTS}) ({of_serve})"
-    return (
-        f"({merged} or on (alertname, cluster, region, namespace, exported_job) max without (alertstate) ({of_rules}))"
-    )
+def any_firing(matchers: str) -> str:
+    """Return PromQL for the alerts of both senders. An alert can have several series, so aggregate them."""
+    return f"({firing_in_serve(matchers)} or {firing_in_rules(matchers)})"
 
 
-FIRING = firing(f"{NOTIFYING}, {WHERE}")
+def firing(matchers: str) -> str:
+    """Return `any_firing`."""
+    return any_firing(matchers)
 
 
 def marked_alerts(matchers: str) -> str:
-    """Return an annotation query for the alerts that *matchers* select."""
-    return firing(matchers, lambda selector: f"({marked(selector)})")
+    """Return an annotation query for the alerts that *matchers* select, also for those between two steps."""
+    seen = f"last_over_time({any_firing(matchers)}[$__interval:{NOTE_STEP}])"
+    return f"group by (alertname, severity, cluster, region, namespace, exported_job) ({seen})"
 
 
-def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
-    """Return the annotation for the critical and warning alerts that *matchers* select."""
-    return Note("Alerts", marked_alerts(f"{NOTIFYING}, {matchers}"), "{{alertname}}", text)
+def alert_notes(matchers: str, text: str = "{{severity}}") -> tuple[Note, Note]:
+    """Return the annotations for the alerts that *matchers* select. A reader can turn off that for warnings."""
+    return (
+        Note("Critical alerts", marked_alerts(f"{CRITICAL}, {matchers}"), "{{alertname}}", text),
+        Note("Warnings", marked_alerts(f"{WARNING}, {matchers}"), "{{alertname}}", text, Color.CAUTION),
+    )
 
 
 def versions_note(matchers: str) -> Note:
@@ -92,27 +81,21 @@ def versions_note(matchers: str) -> Note:
     )
 
 
-def concerning(rows: tuple[Row, ...]) -> str:
-    """Return a matcher for the alerts that have a panel in *rows*, their inhibitors, and the `OUTAGE` alerts."""
-    titles = {panel.title for row in rows for panel in row.panels}
-    own = [spec for spec in SPECS if any(panel.title in titles for panel in spec.all_panels)]
-    names = {*OUTAGE, *(name for spec in own for name in (spec.alert, *spec.silenced_by))}
-    return f'alertname=~"{"|".join(sorted(names))}"'
-
-
 NOT_OF_JOBS = 'exported_job=""'
 """Excludes job alerts. On a large cluster some job alert is always firing, and would annotate every graph."""
 
-ALERTS_NOTE = alerts_note(f"{NOT_OF_JOBS}, {WHERE}")
-LEADERS_NOTE = Note(
-    "New leaders",
-    # `$__interval` is one step of the graph, so that each change is marked once.
-    took_the_lead("$__interval"),
-    "New leader: {{instance}}",
-    "{{region}}",
-    Color.PLAIN,
+_LEADER = f"outrider:leader{{{WHERE}}}"
+NOTES = (
+    *alert_notes(f"{NOT_OF_JOBS}, {WHERE}"),
+    Note(
+        "New leaders",
+        # `$__interval` is one step of the graph, so that each change is marked once.
+        f"{_LEADER} unless on (cluster, region, instance) {_LEADER} offset $__interval",
+        "New leader: {{instance}}",
+        "{{region}}",
+        Color.PLAIN,
+    ),
 )
-NOTES = (ALERTS_NOTE, LEADERS_NOTE)
 
 TO_JOB = Lead("Open job", views.JOB, ("namespace", "job"))
 TO_SERVER = Lead("Open server", views.RAFT, ("instance",))
@@ -145,6 +128,7 @@ def cell_steps(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
 
 UNKNOWN = -1
 """The value of a cell for which Prometheus has nothing. It is shown as a dash, and sorts below 0."""
+UNKNOWN_WORD = (UNKNOWN, "-", Color.UNKNOWN)
 
 
 def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> Series:
@@ -153,8 +137,24 @@ def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> S
     The column must not be empty. Grafana joins a table's queries by the labels that all results have. An empty result
     has no labels, so Grafana would compare every row with every other row.
     """
-    words = (*series.words, (UNKNOWN, "-", Color.UNKNOWN)) if otherwise == UNKNOWN else series.words
+    words = (*series.words, UNKNOWN_WORD) if otherwise == UNKNOWN else series.words
     return replace(series, expr=f"max by ({by}) ({series.expr} or on ({by}) {otherwise} * {rows})", words=words)
+
+
+def tile(value: int, condition: str, text: str) -> Series:
+    """Return the tile *text* of a stat that shows names. It is there while *condition* has a series, in the color of *value*."""
+    return Series(f"{value} * group({condition})", text)
+
+
+def no_data(where: str, needed: str = "outrider:servers_expected") -> Series:
+    """Return the tile for regions without the series *needed*. Grafana leaves a stat blank that has no name to show."""
+    return tile(-2, f"absent({needed}{{{where}}})", NO_DATA)
+
+
+def share(value: int, part: str, whole: str) -> Series:
+    """Return a tile that reads "2 of 3", in the color of *value*. It is there while *part* has a series."""
+    both = f'count_values("part", {part}) * on () group_left (whole) count_values("whole", {whole})'
+    return Series(f"{value} * {both}", "{{part}} of {{whole}}")
 
 
 def with_text(expr: str, text: str, label: str = "text") -> str:
@@ -235,27 +235,41 @@ def rate(counter: str) -> str:
     return f"(rate({counter}[$__rate_interval]) or rate({counter}[{SLOW_SCRAPES_RANGE}]) and {counter})"
 
 
-def with_names(expr: str, label: str, names: str) -> str:
-    """Return PromQL for *expr* with a label `name` in place of the UUID in *label*.
+def with_names(expr: str, label: str, known: str, name_label: str, pattern: str = "(.+)") -> tuple[Series, Series]:
+    """Return the lines of *expr* with a name in place of the UUID in *label*.
 
-    *names* has both labels. An ID that it lacks is shortened, as in Nomad's CLI.
+    The series *known* has that label, and the name as the first group of *pattern* in *name_label*. An ID that it lacks
+    is shortened, as in Nomad's CLI.
     """
-    known = f"{expr} * on ({label}) group_right () group by ({label}, name) ({names})"
-    short = f'label_replace({expr}, "name", "ID $1", "{label}", "(.{{1,8}}).*")'
-    return f"max by (name) ({known} or on ({label}) {short})"
+    names = f'group by ({label}, name) (label_replace({last(known)}, "name", "$1", "{name_label}", "{pattern}"))'
+    unknown = f"max by ({label}) ({expr}) unless on ({label}) {last(known)}"
+    return (
+        Series(f"max by ({label}) ({expr}) * on ({label}) group_right () {names}", "{{name}}"),
+        Series(f'label_replace({unknown}, "id", "$1", "{label}", "(.{{1,8}}).*")', "ID {{id}}"),
+    )
 
 
-def mean(series: str, matchers: str, keeping: str = "") -> str:
-    """Return PromQL for the recent mean of the summary *series*; *keeping* filters it, such as `LED`.
+def running_mean(series: str, matchers: str, by: str = "") -> str:
+    """Return PromQL for the recent mean of the summary *series*, if it measures all the time.
 
     The mean is `_sum` divided by `_count`. Nomad's quantiles cover only ten seconds and are NaN when nothing was
-    measured. A series appears at its first measurement and expires a minute after its last. A new series has no rate
-    yet, so its totals are used.
+    measured. *by* names the labels of a mean of several series.
     """
-    total, count = (f"{series}_{part}{{{matchers}}}" for part in ("sum", "count"))
-    recent = f"{rate(total)} / ({rate(count)} > 0)"
-    new = f"{total} / ({count} > 0) unless {count} offset $__rate_interval"
-    return " or ".join(f"{each} {keeping}".strip() for each in (recent, new))
+    return _quotient(series, by, lambda name: f"rate({name}{{{matchers}}}[{SLOW_SCRAPES_RANGE}])")
+
+
+def mean(series: str, matchers: str, by: str = "") -> str:
+    """Return PromQL for the recent mean of the summary *series*, even of a single measurement.
+
+    A series appears at its first measurement and expires a minute after its last. If it has not grown, its totals count.
+    """
+    totals = _quotient(series, by, lambda name: f"{name}{{{matchers}}}")
+    return f"({running_mean(series, matchers, by)} >= 0 or {totals})"
+
+
+def _quotient(series: str, by: str, read: Callable[[str], str]) -> str:
+    parts = (read(f"{series}_{part}") for part in ("sum", "count"))
+    return " / ".join(f"sum by ({by}) ({part})" if by else part for part in parts)
 
 
 # Queries about jobs. *of* has the matchers that select the jobs.

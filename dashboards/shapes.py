@@ -4,6 +4,7 @@ Source: the options and field configuration that Grafana 11 to 13 write for each
 """
 
 from collections.abc import Iterator
+from itertools import cycle
 from typing import Any, assert_never
 
 from alert_rules.choices.settings import RuleSettings
@@ -44,6 +45,12 @@ _HEADINGS = {"alertname": "alert", "exported_job": "job", "task_group": "group"}
 """Readable column headings for technical label names."""
 
 _SEVERITY = "severity"
+
+_PATTERNS = (
+    {"fill": "dash", "dash": [10, 10]},
+    {"fill": "dot", "dash": [0, 10]},
+    {"fill": "dash", "dash": [20, 30]},
+)
 
 _REDUCED = {"calcs": ["lastNotNull"], "fields": "", "values": False}
 _LIST = {"displayMode": "list", "placement": "bottom", "showLegend": True}
@@ -114,7 +121,9 @@ def _options(panel: Panel) -> dict[str, Any]:
                 "tooltip": {"mode": "single", "sort": "none"},
             }
         case PanelKind.TIMESERIES:
-            return {"legend": {"calcs": [], **_LIST}, "tooltip": {"mode": "multi", "sort": "desc"}}
+            # The lines of servers with the same count cover each other, so the legend has the counts too.
+            calcs = ["last"] if panel.has_counts and _has_many(panel) else []
+            return {"legend": {"calcs": calcs, **_LIST}, "tooltip": {"mode": "multi", "sort": "desc"}}
         case _:
             assert_never(panel.kind)
 
@@ -133,10 +142,23 @@ def _fields(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str,
     if panel.kind is PanelKind.BAR_GAUGE and panel.shown_unit is Unit.RATIO:
         defaults |= {"min": 0, "max": 1}
     overrides = list(_columns(panel, settings, dialect)) if panel.kind is PanelKind.TABLE else []
+    if panel.kind is PanelKind.TIMESERIES and panel.has_counts:
+        defaults["decimals"] = 0
+        overrides += _line_styles(panel)
+    for name, text in panel.names:
+        matcher = {"id": "byName", "options": name}
+        overrides.append({"matcher": matcher, "properties": [{"id": "displayName", "value": text}]})
     if links and not all(series.has_leads for series in panel.series):
         defaults["links"] = []
         overrides += _links_by_query(panel, links)
     return {"defaults": defaults, "overrides": overrides}
+
+
+def _line_styles(panel: Panel) -> Iterator[dict[str, Any]]:
+    """Yield a pattern for each query after the first, so that a line shows through another one with the same count."""
+    for place, style in zip(range(1, len(panel.series)), cycle(_PATTERNS)):
+        properties = [{"id": "custom.lineStyle", "value": style}, {"id": "custom.lineWidth", "value": 2}]
+        yield {"matcher": {"id": "byFrameRefID", "options": ref_id(place)}, "properties": properties}
 
 
 def _links_by_query(panel: Panel, links: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
@@ -150,7 +172,8 @@ def _color(panel: Panel) -> dict[str, Any]:
     """Return the panel's color mode. Value mappings can override it."""
     match panel.kind:
         case PanelKind.TIMESERIES:
-            return {"mode": "palette-classic"}
+            # By name, a server or client has the same color in every panel.
+            return {"mode": "palette-classic-by-name" if _has_many(panel) else "palette-classic"}
         case PanelKind.STATE_TIMELINE:
             # Not "thresholds": a state timeline would merge all values between two thresholds and ignore their
             # mappings.
@@ -172,8 +195,8 @@ def _custom(panel: Panel) -> dict[str, Any]:
             return {
                 "axisSoftMin": 0,
                 "drawStyle": "line",
-                "fillOpacity": 10 if panel.stacks or not _has_many(panel) else 0,
-                "lineInterpolation": "linear",
+                "fillOpacity": 10 if panel.stacks or (len(panel.series) == 1 and not _has_many(panel)) else 0,
+                "lineInterpolation": "stepAfter" if panel.has_counts else "linear",
                 "lineWidth": 1,
                 "pointSize": 5,
                 "showPoints": "auto",

@@ -10,9 +10,9 @@ from dashboards.selecting import (
     TO_CLIENT,
     TO_SERVER,
     WHERE,
-    firing,
+    any_firing,
 )
-from dashboards.state import named, outage
+from dashboards.state import named
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 
@@ -28,18 +28,18 @@ def alert_bars(matchers: str) -> Series:
 
     A notification can open the timeline alone, and its other bars may all look healthy.
     """
-    return Series(f"{_FIRING} * group by (alertname) {firing(matchers)}", "{{alertname}}", has_leads=False)
+    return Series(f"{_FIRING} * group by (alertname) {any_firing(matchers)}", "{{alertname}}", has_leads=False)
 
 
-def server_states(matchers: str, unless: str = "") -> str:
-    """Return PromQL for the state of each server. While *unless* has a value, none leads or follows."""
-    with_leader = (
-        f"3 * outrider:leader{{{matchers}}} or on (cluster, region, instance) 2 * outrider:leader_heard{{{matchers}}}"
+def _server_states(matchers: str) -> str:
+    """Return PromQL for the state of each server, as it was measured. The alert has its own bar, and ends later."""
+    first_that_applies = (
+        f"3 * outrider:leader{{{matchers}}}",
+        f"2 * outrider:leader_heard{{{matchers}}}",
+        # `1 *` drops the metric name. With the name, the same server would get a second series.
+        f"1 * outrider:server_up{{{matchers}}}",
     )
-    if unless:
-        with_leader = f"({with_leader}) unless on (cluster, region) {unless}"
-    # `1 *` drops the metric name. With the name, the same server would get a second series.
-    return f"{with_leader} or on (cluster, region, instance) 1 * outrider:server_up{{{matchers}}}"
+    return f"{' or on (cluster, region, instance) '.join(first_that_applies)} or 0 * outrider:server_vanished{{{matchers}}}"
 
 
 SERVER_WORDS = (
@@ -61,10 +61,7 @@ def server_state(matchers: str, width: int, height: int) -> Panel:
         unit=Unit.NONE,
         kind=PanelKind.STATE_TIMELINE,
         series=(
-            Series(
-                f"{server_states(matchers, unless=outage(WHERE))} or 0 * outrider:server_vanished{{{matchers}}}",
-                "{{instance}}",
-            ),
+            Series(_server_states(matchers), "{{instance}}"),
             alert_bars(f"{named(alerts.QUORUM_LOST, alerts.NO_LEADER, alerts.TWO_LEADERS)}, {WHERE}"),
         ),
         words=(*SERVER_WORDS, FIRING_WORD),

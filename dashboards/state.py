@@ -1,12 +1,11 @@
 """PromQL for the state of a region, as the pager has it.
 
-An alert comes first, and a measurement counts only while no alert contradicts it: `serve` sees faults that Nomad's
-metrics show late or never. Each query takes the matchers *where*, which select regions, and has one series per region.
+An alert of `serve` comes first, because `serve` sees faults that Nomad's metrics show late or never. The alerts of the
+rules follow from these metrics, so they add nothing. Each query takes the matchers *where*, which select regions.
 """
 
-from alert_rules.alerts.blindness import SEES_NO_JOB
 from dashboards.panel import Color
-from dashboards.selecting import firing
+from dashboards.selecting import firing, firing_in_rules, firing_in_serve
 from telemetry.alerting import alerts
 from telemetry.alerting.definition import AlertDefinition
 
@@ -19,14 +18,9 @@ def named(*definitions: AlertDefinition) -> str:
     return f'alertname=~"{"|".join(alert.name for alert in definitions)}"'
 
 
-def fires(where: str, *definitions: AlertDefinition) -> str:
-    """Return PromQL that is 1 while one of these alerts fires."""
-    return f"group by {_REGION} {firing(f'{named(*definitions)}, {where}')}"
-
-
 def outage(where: str) -> str:
-    """Return PromQL that is 1 while an alert reports that the region has no leader."""
-    return fires(where, alerts.QUORUM_LOST, alerts.NO_LEADER)
+    """Return PromQL that is 1 while `serve` reports that a region has no leader."""
+    return firing_in_serve(f"{named(alerts.QUORUM_LOST, alerts.NO_LEADER)}, {where}")
 
 
 def unless_outage(expr: str, where: str) -> str:
@@ -36,61 +30,63 @@ def unless_outage(expr: str, where: str) -> str:
 
 def servers_with_leader(where: str) -> str:
     """Return PromQL for the number of servers that are in contact with a leader."""
-    return f"(0 * {outage(where)} or max by {_REGION} (outrider:leader_signals{{{where}}}))"
+    return f"min by {_REGION} (0 * {outage(where)} or outrider:leader_signals{{{where}}})"
 
 
-_QUORUM_LOST, _NO_LEADER = -1, -2
-TOLERATED_WORDS = ((_QUORUM_LOST, "quorum lost", Color.BAD), (_NO_LEADER, "no leader", Color.BAD))
-TOLERATED_STEPS = ((None, Color.UNKNOWN), (_NO_LEADER, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD))
+_NO_QUORUM = -1
+TOLERATED_WORDS = ((_NO_QUORUM, "no quorum", Color.BAD),)
+TOLERATED_STEPS = ((None, Color.UNKNOWN), (_NO_QUORUM, Color.BAD), (0, Color.CAUTION), (1, Color.GOOD))
 
 
 def tolerated(where: str) -> str:
-    """Return PromQL for the server failures that the region tolerates, or a value of `TOLERATED_WORDS`."""
-    spare = f"clamp_min(outrider:servers_up{{{where}}} - outrider:servers_quorum{{{where}}}, {_QUORUM_LOST})"
-    of_leader = f"outrider:failure_tolerance{{{where}}}"
+    """Return PromQL for the server failures that each region tolerates; -1 without a quorum or a leader."""
+    spare = f"outrider:servers_up{{{where}}} - outrider:servers_quorum{{{where}}}"
     first_that_applies = (
-        f"{_QUORUM_LOST} * {fires(where, alerts.QUORUM_LOST)}",
-        f"{spare} < 0",
-        f"{_NO_LEADER} + ({servers_with_leader(where)} == 0)",
-        f"0 * {fires(where, alerts.AT_RISK)}",
+        f"{_NO_QUORUM} * {outage(where)}",
+        f"{_NO_QUORUM} + (outrider:leader_signals{{{where}}} == 0)",
         # A server can answer scrapes although it has no vote. On a busy host, autopilot doubts a follower for seconds.
-        f"(max_over_time({of_leader}[30s]) or {of_leader}) < {spare}",
-        spare,
+        f"max_over_time(outrider:failure_tolerance{{{where}}}[1m]) < {spare}",
+        f"clamp_min({spare}, {_NO_QUORUM})",
     )
-    return f"max by {_REGION} ({f' or on {_REGION} '.join(first_that_applies)})"
+    return f"min by {_REGION} ({' or '.join(first_that_applies)})"
 
 
 def clients_alive(where: str) -> str:
     """Return PromQL for the clients that answer scrapes, or for those that send heartbeats if they are fewer."""
-    silent = f"count by {_REGION} (outrider:client_silent{{{where}}})"
-    targeted = f"max by {_REGION} (outrider:clients_targeted{{{where}}})"
-    answering = f"({targeted} - {silent} or {targeted})"
+    targeted = f"sum(outrider:clients_targeted{{{where}}})"
     # A new leader reports 0 for up to 7 s.
-    heard = f"max by {_REGION} (max_over_time(outrider:heartbeats_active{{{where}}}[30s]))"
-    return f"({heard} < {answering} or {answering})"
+    heard = f"max_over_time(outrider:heartbeats_active{{{where}}}[30s])"
+    return f"min({heard} or {targeted} - count(outrider:client_silent{{{where}}}) or {targeted})"
+
+
+def clients_lost(where: str) -> str:
+    """Return PromQL for the clients of each region that `clients_alive` leaves out."""
+    targeted = f"outrider:clients_targeted{{{where}}}"
+    unheard = f"clamp_min({targeted} - max_over_time(outrider:heartbeats_active{{{where}}}[30s]), 0)"
+    silent = f"count by {_REGION} (outrider:client_silent{{{where}}})"
+    return f"max by {_REGION} ({unheard} > {silent} or {silent} or {unheard} or 0 * {targeted})"
 
 
 def serve_is_blind(where: str) -> str:
-    """Return PromQL that is 1 if the region has a `serve`, and none both answers and reads Nomad."""
-    targets = f'up{{role="exporter", {where}}}'
-    reading = f'{targets} == 1 unless on {_PROCESS} outrider_jobs_blind{{reason=~"{SEES_NO_JOB}", {where}}}'
-    return f"(group by {_REGION} ({targets}) unless on {_REGION} ({reading}))"
-
-
-def alerts_are_known(where: str) -> str:
-    """Return PromQL that is 1 if no alert can be missing: Prometheus evaluates the rules, and no `serve` is blind."""
-    return f"(group by {_REGION} (outrider:servers_expected{{{where}}}) unless on {_REGION} {serve_is_blind(where)})"
+    """Return PromQL that has a value if a region has a `serve`, and none both answers and reads Nomad."""
+    return f'(up{{role="exporter", {where}}} unless on {_REGION} outrider_pages{{{where}}})'
 
 
 def jobs_are_seen(where: str) -> str:
-    """Return PromQL that is 1 if a `serve` sees the jobs and their checks."""
-    return f"group by {_REGION} (outrider_jobs_left_out{{{where}}} unless on {_PROCESS} outrider_jobs_blind{{{where}}})"
+    """Return PromQL that has a value if a `serve` sees the jobs and their checks."""
+    return f"(outrider_jobs_left_out{{{where}}} unless on {_PROCESS} outrider_jobs_blind{{{where}}})"
 
 
-def alert_count(found: str, where: str, by: str = "") -> str:
-    """Return PromQL for the number of alerts in *found*. It is empty instead of 0 if alerts can be missing."""
-    grouping = f" by ({by})" if by else ""
-    return f"sum{grouping} ({found} or 0 * {alerts_are_known(where)})"
+def alert_counts(matchers: str, where: str) -> str:
+    """Return PromQL for the numbers of the alerts that *matchers* select, to be summed up.
+
+    A region without alerts has 0, or nothing if alerts can be missing. Two `serve` processes export the same alerts,
+    and a fall-back can fire beside them.
+    """
+    of_each_serve = f"count by (cluster, region, alertname, instance) ({firing_in_serve(matchers)})"
+    of_rules = f"count by (cluster, region, alertname) ({firing_in_rules(matchers)})"
+    none = f"0 * outrider:servers_expected{{{where}}} unless on {_REGION} {serve_is_blind(where)}"
+    return f"max without (instance) ({of_each_serve}) or {of_rules} or {none}"
 
 
 def job_is_down(of: str) -> str:

@@ -10,11 +10,11 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Choice, Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
+    NOT_OF_JOBS,
     PICKED,
     SHOWN_MAX,
     Seen,
-    alerts_note,
-    concerning,
+    alert_notes,
     foremost,
     highest,
     last,
@@ -38,10 +38,11 @@ def _of_each_agent(series: str) -> Callable[[Seen], str]:
     return lambda seen: " or ".join(seen(f"{series}{{{matchers}}}") for matchers in _AGENTS)
 
 
-def _descriptors(seen: Seen) -> str:
-    return " or ".join(
-        f"{seen(f'process_open_fds{{{matchers}}}')} / {seen(f'process_max_fds{{{matchers}}}')}" for matchers in _AGENTS
-    )
+def _descriptors(matchers: str) -> Series:
+    def used(seen: Seen) -> str:
+        return f"{seen(f'process_open_fds{{{matchers}}}')} / {seen(f'process_max_fds{{{matchers}}}')}"
+
+    return Series(highest(used), "{{instance}}")
 
 
 def _samples(seen: Seen) -> str:
@@ -147,10 +148,10 @@ _TRUST = Row(
         Panel(
             title="File descriptor usage",
             description=(
-                f"Share of file descriptors in use, for the {SHOWN_MAX} agents with the most. Above the line, raise "
+                f"Share of file descriptors in use, for the servers and the {SHOWN_MAX} clients with the most. Above the line, raise "
                 "the limit of that process."
             ),
-            series=(Series(highest(_descriptors), "{{instance}}"),),
+            series=tuple(map(_descriptors, _AGENTS)),
             limits=(Limit(DESCRIPTORS, "share"),),
         ),
         Panel(
@@ -370,8 +371,6 @@ _OURS = Row(
     is_ours=True,
 )
 
-_ROWS = (_TARGETS, _TRUST, _RULES, _OURS)
-
 TELEMETRY_HEALTH = Dashboard(
     view=views.TELEMETRY,
     description="Targets, scrapes, rules and notifications: what all other dashboards and alerts rely on.",
@@ -380,6 +379,6 @@ TELEMETRY_HEALTH = Dashboard(
         Choice("role", "Role", f"up{{{_WHERE}}}", "role", has_all=True),
         Choice("instance", "Instance", f'up{{{_WHERE}, role=~"$role"}}', "instance", has_all=True),
     ),
-    notes=(alerts_note(f'{concerning(_ROWS)}, cluster="$cluster"'),),
-    rows=_ROWS,
+    notes=alert_notes(f"{NOT_OF_JOBS}, {_WHERE}"),
+    rows=(_TARGETS, _TRUST, _RULES, _OURS),
 )

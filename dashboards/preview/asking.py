@@ -11,6 +11,7 @@ from dashboards.preview.shown import Mark, Page, Shown
 from dashboards.preview.times import Range, Steps, interval_text, steps
 from dashboards.preview.variables import Chosen, asked, choose, fixed_values, in_query, in_text, narrowed
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.scrape.duration import parse_duration
 
 AT_ONCE_MAX = 6
 """The limit on concurrent queries. A browser has the same limit towards Grafana."""
@@ -128,7 +129,7 @@ def specials(shown: Range, reckoned: Steps) -> dict[str, str]:
 def _marks(
     prometheus: Prometheus, note: Annotation, shown: Range, chosen: Mapping[str, Chosen], scrape_seconds: float
 ) -> tuple[list[Mark], str]:
-    reckoned = steps(shown, GRID_WIDTH, scrape_seconds)
+    reckoned = steps(shown, GRID_WIDTH, parse_duration(note.step) if note.step else scrape_seconds)
     step = reckoned.interval_seconds
     expr = in_query(note.expr, chosen, specials(shown, reckoned))
     results, error = _result_or_error(lambda: prometheus.query_range(expr, shown.start, shown.end, step))

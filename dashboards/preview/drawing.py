@@ -32,8 +32,8 @@ def lines(panel: Panel, series: Sequence[Series], shown: Range, step: float, mar
         figure.add_trace(_trace(each, series_color(each, place), step))
     unit = series[0].unit if series else str(panel.defaults.get("unit") or "")
     low, high = _extent(panel, series)
-    values = ticks(low, high, unit)
     decimals = panel.defaults.get("decimals")
+    values = ticks(low, high, unit, is_whole=decimals == 0)
     figure.update_yaxes(
         # Add headroom, so that a line at the top is not clipped.
         range=[values[0], values[-1] + 0.02 * (values[-1] - values[0])],

@@ -201,13 +201,15 @@ def value_color(value: float, config: Mapping[str, Any]) -> str:
 
 
 def series_color(series: Series, place: int) -> str:
-    """Return a line's color: the fixed color, the threshold color of its last value, or the next palette color."""
+    """Return a line's color: the fixed color, the threshold color of its last value, or one of the palette."""
     color = series.config.get("color") or {}
     match color.get("mode"):
         case "fixed" | "shades":
             return css(str(color.get("fixedColor") or "green"))
         case "thresholds" if series.result.points:
             return threshold_color(series.result.last, series.config)
+        case "palette-classic-by-name":
+            return PALETTE[sum(map(ord, series.name)) % len(PALETTE)]
         case _:
             return PALETTE[place % len(PALETTE)]
 

@@ -115,6 +115,8 @@ class Annotation:
     title: str = ""
     text: str = ""
     color: str = "red"
+    step: str = ""
+    """The shortest step of its query."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -297,4 +299,5 @@ def _annotations(document: Mapping[str, Any]) -> Iterator[Annotation]:
                 title=each.get("titleFormat") or each.get("name") or "",
                 text=each.get("textFormat") or "",
                 color=each.get("iconColor") or "red",
+                step=each.get("step") or "",
             )

@@ -139,12 +139,12 @@ def _number(value: float, decimals: int | None) -> str:
     return text.rstrip("0").rstrip(".") if "." in text else text
 
 
-def ticks(low: float, high: float, unit: str, count: int = 5) -> list[float]:
+def ticks(low: float, high: float, unit: str, count: int = 5, *, is_whole: bool = False) -> list[float]:
     """Return about *count* ticks that cover *low* to *high*. They are round in *unit*, such as 1,024 for bytes."""
     if not low < high:
         low, high = (min(low, 0.0), max(low, 1.0)) if low == high else (0.0, 1.0)
     exact = (high - low) / count
-    step = _round_step(exact, unit)
+    step = math.ceil(_round_step(exact, unit)) if is_whole else _round_step(exact, unit)
     first, last = math.floor(low / step + 1e-9), math.ceil(high / step - 1e-9)
     return [round(number * step, 12) for number in range(first, last + 1)]
 

@@ -153,6 +153,7 @@ _EXPORTER_EXCEPTIONS = {
     outrider.NODES_DRAINING: Per.AGENT,
     # The extra labels of these metrics add no series: each has one value at a time, such as the last failed run.
     verdicts.ALERT_FIRING: Per.ALERT,
+    verdicts.PAGE: Per.ALERT,
     verdicts.SERVERS_SILENT: Per.AGENT,
     conditions.TEST_JOB_DENIED: Per.AGENT,
     conditions.DRAIN_ALLOCATIONS: Per.WATCHED_CLIENT,

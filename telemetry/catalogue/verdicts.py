@@ -124,6 +124,18 @@ ALERT_FIRING = exporter_gauge(
     Unit.BOOLEAN,
     labels=("alertname", "severity", *SUBJECTS, "team"),
 )
+PAGE = exporter_gauge(
+    "outrider_page",
+    "1 for each job or region that an open critical incident is about. `title` is that of its message. More than four"
+    " incidents of jobs share one title. More than 100 jobs share one series without a job.",
+    Unit.BOOLEAN,
+    labels=("title", "namespace", "job"),
+)
+PAGES = exporter_gauge(
+    "outrider_pages",
+    "Open critical incidents. Absent while `outrider serve` cannot read Nomad, because there may be more.",
+    Unit.COUNT,
+)
 ALERT_OVERRULED = exporter_gauge(
     "outrider_alert_overruled",
     "1 while `outrider serve` evaluates this alert and can send it, so that the alert's fall-back stays silent; otherwise 0."

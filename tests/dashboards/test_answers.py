@@ -1,12 +1,11 @@
 """What single panels answer, by promtool: series that tell a story, and the value that a person is shown at its end."""
 
 import json
-from dataclasses import replace
 
 import pytest
 import yaml
 
-from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings, Severity
+from alert_rules.choices.settings import Choice, ExpectedRegion, RuleSettings
 from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.fleet import FLEET
@@ -17,8 +16,6 @@ from dashboards.raft_quorum import RAFT_QUORUM
 from dashboards.render import render
 from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
-from dashboards.selecting import FIRING, WHERE
-from dashboards.state import alert_count
 from tests.tools import find_or_explain
 
 pytestmark = pytest.mark.slow
@@ -62,6 +59,12 @@ def exprs(dashboard, title, settings=SETTINGS):
     return [target["expr"] for target in panel(dashboard, title, settings)["targets"]]
 
 
+def tiles(dashboard, title):
+    """Return one query for all tiles of a stat. The label `tile` has their legend."""
+    targets = panel(dashboard, title)["targets"]
+    return " or ".join(f'label_replace({each["expr"]}, "tile", "{each["legendFormat"]}", "", "")' for each in targets)
+
+
 def series(name, values, labels=PLACE):
     return {"series": f"{name}{{{labels}}}", "values": values}
 
@@ -73,21 +76,22 @@ def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
         series("outrider:servers_expected", "3x3600"),
         series("outrider:leader", "1x40 stale _x39 1x3500", f'{PLACE}, instance="a"'),
         series("outrider:leader", "_x41 1x39 stale", f'{PLACE}, instance="b"'),
+        series("outrider:server_follows", "0x40 1x39 0x3500", f'{PLACE}, instance="a"'),
+        series("outrider:server_follows", "1x40 0x39 1x3500", f'{PLACE}, instance="b"'),
     ]
-    a, b = (f'{{cluster="cluster", region="region", instance="{name}"}}' for name in "ab")
+    a, b = (f'{{instance="{name}"}}' for name in "ab")
 
     answers(
         expr,
         led,
         {
-            "30m": [(a, -1)],
-            "41m": [(b, 0)],
-            "41m40s": [(b, 0)],
-            "60m": [(b, 1140)],
-            "81m30s": [(a, 0)],
-            "141m": [(a, 3600)],
-            "1520m": [(a, 86340)],
-            "3000m": [(a, 86400)],
+            "30m": [(f'{{{PLACE}, instance="a"}}', -1)],
+            "41m": [(b, 60)],
+            "60m": [(b, 1200)],
+            "81m30s": [(a, 90)],
+            "141m": [(a, 3660)],
+            "1519m": [(a, 86340)],
+            "3000m": [(f'{{{PLACE}, instance="a"}}', 86400)],
         },
     )
     [mapping] = panel(CLUSTER_OVERVIEW, "Leader uptime")["fieldConfig"]["defaults"]["mappings"]
@@ -275,7 +279,7 @@ def test_a_new_leader_and_a_short_alert_are_marked_whatever_the_step(answers, in
         __interval=interval,
     )
     answers(
-        notes["Alerts"],
+        notes["Warnings"],
         [series("ALERTS", "_x41 1 stale", fires)],
         {marked: [(f'{{{PLACE}, alertname="A", severity="warning"}}', 1)], unmarked: []},
         __interval=interval,
@@ -291,7 +295,7 @@ def test_an_alert_counts_once_whoever_sends_it(answers):
     for name in ("serve-1", "serve-2"):
         given += [series("outrider_alert_firing", "1x5", f'{page}, instance="{name}", {alert}') for alert in of_serve]
 
-    answers(alert_count(FIRING, WHERE), given, {"1m": [("{}", 4)]})
+    answers(exprs(CLUSTER_OVERVIEW, "Alerts")[0], given, {"1m": [("{}", 4)]})
 
 
 def test_the_heartbeat_ttl_of_a_small_cluster_is_nomads_minimum(answers):
@@ -318,14 +322,10 @@ def test_a_server_without_a_vote_is_no_failure_to_spare(answers):
 
 def test_a_leader_that_only_its_followers_show_is_not_called_missing(answers):
     """At 60 s scrapes, its own counters have a rate a minute later."""
-    [expr] = exprs(CLUSTER_OVERVIEW, "Leader")
     told = [series("outrider:servers_expected", "3 3"), series("outrider:leader_signals", "0 1")]
+    expected = {"0m": [('{tile="no leader"}', -1)], "1m": [('{tile="not known yet"}', -2)]}
 
-    answers(
-        expr,
-        told,
-        {"0m": [(f'{{{PLACE}, instance="no leader"}}', -1)], "1m": [(f'{{{PLACE}, instance="not known yet"}}', -2)]},
-    )
+    answers(tiles(CLUSTER_OVERVIEW, "Leader"), told, expected)
 
 
 @pytest.mark.parametrize(("silent", "heard", "alive"), [("1 1", "3 3", 2), ("_ _", "1 1", 1), ("_ _", "_ _", 3)])
@@ -337,13 +337,10 @@ def test_a_client_is_alive_if_it_answers_and_sends_heartbeats(answers, silent, h
         series("outrider:client_silent", silent, f'{PLACE}, instance="c"'),
         series("outrider:heartbeats_active", heard),
     ]
-    text = f'{{part="{alive}", whole="3", text="{alive} of 3"}}'
+    shown = f"sum by (part, whole) ({tiles(CLIENTS_WORK, 'Clients alive')})"
 
-    answers(
-        f"sum by (part, whole, text) ({exprs(CLIENTS_WORK, 'Clients alive')[0]})",
-        told,
-        {"1m": [(text, int(alive < 3))]},
-    )
+    answers(shown, told, {"1m": [(f'{{part="{alive}", whole="3"}}', int(alive < 3))]})
+    answers(exprs(FLEET, "Region status")[6], told, {"1m": [(f"{{{PLACE}}}", 3 - alive)]})
 
 
 LEADS = f'{PLACE}, role="server", instance="a"'
@@ -364,19 +361,17 @@ def test_a_job_that_was_placed_is_not_blocked_any_more(answers):
     assert "mbytes" == panel(SCHEDULER_HEARTBEATS, "Blocked jobs")["fieldConfig"]["defaults"]["unit"]
 
 
-def test_an_evaluation_takes_at_least_its_processing_time(answers):
+def test_a_single_evaluation_has_its_times(answers):
     """The values are those of a real Nomad, for an evaluation that had been blocked."""
     labels = f'{LEADS}, eval_type="service"'
     told = [
         series(f"nomad_nomad_broker_{name}_time_{part}", f"_ {value}", labels)
-        for name, total in {"wait": 0.25, "process": 39.5, "response": 0.625}.items()
+        for name, total in {"wait": 0.25, "process": 39.5}.items()
         for part, value in {"sum": total, "count": 1}.items()
     ]
-    told.append(series("outrider:server_up", "1 1", LEADS))
 
-    answers(
-        exprs(SCHEDULER_HEARTBEATS, "Evaluation latency by type")[2], told, {"1m": [('{eval_type="service"}', 39.75)]}
-    )
+    for expr, value in zip(exprs(SCHEDULER_HEARTBEATS, "Evaluation latency by type"), (0.25, 39.5), strict=True):
+        answers(expr, told, {"1m": [('{eval_type="service"}', value)]})
 
 
 def test_followers_and_clients_have_names_or_short_ids(answers):
@@ -387,15 +382,15 @@ def test_followers_and_clients_have_names_or_short_ids(answers):
         series("nomad_client_allocations_running", "1 1", f'{PLACE}, role="client", instance="c", node_id="{known}"'),
     ]
     for uuid in (known, unknown):
-        told.append(series("nomad_raft_replication_heartbeat_sum", "_ 2", f'{LEADS}, peer_id="{uuid}"'))
-        told.append(series("nomad_raft_replication_heartbeat_count", "_ 1", f'{LEADS}, peer_id="{uuid}"'))
+        told.append(series("nomad_raft_replication_heartbeat_sum", "2 4", f'{LEADS}, peer_id="{uuid}"'))
+        told.append(series("nomad_raft_replication_heartbeat_count", "1 2", f'{LEADS}, peer_id="{uuid}"'))
         told.append(series("nomad_nomad_plan_node_rejected", "2 2", f'{LEADS}, node_id="{uuid}"'))
-    short = ('{name="ID 084107e7"}', 2)
+    short = ('{id="084107e7"}', 2)
+    followers = f"max by (name, id) ({tiles(RAFT_QUORUM, 'Heartbeat latency by follower')})"
+    clients = f"max by (name, id) ({tiles(SCHEDULER_HEARTBEATS, 'Plan rejections by client')})"
 
-    answers(
-        exprs(RAFT_QUORUM, "Heartbeat latency by follower")[0], told, {"1m": [('{name="b.example.com"}', 2), short]}
-    )
-    answers(exprs(SCHEDULER_HEARTBEATS, "Plan rejections by client")[0], told, {"1m": [('{name="c"}', 2), short]})
+    answers(followers, told, {"1m": [('{name="b.example.com"}', 2), short]})
+    answers(clients, told, {"1m": [('{name="c"}', 2), short]})
 
 
 def test_each_version_is_counted_once_and_gos_only_without_serve(answers):
@@ -419,10 +414,11 @@ def test_leader_uptime_sees_an_early_failover_and_a_leader_that_is_elected_again
         series("outrider:servers_expected", "3x30"),
         series("outrider:leader", "1 1 stale", a),
         series("outrider:leader", "_ _ 1x28", b),
+        series("outrider:server_follows", "1 1 0x28", b),
         series("nomad_raft_state_leader", "_x20 1 1 stale", b),
     ]
 
-    answers(expr, given, {"4m": [(f"{{{b}}}", 120)], "25m": [(f"{{{b}}}", 300)]})
+    answers(expr, given, {"4m": [('{instance="b"}', 180)], "25m": [('{instance="b"}', 240)]})
 
 
 def test_a_server_that_leaves_service_discovery_is_down_until_it_is_replaced(answers):
@@ -447,44 +443,49 @@ def of_serve(name, labels=""):
     )
 
 
-def of_job(job, namespace="default", group="g", alert="NomadJobDown"):
-    return of_serve(alert, f', namespace="{namespace}", exported_job="{job}", task_group="{group}"')
+def test_server_state_shows_the_new_leader_while_the_alert_still_fires(answers):
+    given = [of_serve("NomadQuorumLost"), of_rules("NomadQuorumLost"), LEADER]
+    state, alert = exprs(CLUSTER_OVERVIEW, "Server state")
+
+    answers(state, given, {"1m": [(f'{{{PLACE}, instance="a"}}', 3)]})
+    answers(alert, given, {"1m": [('{alertname="NomadQuorumLost"}', 9)]})
 
 
-ONE_OF_THREE = [
-    series(f"outrider:servers_{name}", f"{count}x1") for name, count in (("up", 1), ("quorum", 2), ("expected", 3))
-]
+def page(title, process="serve", job=""):
+    return series("outrider_page", "1 1", f'{PLACE}, instance="{process}", title="{title}", exported_job="{job}"')
+
+
+def banner(dashboard):
+    return f"max by (title, alertname) ({tiles(dashboard, 'Critical alerts')} > 0)"
 
 
 @pytest.mark.parametrize(
-    ("given", "texts"),
+    ("given", "expected"),
     [
-        ([of_job("api"), of_job("api", group="h"), of_job("pay", "hr")], ["api is down", "hr/pay is down"]),
-        (list(map(of_job, "abcde")), ["5 jobs are down"]),
-        ([of_job("api", alert="NomadJobCrashLooping"), of_rules("Mine")], ["api: NomadJobCrashLooping", "Mine"]),
+        ([page("2 are down", process, job) for process in "ab" for job in "xy"], ['title="2 are down"']),
+        ([page("api is down"), of_rules("Mine")], ['title="api is down"', 'alertname="Mine"']),
+        ([page("Quorum lost"), of_serve("NomadQuorumLost"), of_rules("NomadQuorumLost")], ['title="Quorum lost"']),
         (
-            [of_rules("NomadQuorumLost"), of_rules("NomadNoLeader"), *ONE_OF_THREE],
-            ["Quorum lost: 2 of 3 servers are down"],
+            [of_serve("NomadNoLeader"), of_rules("NomadNoLeader", place='cluster="cluster", region="west"')],
+            ['alertname="NomadNoLeader"'],
         ),
-        ([of_rules("NomadQuorumLost"), of_serve("NomadNoLeader")], ["No leader"]),
-        ([of_rules("NomadQuorumLost"), of_serve("NomadZoneDown", ', zone="a"')], ["Quorum lost", "Zone a is down"]),
-        (
-            [of_rules("NomadQuorumLost"), of_rules("NomadNoLeader", place='cluster="cluster", region="west"')],
-            ["Quorum lost", "No leader"],
-        ),
-        ([of_serve("NomadServerDown", ', agent="s1"')], ["Server s1 is down"]),
-        ([of_serve("NomadServerDown", ', agent="s1"'), of_serve("NomadQuorumLost")], ["Quorum lost"]),
     ],
 )
-def test_the_banner_has_the_title_of_each_page_that_is_not_inhibited(answers, given, texts):
-    settings = replace(SETTINGS, choices={"NomadServerDown": Choice(severity=Severity.CRITICAL)})
-    [expr] = exprs(FLEET, "Critical alerts", settings)
-
-    answers(expr, given, {"1m": [(f'{{text="{text}"}}', 1) for text in texts]})
+def test_the_banner_has_one_tile_for_each_page_whoever_sends_it(answers, given, expected):
+    answers(banner(FLEET), given, {"1m": [(f"{{{labels}}}", 1) for labels in expected]})
 
 
 def test_without_labels_the_banner_leaves_out_alerts_that_are_not_about_nomad(answers):
-    [expr] = exprs(CLUSTER_OVERVIEW, "Critical alerts")
     given = [of_rules(name, place='job="any"') for name in ("PostgresDown", "NomadMine")]
 
-    answers(expr, given, {"1m": [('{text="NomadMine"}', 1)]}, cluster="", region="")
+    answers(banner(CLUSTER_OVERVIEW), given, {"1m": [('{alertname="NomadMine"}', 1)]}, cluster="", region="")
+
+
+def test_one_blind_region_keeps_the_fleet_from_being_green(answers):
+    west = 'cluster="cluster", region="west"'
+    given = [series("outrider:servers_expected", "3 3", place) for place in (PLACE, west)]
+    given += [series("up", "1 1", f'{place}, role="exporter"') for place in (PLACE, west)]
+    given.append(series("outrider_pages", "0 0"))
+    unknown = '{tile="unknown: serve is down or cannot read Nomad"}'
+
+    answers(tiles(FLEET, "Critical alerts"), given, {"1m": [(unknown, -1)]})

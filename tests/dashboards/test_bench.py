@@ -56,5 +56,5 @@ def test_every_query_and_mark_is_asked_with_grafanas_steps():
         steps["leader.A"],
         steps["server_state.A"],
         steps["commit_latency.A"],
-        steps["marks.alerts"],
+        steps["marks.critical_alerts"],
     )

@@ -71,7 +71,7 @@ def write(file, clients):
     for name in names:
         entry = KNOWN.find(name)
         if (entry.metric.exporter is Role.RULE and name != "outrider:client_silent") or name.startswith(
-            ("ALERTS", "outrider_alert_firing", "prom", "alertm")
+            ("ALERTS", "outrider_alert_firing", "outrider_page", "prom", "alertm")
         ):
             continue
         own = {label: "own" for label in entry.labels if label not in {"cluster", "region", "instance", "role", "job"}}
@@ -225,6 +225,8 @@ def test_what_is_said_to_be_the_highest_is(asking, board):
         for series in panel.series:
             if panel.kind is not PanelKind.TIMESERIES or not re.search(r"(top|bottom)k\(", series.expr):
                 continue
+            if 'role="server"' in series.expr and 'role="client"' not in series.expr:
+                continue  # This history has only clients.
             found = {
                 labels.get("instance") or labels["task"].replace("task", "client")
                 for labels, _ in ask_of(panel, series)
@@ -301,14 +303,16 @@ def test_a_table_of_regions_has_no_row_without_a_name(asking):
     }
 
 
-@pytest.mark.parametrize(("cluster", "name", "value"), [("blue", "server-2", 1), ("red", "no leader", -1)])
+@pytest.mark.parametrize(
+    ("cluster", "name", "value"), [("blue", "server-2", 1), ("red", "no leader", -1), ("x", "no data", -2)]
+)
 def test_one_name_says_who_leads_or_that_nobody_does(asking, cluster, name, value):
     """Where a stat shows names, an empty answer is an empty box."""
     panel = panel_of(CLUSTER_OVERVIEW, "Leader")
 
-    [(labels, values)] = asking(3)(panel, panel.series[0], cluster=cluster)
+    found = [(series, *each) for series in panel.series for each in asking(3)(panel, series, cluster=cluster)]
 
-    assert (name, [value]) == (labels["instance"], values)
+    assert [(name, [value])] == [(labels.get("instance", series.legend), values) for series, labels, values in found]
 
 
 @pytest.mark.parametrize(("board", "title"), [(FLEET, "Warning alerts"), (CLUSTER_OVERVIEW, "Alerts")])
@@ -326,9 +330,9 @@ def test_a_follower_has_one_line_whoever_leads(asking):
     """The heartbeats of the leader that was go over into those of the leader that is."""
     panel = panel_of(RAFT_QUORUM, "Heartbeat latency by follower")
 
-    [(labels, values)] = asking(3)(panel, panel.series[0])
+    [(labels, values)] = (line for series in panel.series for line in asking(3)(panel, series))
 
-    assert {"name": "ID third"} == labels
+    assert "third" == labels["id"]
     assert {2, 4} == {round(value, 6) for value in values}
 
 

@@ -1,7 +1,7 @@
 """The first screen of each dashboard agrees with the pager, as the preview draws it from a real Prometheus.
 
-Each scenario is a cluster with the series of a healthy real Nomad. Where an alert fires, nothing else has changed: the
-measurements are at their most misleading.
+Each scenario is a cluster with the series of a healthy real Nomad. Where `serve` has an alert, nothing else has
+changed: the measurements are at their most misleading.
 """
 
 import gzip
@@ -76,6 +76,16 @@ def healthy():
             yield labels, values[step]
 
 
+def seen_by_rules(alert):
+    """Yield the healthy cluster, but without a leader if the rule of *alert* needs that."""
+    is_leaderless = alert in {"NomadQuorumLost", "NomadNoLeader"}
+    for labels, value in healthy():
+        if is_leaderless and labels["__name__"] == "outrider:leader_signals":
+            yield labels, 0
+        elif not (is_leaderless and labels["__name__"] in {"outrider:leader", "outrider:leader_heard"}):
+            yield labels, value
+
+
 def needs_serve(labels):
     name = labels["__name__"]
     return labels.get("role") == "exporter" or name.startswith(("outrider_", "outrider:own_", "outrider:nodes_"))
@@ -90,13 +100,17 @@ def samples():
             alert["alertstate"] = "firing"
         if spec.dashboard is views.JOB:
             alert |= {"namespace": "default", "exported_job": "web"}
-        for labels, value in (*healthy(), (alert, 1)):
+        title = {"__name__": "outrider_page", "title": TITLES[spec.alert]}
+        title |= {name: alert[name] for name in ("region", "namespace", "exported_job") if name in alert}
+        found = [*healthy(), (alert, 1), (title, 1)] if sender == "serve" else [*seen_by_rules(spec.alert), (alert, 1)]
+        for labels, value in found:
             yield f"{spec.alert}-{sender}", labels, value, NOW - 30
     blind = {"__name__": "outrider_jobs_blind", "instance": "exporter", "region": "global", "reason": "denied"}
     yield "serve-blind", blind, 1, NOW - 30
     for labels, value in healthy():
         yield "healthy", labels, value, NOW - 30
-        yield "serve-blind", labels, value, NOW - 30
+        if labels["__name__"] != "outrider_pages":
+            yield "serve-blind", labels, value, NOW - 30
         if not needs_serve(labels):
             yield "serve-down", labels, value, NOW - 30
         elif labels["__name__"] == "up":
@@ -198,8 +212,13 @@ each_sender = pytest.mark.parametrize("sender", SENDERS)
 
 @each_page
 def test_a_page_is_the_first_thing_on_its_dashboard_and_on_the_overviews(screen, spec, sender):
+    """Prometheus stores no titles, so an alert of its rules has one only if that is always the same."""
+    has_title = sender == "serve" or (spec.alert in OF_SERVE and not OF_SERVE[spec.alert].subject)
+
     for view in (spec.dashboard, views.CLUSTER, views.FLEET):
-        assert [(TITLES[spec.alert], RED)] == first_tiles(screen, view, f"{spec.alert}-{sender}"), view.uid
+        assert [(TITLES[spec.alert] if has_title else spec.alert, RED)] == first_tiles(
+            screen, view, f"{spec.alert}-{sender}"
+        ), view.uid
 
 
 @pytest.mark.parametrize(
@@ -222,11 +241,11 @@ def test_the_panel_that_a_page_opens_alone_shows_it(screen, spec, sender):
 def test_nothing_is_green_during_a_lost_quorum(screen, sender):
     cluster, fleet = (screen(view, f"NomadQuorumLost-{sender}") for view in (views.CLUSTER, views.FLEET))
 
-    assert [("quorum lost", RED)] == cluster.tiles("Failures tolerated")
+    assert [("no quorum", RED)] == cluster.tiles("Failures tolerated")
     assert [("no leader", RED)] == cluster.tiles("Leader")
-    assert GREEN not in cluster.bars("Server state").values()
+    assert RED == cluster.bars("Server state")["NomadQuorumLost"]
     assert set() == cluster.green()
-    assert ("quorum lost", RED) in fleet.rows("Region status")[0]
+    assert ("no quorum", RED) in fleet.rows("Region status")[0]
     assert {"Warning alerts"} == fleet.green()
 
 
@@ -235,16 +254,20 @@ def test_nothing_is_green_during_a_lost_quorum(screen, sender):
     ("alert", "view", "title", "text"),
     [
         ("NomadNoLeader", views.CLUSTER, "Leader", "no leader"),
-        ("NomadNoLeader", views.CLUSTER, "Failures tolerated", "no leader"),
+        ("NomadNoLeader", views.CLUSTER, "Failures tolerated", "no quorum"),
         ("NomadNoLeader", views.FLEET, "Regions without a leader", "1"),
         ("NomadTwoLeaders", views.CLUSTER, "Leader", "two leaders"),
-        ("NomadManyClientsDown", views.CLIENTS, "Clients alive", "2 of 2"),
-        ("NomadZoneDown", views.CLIENTS, "Clients alive", "2 of 2"),
         ("NomadJobDown", views.JOB, "Running allocations", "3 of 3"),
     ],
 )
 def test_the_tile_about_the_subject_of_a_page_is_red(screen, sender, alert, view, title, text):
     assert [(text, RED)] == screen(view, f"{alert}-{sender}", panel_id=views.panel_id(title)).tiles(title)
+
+
+@each_sender
+@pytest.mark.parametrize("alert", ["NomadManyClientsDown", "NomadZoneDown"])
+def test_no_tile_about_clients_is_green_while_they_page(screen, sender, alert):
+    assert set() == screen(views.CLIENTS, f"{alert}-{sender}").green()
 
 
 @each_sender

@@ -128,7 +128,7 @@ BROKEN = {
     ),
     "no word for nothing": (of_fields(noValue=""), "set noValue"),
     "names without one for none": (
-        lambda document: panel(document, "stat")["targets"][0].update(expr='outrider:leader{cluster="$cluster"} == 1'),
+        lambda document: panel(document, "stat").update(targets=panel(document, "stat")["targets"][:1]),
         "Critical alerts: it shows names, and an empty box",
     ),
     "a time line of states by thresholds": (
@@ -181,10 +181,10 @@ BROKEN = {
     "no marks": (of_board(annotations={"list": []}), "alerts are not marked"),
     "a mark of a named data source": (
         lambda document: document["annotations"]["list"][0].update(datasource="x"),
-        "annotation Alerts: its data source",
+        "annotation Critical alerts: its data source",
     ),
     "a mark that long ranges miss": (
-        lambda document: document["annotations"]["list"][1].update(
+        lambda document: document["annotations"]["list"][2].update(
             expr='up{cluster="$cluster"} unless up{cluster="$cluster"} offset 1m'
         ),
         "annotation New leaders: it marks what was so for a fixed time",

@@ -335,9 +335,29 @@ def test_variables_start_on_our_data_source_and_survive_a_refresh(document):
     assert {1} == {each["refresh"] for each in variables}
 
 
-def test_a_negative_number_of_tolerated_failures_reads_quorum_lost():
+def test_a_negative_number_of_tolerated_failures_reads_no_quorum():
     panels = [json.dumps(panel) for each in DOCUMENTS.values() for panel in each["panels"]]
     margins = [each for each in panels if '"expr": "' in each and "clamp_min(outrider:servers_up" in each]
     margins = [each for each in margins if '"title": "Regions at risk"' not in each]  # It counts regions.
 
-    assert [True] * 3 == ['"text": "quorum lost"' in each for each in margins]
+    assert [True] * 3 == ['"text": "no quorum"' in each for each in margins]
+
+
+@each_dashboard
+def test_every_query_is_short_enough_to_read(document):
+    """People copy and adapt them."""
+    queries = [(panel["title"], target["expr"]) for panel in panels(document) for target in panel["targets"]]
+    queries += [(note["name"], note["expr"]) for note in document["annotations"]["list"]]
+
+    assert [] == [(title, len(expr)) for title, expr in queries if len(expr) >= 600]
+
+
+def test_counts_are_steps_with_whole_numbers_and_equal_lines_show_through():
+    found = {panel["title"]: panel for panel in panels(DOCUMENTS["dashboards/outrider-cluster.json"])}
+    counts, rates = (found[title]["fieldConfig"] for title in ("Servers and quorum", "RPC requests"))
+    styles = [json.dumps(override["properties"]) for override in counts["overrides"]]
+
+    assert ("stepAfter", 0) == (counts["defaults"]["custom"]["lineInterpolation"], counts["defaults"]["decimals"])
+    assert ("linear", None) == (rates["defaults"]["custom"]["lineInterpolation"], rates["defaults"].get("decimals"))
+    assert 3 == len(set(styles))
+    assert "palette-classic-by-name" == rates["defaults"]["color"]["mode"]

@@ -65,7 +65,7 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_lists import items_at, node_at, text_at
 from compose.settings.yaml_reader import SettingsError, read_nodes
 from compose.tools import Tool, ToolError, find_tool
-from dashboards.render import BY_HAND_FOLDER, dashboard_files
+from dashboards.render import dashboard_files
 from telemetry.scrape.configuration import (
     JOB_ALERTMANAGER,
     JOB_PROMETHEUS,
@@ -151,9 +151,9 @@ def _mixin_runbooks(settings: RuleSettings) -> dict[str, str]:
 
 
 def _mixin_dashboards(settings: RuleSettings) -> dict[str, str]:
-    """Return the mixin's dashboards for Grafana's page "Import". Those of the full installation link to all others."""
+    """Return the mixin's dashboards. Those of the full installation link to all others."""
     files = dashboard_files(mixin_settings(settings), MIXIN_DASHBOARDS)
-    return {f"mixin/{name}": text for name, text in files.items() if Path(name).parent.name == BY_HAND_FOLDER}
+    return {f"mixin/{name}": text for name, text in files.items()}
 
 
 def _prometheus(settings: Settings) -> dict[str, Any]:

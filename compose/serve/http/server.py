@@ -11,6 +11,7 @@ from compose.inspection.silence_requests import PATH as SILENCES_PATH
 from compose.serve.alertmanager import alert_test
 from compose.serve.http import runbooks
 from compose.serve.http.own_address import OwnAddress
+from compose.serve.incidents.page_series import page_metrics
 from compose.serve.queries.history import HistoryEndpoint
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions
@@ -191,7 +192,7 @@ class ServePort(HttpServer):
             return Response(HTTPStatus.OK, *found[0].exporter.state(request.query))
         discovery = found[0].discovery
         parts = found[0].history, found[0].change_collector, found[0].delivery, discovery
-        more = b"".join(part.metrics() for part in parts if part is not None)
+        more = b"".join(part.metrics() for part in parts if part is not None) + page_metrics(found[0].delivery.feed)
         body = found[0].exporter.metrics(more, can_deliver=not found[0].delivery.is_cut_off)
         return Response(HTTPStatus.OK, body, exposition.CONTENT_TYPE)
 
