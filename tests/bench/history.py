@@ -172,11 +172,6 @@ def _alerts_of_serve(_clients: int) -> list[Series]:
     return [Series(target | alert, lambda second: _in_trouble(1)(0, second))]
 
 
-def _of_serve(value: Value, **labels: str) -> Callable[[int], list[Series]]:
-    target = {"job": "outrider-exporters", "role": "exporter", "instance": "serve"}
-    return lambda _clients: [Series(target | labels, value)]
-
-
 def _alerts(_clients: int) -> list[Series]:
     def alert(name: str, severity: str, value: Value, **labels: str) -> Series:
         return Series({"alertname": name, "alertstate": "firing", "severity": severity, **labels}, value)
@@ -326,8 +321,10 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
     "outrider_nodes": _nodes,
     "ALERTS": _alerts,
     "outrider_alert_firing": _alerts_of_serve,
-    "outrider_page": _of_serve(lambda second: None if _leader_answers(second) else 1, title="No leader"),
-    "outrider_pages": _of_serve(lambda second: 0 if _leader_answers(second) else None),
+    "outrider_page": _of_serve(
+        {"title": "web is down", "namespace": NAMESPACE, "exported_job": JOB}, lambda second: _in_trouble(1)(0, second)
+    ),
+    "outrider_pages": _of_serve({}, lambda second: 0 if _leader_answers(second) else None),
     "nomad_nomad_job_summary_running": _groups(
         "server", lambda number, second: ALLOCATIONS_PER_JOB - _missing(number, second)
     ),

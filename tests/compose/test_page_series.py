@@ -31,9 +31,11 @@ def test_each_incident_has_the_title_of_its_message(exported):
     shared = SharedIncident("1f", "Jobs failed together", "together", NOW - 100, NOW - 100, is_page=True)
     records = down("api"), down("db", shared_incident=shared), down("shop", shared_incident=shared)
 
-    assert [("api is down", "api"), ("db and shop are down", "db"), ("db and shop are down", "shop")] == exported(
-        *records
-    )
+    assert [
+        ("api (group g) is down", "api"),
+        ("db and shop are down", "db"),
+        ("db and shop are down", "shop"),
+    ] == exported(*records)
 
 
 def test_many_incidents_share_one_title(exported):
