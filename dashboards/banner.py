@@ -34,8 +34,8 @@ def critical_alerts(
         unit=Unit.BOOLEAN,
         series=(
             Series(f"group by (title) ({of_serve})", "{{title}}"),
-            Series(f"group by (alertname) (({of_rules}) {not_of_serve})", "{{alertname}}"),
-            tile(-1, f"{serve_is_blind(where)} {is_quiet}", "unknown: serve is down or cannot read Nomad"),
+            Series(f"group by (alertname) (({of_rules}) {not_of_serve} unless {_inhibited(where)})", "{{alertname}}"),
+            tile(-1, f"{serve_is_blind(where)} unless on () {of_serve}", "unknown: serve is down or cannot read Nomad"),
             *(_quiet_jobs(where, is_quiet) if is_about_jobs else _quiet_regions(where, is_quiet)),
             no_data(where),
         ),
@@ -52,6 +52,14 @@ def _of_rules(where: str) -> str:
     by_label = firing_in_rules(f'{CRITICAL}, cluster!="", {where}')
     by_name = firing_in_rules(f'{CRITICAL}, alertname=~"Nomad.+", {where}')
     return f"{by_label} or {by_name}"
+
+
+def _inhibited(where: str) -> str:
+    """The rule of NomadNoLeader also fires during a lost quorum."""
+    no_leader, quorum_lost = (
+        firing_in_rules(f'alertname="{alert.name}", {where}') for alert in (alerts.NO_LEADER, alerts.QUORUM_LOST)
+    )
+    return f"({no_leader} and on (cluster, region) {quorum_lost})"
 
 
 def _quiet_regions(where: str, is_quiet: str) -> tuple[Series, ...]:

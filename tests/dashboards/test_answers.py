@@ -465,6 +465,7 @@ def banner(dashboard):
         ([page("2 are down", process, job) for process in "ab" for job in "xy"], ['title="2 are down"']),
         ([page("api is down"), of_rules("Mine")], ['title="api is down"', 'alertname="Mine"']),
         ([page("Quorum lost"), of_serve("NomadQuorumLost"), of_rules("NomadQuorumLost")], ['title="Quorum lost"']),
+        ([of_rules("NomadQuorumLost"), of_rules("NomadNoLeader")], ['alertname="NomadQuorumLost"']),
         (
             [of_serve("NomadNoLeader"), of_rules("NomadNoLeader", place='cluster="cluster", region="west"')],
             ['alertname="NomadNoLeader"'],

@@ -108,6 +108,8 @@ def samples():
     blind = {"__name__": "outrider_jobs_blind", "instance": "exporter", "region": "global", "reason": "denied"}
     yield "serve-blind", blind, 1, NOW - 30
     for labels, value in healthy():
+        if labels["__name__"].startswith("nomad_raft_replication_"):
+            yield "healthy", labels, float(value) / 2, NOW - 50  # A mean needs two samples.
         yield "healthy", labels, value, NOW - 30
         if labels["__name__"] != "outrider_pages":
             yield "serve-blind", labels, value, NOW - 30
