@@ -145,6 +145,7 @@ SCENES = {
     "preempted": (scene(job(), ended(DesiredStatus="evict")), "JobDown"),
     "no room": (waits(DimensionExhausted={"cpu": 1}), "cpu exhausted"),
     "failed evaluation": (scene(job(), evaluations=(GAVE_UP,), queued={"g": 1}), "The scheduler failed: maximum attempts"),
+    "low count": (scene(job(3, Meta={"outrider_min_serving": "8"}), *THREE), "JobDown: prod/web has 3 of at least 8"),
 }  # fmt: skip
 
 
