@@ -2,6 +2,7 @@
 
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
+from dashboards.job_queries import task_memory
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLIENT,
@@ -18,7 +19,6 @@ from dashboards.selecting import (
     highest,
     last,
     out_of,
-    task_memory,
 )
 from dashboards.shared import FIRING_WORD, NEEDS_OURS, alert_bars
 from dashboards.state import clients_alive, fires, named

@@ -5,12 +5,21 @@ from functools import partial
 
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
+from dashboards.job_queries import (
+    DEPLOYMENT_WORDS,
+    MEMORY_STEPS,
+    deployment,
+    job_is_down,
+    oom_kills,
+    restarts,
+    running,
+    task_memory,
+    wanted,
+)
 from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
-    DEPLOYMENT_WORDS,
     LED,
-    MEMORY_STEPS,
     REGION,
     SHOWN_MAX,
     TO_CLIENT,
@@ -19,20 +28,14 @@ from dashboards.selecting import (
     cell_steps,
     column,
     counted,
-    deployment,
     highest,
     marked,
     marked_alerts,
     none_is_plain,
-    oom_kills,
     out_of,
-    restarts,
-    running,
-    task_memory,
     versions_note,
-    wanted,
 )
-from dashboards.state import job_is_down, jobs_are_seen
+from dashboards.state import jobs_are_seen
 from telemetry.catalogue.metric import Unit
 
 _RUNS = "(/(periodic|dispatch)-.*)?"

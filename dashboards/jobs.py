@@ -4,13 +4,21 @@ from functools import partial
 
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
+from dashboards.job_queries import (
+    DEPLOYMENT_WORDS,
+    MEMORY_STEPS,
+    deployment,
+    job_is_down,
+    oom_kills,
+    restarts,
+    running,
+    wanted,
+)
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
     CRITICAL,
-    DEPLOYMENT_WORDS,
     LED,
-    MEMORY_STEPS,
     NOTIFYING,
     REGION,
     SERVERS,
@@ -21,17 +29,12 @@ from dashboards.selecting import (
     cell_steps,
     column,
     counted,
-    deployment,
     firing,
     foremost,
     none_is_plain,
-    oom_kills,
-    restarts,
-    running,
     versions_note,
-    wanted,
 )
-from dashboards.state import job_is_down, jobs_are_seen, unless_outage
+from dashboards.state import jobs_are_seen, unless_outage
 from telemetry.catalogue.metric import Unit
 
 _JOB = ("namespace", "exported_job")

@@ -91,9 +91,3 @@ def alert_count(found: str, where: str, by: str = "") -> str:
     """Return PromQL for the number of alerts in *found*. It is empty instead of 0 if alerts can be missing."""
     grouping = f" by ({by})" if by else ""
     return f"sum{grouping} ({found} or 0 * {alerts_are_known(where)})"
-
-
-def job_is_down(of: str) -> str:
-    """Return PromQL that is 1 for each job that is down. *of* selects jobs, whose alerts may be turned off."""
-    paged = firing(f"{named(alerts.JOB_DOWN)}, {of}")
-    return f'group by (namespace, exported_job) ({paged} or outrider_job_state_seconds{{state="down", {of}}})'
