@@ -4,12 +4,24 @@ Children of a periodic or parameterized job count under their parent. Series abo
 from the job's `meta` as labels, so that alerts reach the owner's team.
 """
 
+from enum import IntEnum
+
 from telemetry.catalogue.metric import Metric, Unit, exporter_gauge
 
 _JOB = ("namespace", "job")
 _GROUP = (*_JOB, "task_group")
 OWNER = ("team", "severity", "runbook")
 """Labels that a job's owner may set. Unset labels are omitted."""
+
+
+class Trouble(IntEnum):
+    """The values of `TROUBLE`. A higher value is worse."""
+
+    UNKNOWN = 1
+    RECOVERING = 2
+    NOT_SERVING = 3
+    RUN_FAILED = 4
+    DOWN = 5
 
 
 def _gauge(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
@@ -119,6 +131,13 @@ CHANGE_DEADLINE = _gauge(
     "Deadline of the deployment, drain or replacement that is in progress.",
     *_GROUP,
     "change",
+)
+TROUBLE = _gauge(
+    "outrider_job_trouble",
+    Unit.NONE,
+    "The state of a job's worst task group: 1 is unknown, 2 recovering, 3 not serving and 5 down. It is 4 if the last"
+    " run of a batch job failed, and absent otherwise. Also exported for a job whose alerts are off.",
+    *_JOB,
 )
 STATE_SECONDS = _trouble(
     "outrider_job_state_seconds",

@@ -10,6 +10,24 @@ from telemetry.jobs.policies.page import GroupState
 from telemetry.jobs.wording import LETTERS_MAX, NAMES_MAX, outage_text, templates_of
 from telemetry.metrics.registry import Sampled
 
+_TROUBLES = {
+    GroupState.UNKNOWN: series.Trouble.UNKNOWN,
+    GroupState.RECOVERING: series.Trouble.RECOVERING,
+    GroupState.DOWN: series.Trouble.DOWN,
+}
+
+
+def trouble_of(group: Group) -> series.Trouble | None:
+    """Return the trouble of a group, or None if it serves or need not serve."""
+    if not _fails_to_serve(group):
+        return None
+    return _TROUBLES.get(group.status.state, series.Trouble.NOT_SERVING)
+
+
+def _fails_to_serve(group: Group) -> bool:
+    status = group.status
+    return bool(group.timeline.counts.asked and status.state is not GroupState.SERVING and status.since)
+
 
 def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iterator[Sampled]:
     """Yield a group's series at *now*, except the series for NomadJobDown."""
@@ -24,7 +42,7 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
 def _of_allocations(group: Group, now: float) -> Iterator[Sampled]:
     timeline = group.timeline
     status = group.status
-    if timeline.counts.asked and status.state is not GroupState.SERVING and status.since:
+    if _fails_to_serve(group):
         seconds = max(0.0, now - status.since)
         yield Sampled(series.STATE_SECONDS, seconds, (status.state.value, outage_text(timeline, status)))
     if missing := shortfall.missing(timeline, group.failures, now):

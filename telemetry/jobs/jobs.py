@@ -11,7 +11,7 @@ from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.jobs.deployments import ENDED, UNFINISHED, Progress, progressed_at, rollout_of, steps_of
-from telemetry.jobs.group_series import group_samples
+from telemetry.jobs.group_series import group_samples, trouble_of
 from telemetry.jobs.groups import Group, GroupKey, Predecessor
 from telemetry.jobs.observations.takeovers import predecessors, wanted_groups
 from telemetry.jobs.observations.versions import Lifetime
@@ -106,6 +106,13 @@ class JobState:
         if self.runs is not None:
             return self.runs.lacks_secrets
         return any(lacks_secrets(group.timeline, group.failures) for group in self.groups.values())
+
+    @property
+    def trouble(self) -> series.Trouble | None:
+        """The worst trouble of its groups, or that of its last run."""
+        if self.runs is not None:
+            return series.Trouble.RUN_FAILED if self.runs.last_failed else None
+        return max(filter(None, map(trouble_of, self.groups.values())), default=None)
 
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Apply a version of the job. *is_followed* means that no earlier version was missed."""
@@ -261,6 +268,8 @@ class JobState:
             yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problems))
         if self.runs is not None:
             yield from self.runs.samples(key, self.owner, now)
+        if (trouble := self.trouble) is not None:
+            yield Sampled(series.TROUBLE, float(trouble), key)
         if self.lacks_secrets:
             yield Sampled(series.WITHOUT_SECRETS, 1.0, key)
         if (progress := self.unsettled) is not None and self.owner.alerts:

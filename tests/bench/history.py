@@ -339,6 +339,7 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
     "outrider_job_name": _groups("exporter", _in_trouble(1), name="named", task_group=""),
     "outrider_job_wanted": _groups("exporter", lambda _number, _second: ALLOCATIONS_PER_JOB),
     "outrider_job_running": _groups("exporter", lambda number, second: ALLOCATIONS_PER_JOB - _missing(number, second)),
+    "outrider_job_trouble": _groups("exporter", _in_trouble(5), task_group=""),
     "outrider_job_oom_kills": _groups("exporter", _in_trouble(2)),
     "outrider_job_failures": _groups("exporter", _in_trouble(5), task="server", reason="exit code 1"),
     "outrider_job_state_seconds": _groups("exporter", _in_trouble(60), state="down", cause="Task server failed."),

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from telemetry.catalogue import workload
+from telemetry.catalogue.workload import Trouble
 from telemetry.jobs.owner import Default
 from telemetry.jobs.workload import GROUPS_MAX, Workload
 from telemetry.nomad.job_bodies import (
@@ -54,6 +55,36 @@ def test_a_group_whose_last_allocation_died_is_down_after_half_a_minute(life):
     life.allocation(100.0, "failed", failed=(100.0,))
 
     assert [0.0, 0.0, 1.0] == [life.results(at)["down"] for at in (101.0, 129.0, 131.0)]
+
+
+def test_a_job_has_a_trouble_from_its_failure_until_it_has_recovered(life):
+    life.allocation(100.0, "pending", failed=(100.0, 102.0, 104.0))
+    troubles = [life.results(at).get("trouble") for at in (105.0, 131.0)]
+    life.allocation(140.0, "running", started=140.0, failed=(100.0, 102.0, 104.0))
+    troubles += [life.results(at).get("trouble") for at in (169.0, 171.0)]
+
+    assert [Trouble.NOT_SERVING, Trouble.DOWN, Trouble.RECOVERING, None] == troubles
+
+
+def test_the_trouble_of_a_job_is_that_of_its_worst_group(life):
+    """The new group is starting, and the old one is down."""
+    life.allocation(100.0, "failed", failed=(100.0,))
+    life.results(131.0)
+    life.job(132.0, TaskGroups=[TaskGroup("new", 1), TaskGroup("g", 1)])
+
+    assert Trouble.DOWN == life.results(133.0)["trouble"]
+
+
+def test_a_batch_job_has_a_trouble_until_a_run_succeeds():
+    life = Life()
+    life.job(kind="batch")
+    life.allocation(10.0, "failed", failed=(10.0,))
+    assert Trouble.RUN_FAILED == life.results(60.0)["trouble"]
+
+    life.job(100.0, kind="batch")
+    life.allocation(160.0, "complete", name="a2", created=101.0)
+
+    assert "trouble" not in life.results(200.0)
 
 
 def test_the_failures_of_an_outage_are_cleared_when_it_ends(life):
@@ -271,12 +302,13 @@ def test_job_meta_sets_the_team_and_delay_and_can_turn_alerts_off():
 
     life.job(500.0, meta={"outrider_alerts": "off"})
 
-    assert {"outrider_jobs_left_out", "wanted", "running", "pending"} == life.results(501.0).keys()
+    assert {"outrider_jobs_left_out", "wanted", "running", "pending", "trouble"} == life.results(501.0).keys()
 
 
 OF_EVERY_GROUP = (workload.WANTED, workload.RUNNING, workload.PENDING)
 OF_TROUBLE = (
     workload.CHANGE_DEADLINE,
+    workload.TROUBLE,
     workload.STATE_SECONDS,
     workload.DOWN,
     workload.PAGED,
