@@ -1,20 +1,19 @@
 """One job: its task groups, allocations and tasks."""
 
-from collections.abc import Callable
-from functools import partial
-
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
 from dashboards.job_queries import (
+    DASH,
     DEPLOYMENT_WORDS,
     MEMORY_STEPS,
+    RUN_SUFFIX,
+    TROUBLE_WORDS,
     deployment,
-    job_is_down,
-    oom_kills,
+    or_dash,
+    paged_as_down,
     restarts,
-    running,
     task_memory,
-    wanted,
+    unless_blind,
 )
 from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
@@ -24,98 +23,123 @@ from dashboards.selecting import (
     SHOWN_MAX,
     TO_CLIENT,
     WHERE,
-    Seen,
     cell_steps,
-    column,
     counted,
-    highest,
+    last,
     marked,
     marked_alerts,
     none_is_plain,
-    out_of,
     versions_note,
 )
-from dashboards.state import jobs_are_seen
 from telemetry.catalogue.metric import Unit
+from telemetry.catalogue.workload import Trouble
 
-_RUNS = "(/(periodic|dispatch)-.*)?"
-_OF = f'{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}{_RUNS}`'
-"""Selects the job and, for a periodic or parameterized job, its runs.
+_NAMESPACE = f'{WHERE}, namespace="$namespace"'
+_JOB = f"{_NAMESPACE}, exported_job=~`${{job:regex}}`"
+"""Selects the job in the series of `serve`, which counts runs under their parent.
 
 Grafana's `regex` format puts one backslash before each special character. Only a backtick string accepts that, and it
 also accepts quotes and line breaks.
 """
-_OF_TASKS = f'{WHERE}, namespace="$namespace", exported_job=~`(${{job:regex}}|${{alias:regex}}){_RUNS}`'
+_OF = f"{_NAMESPACE}, exported_job=~`${{job:regex}}{RUN_SUFFIX}`"
+"""Selects the job and, for a periodic or parameterized job, its runs."""
+_OF_TASKS = f"{_NAMESPACE}, exported_job=~`(${{job:regex}}|${{alias:regex}}){RUN_SUFFIX}`"
 """Selects the job and its runs in client metrics, which are labelled with the job's name instead of its ID."""
-_ALLOCATION = "allocation, task"
-_TASK = f"{_ALLOCATION}, instance"
+_ROUGHLY = 'cluster="$cluster", exported_job=~`${job:regex}.*`'
+_ROUGHLY_TASKS = 'cluster="$cluster", namespace="$namespace"'
+"""Shorter matchers that select too much. They suit an operand that is joined on all labels to an exact one."""
+
+_TASK = ("alloc_id", "task", "instance")
+
+_WATCHED = f"outrider_job_wanted{{{_JOB}}}"
+_SUMMARIZED = f"nomad_nomad_job_summary_running{{{_OF}}}"
+_EXISTS = f"group({_WATCHED} or {_SUMMARIZED})"
 
 
-def _shortened(expr: str) -> str:
-    """Return PromQL that adds the label `allocation` to *expr*: the short ID, as in Nomad's CLI."""
-    return f'label_replace({expr}, "allocation", "$1", "alloc_id", "(.{{8}}).*")'
+def _of_groups(of_serve: str, of_nomad: str) -> str:
+    """Return PromQL whose sum is a count of allocations.
+
+    It prefers the series of `serve`, because Nomad's series omit failed allocations that are not rescheduled yet.
+    """
+    return f"max by (task_group) ({of_serve}) or on (task_group) {of_nomad} {LED}"
+
+
+_STARTING = f"nomad_nomad_job_summary_starting{{{_ROUGHLY}}}"
+_RUNNING = _of_groups(f"outrider_job_running{{{_JOB}}}", _SUMMARIZED)
+_WANTED = _of_groups(_WATCHED, f"{_SUMMARIZED} + {_STARTING} + nomad_nomad_job_summary_queued{{{_ROUGHLY}}}")
+_MISSING = _of_groups(
+    f"clamp_min({_WATCHED} - outrider_job_running{{{_ROUGHLY}}}, 0)",
+    f"nomad_nomad_job_summary_queued{{{_OF}}} + {_STARTING}",
+)
+"""Missing allocations per group, so that a canary in one group does not hide a shortfall in another."""
+
+_TOO_FEW = -max(Trouble) - 1
+_SEEN = unless_blind(f"outrider_namespace_seen_seconds{{{_NAMESPACE}}}")
+_VERDICTS = (
+    Series(f"-max(outrider_job_trouble{{{_JOB}}} or {Trouble.DOWN} * {paged_as_down(_JOB)})", "state"),
+    Series(f"{_TOO_FEW} * group(outrider:job_missing{{{_OF}}})", "allocations"),
+    Series(f"{-Trouble.UNKNOWN} * {_EXISTS} unless on () {_SEEN}", "health"),
+)
+"""Tiles that appear beside the counts if something is wrong or unknown. Their values are negative, unlike any count."""
+_VERDICT_WORDS = (*((-value, word, color) for value, word, color in TROUBLE_WORDS), (_TOO_FEW, "too few", Color.BAD))
+
+_KILLS = f"max by (task_group) (outrider_job_oom_kills{{{_JOB}}} or outrider:group_oom_kills{{{_JOB}}})"
+
+
+def _summary_cells(state: str) -> str:
+    """Return PromQL for a column of the table of task groups. Only a leader exports the summaries."""
+    count = f"sum by (task_group) (nomad_nomad_job_summary_{state}{{{_OF}}} {LED})"
+    return f"max by (task_group) ({or_dash(count, _WATCHED)})"
 
 
 def _of_tasks(name: str) -> str:
     return f"nomad_client_allocs_{name}{{{_OF_TASKS}}}"
 
 
-def _by_allocation(expr: str) -> str:
-    return f"max by ({_TASK}) ({_shortened(expr)})"
+def _largest(used: str) -> str:
+    """Return PromQL for the tasks with the highest last value of the selector *used*."""
+    return f"topk({SHOWN_MAX}, {last(used)})"
 
 
-def _usage(used: Callable[[Seen], str], reserved: str) -> tuple[Series, ...]:
-    """Return two queries: the usage of the top allocations, and the amount that each task reserves."""
+def _usage(expr: str) -> Series:
+    """Return a line for each task of *expr*, named by its allocation's short ID, as in Nomad's CLI."""
+    shortened = f'label_replace({expr}, "allocation", "$1", "alloc_id", "(.{{8}}).*")'
+    return Series(f"max by (allocation, task) ({shortened})", "{{allocation}} {{task}}")
 
-    def usage(seen: Seen) -> str:
-        return f"max by ({_ALLOCATION}) ({_shortened(used(seen))})"
 
-    return (
-        Series(highest(usage, _ALLOCATION), "{{allocation}} {{task}}"),
-        Series(f"max by (task) ({_of_tasks(reserved)})", "{{task}} reserved"),
-    )
+def _reserved(name: str) -> Series:
+    return Series(f"max by (task) ({_of_tasks(name)})", "{{task}} reserved")
+
+
+_CPU, _RSS = _of_tasks("cpu_total_ticks"), _of_tasks("memory_rss")
+_WITHOUT_RSS = (
+    f"nomad_client_allocs_memory_usage{{{_ROUGHLY_TASKS}}} and {_largest(_of_tasks('memory_usage'))} unless {_RSS} > 0"
+)
+"""Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
+
+
+def _cells(expr: str) -> str:
+    """Return PromQL for a column of the table of allocations."""
+    return f"max by ({', '.join(_TASK)}) ({expr})"
 
 
 def _within_the_hour(name: str) -> str:
     return f"last_over_time({_of_tasks(name)}[1h])"
 
 
-_CLIENT_DOWN = f"and on (cluster, region, instance) outrider:client_silent{{{WHERE}}}"
-_STATES = (
-    (5, "failed", Color.BAD, _within_the_hour("failed")),
-    (0, "complete", Color.PLAIN, _within_the_hour("complete")),
-    (4, "client down", Color.BAD, f"{_within_the_hour('memory_allocated')} {_CLIENT_DOWN}"),
-    (3, "restarting", Color.CAUTION, _of_tasks("restart")),
-    (1, "running", Color.TEXT, _of_tasks("memory_allocated")),
-    (2, "unknown", Color.CAUTION, _within_the_hour("restart")),
+_HAS_RUN = _within_the_hour("cpu_allocated")
+_STATUS = (
+    f"0 * {_within_the_hour('failed')} + 2 or 0 * {_within_the_hour('complete')}"
+    f" or 0 * {_of_tasks('cpu_allocated')} + 1"
 )
-"""Task states. Nomad exports no task status, so a task gets the first state whose series exists.
+"""Nomad exports no task status, so a task gets the first status whose series exists.
 
-The table is sorted by the state's number. A client exports a counter for a minute after its event, and a task's
-resources for a minute after the task stops.
+A client exports a counter for a minute after its event, and a task's resources for a minute after the task stops.
 """
-_STATUS = " or ".join(f"{value} * group by (alloc_id, task, instance) ({expr})" for value, _, _, expr in _STATES)
-_task_column = partial(column, rows=f"group by ({_TASK}) ({_shortened(_STATUS)})", by=_TASK)
+_STATUS_WORDS = ((2, "failed", Color.BAD), (1, "started", Color.TEXT), (0, "complete", Color.PLAIN))
+_CLIENT_DOWN = f"0 * {_HAS_RUN} + 1 and on (instance) outrider:client_silent{{{WHERE}}}"
 
-_MISSING = f"clamp_min(({wanted(_OF)}) - ({running(_OF)}), 0)"
-"""Missing allocations per group, so that a canary in one group does not hide a shortfall in another."""
-_RUNNING, _WANTED = f"sum({running(_OF)})", f"sum({wanted(_OF)})"
-_RUNNING_VERDICT = " or ".join(
-    (
-        f"group({job_is_down(_OF)})",
-        f"sum({_MISSING}) > 0",
-        f"-1 * group({_WANTED} == 0)",
-        f"-1 * group(outrider_job_state_seconds{{{_OF}}})",
-        f"0 * group(outrider_job_wanted{{{_OF}}} and on (cluster, region) {jobs_are_seen(WHERE)})",
-        f"-2 * group({_WANTED})",
-    )
-)
-"""Above 0 in trouble, and 0 if `serve` sees the job serve.
-
-It is -1 for a job that is not steady yet or wants no allocations, such as a periodic job between two runs. It is -2 if
-nothing shows whether the allocations work.
-"""
-_OF_JOB_OR_REGION = f'{WHERE}, namespace=~"$namespace|", exported_job=~`(${{job:regex}}{_RUNS})?`'
+_OF_JOB_OR_REGION = f'{WHERE}, namespace=~"$namespace|", exported_job=~`(${{job:regex}}{RUN_SUFFIX})?`'
 """Selects the job's alerts, and those that are about no job."""
 
 _SUMS = Row(
@@ -125,29 +149,30 @@ _SUMS = Row(
         stat(
             title="Running allocations",
             description=(
-                "Allocations that run, of those that the job asks for; grey means that no `serve` sees whether they work. "
-                "If it is red, some are missing or the job is down: look at the task groups below."
+                "Allocations that run, and how many the job asks for; a grey tile means that no `serve` sees whether they "
+                "work. If a red tile appears, look at the task groups below."
             ),
-            unit=Unit.NONE,
-            series=(out_of(_RUNNING, _WANTED, _RUNNING_VERDICT, "no such job"),),
-            shows_name=True,
-            steps=((None, Color.UNKNOWN), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),
+            unit=Unit.COUNT,
+            series=(Series(f"sum({_RUNNING})", "running"), Series(f"sum({_WANTED})", "wanted"), *_VERDICTS),
+            words=_VERDICT_WORDS,
             when_empty="no such job",
-            width=5,
+            width=8,
         ),
         stat(
             title="Task restarts",
             description="Restarts of the job's tasks within the last hour. The last failures below say why.",
-            series=(Series(counted(restarts(_OF_TASKS, "task"), WHERE), "restarts"),),
+            unit=Unit.COUNT,
+            series=(Series(counted(restarts(_OF_TASKS), WHERE), "restarts"),),
             steps=none_is_plain(Color.CAUTION),
             width=4,
         ),
         stat(
             title="Out-of-memory kills",
             description="Tasks killed for lack of memory within the last hour. Raise their `memory`, or find the leak.",
-            series=(Series(f"sum({oom_kills(_OF)}) or 0 * sum({running(_OF)})", "kills"),),
+            unit=Unit.COUNT,
+            series=(Series(f"sum({_KILLS}) or 0 * {_EXISTS}", "kills"),),
             steps=none_is_plain(Color.BAD),
-            width=5,
+            width=4,
         ),
         stat(
             title="Last deployment",
@@ -156,18 +181,18 @@ _SUMS = Row(
                 "knows this."
             ),
             unit=Unit.NONE,
-            series=(Series(deployment(_OF), "deployment"),),
+            series=(Series(f"max({deployment(_JOB)})", "deployment"),),
             words=DEPLOYMENT_WORDS,
-            width=5,
+            width=4,
         ),
         stat(
             title="Last run",
             description=(
                 "When a batch job last started. If it is overdue, force a launch in Nomad; only `serve` knows this."
             ),
-            series=(Series(f"max(outrider_job_run_start_seconds{{{_OF}}})", "last run"),),
+            series=(Series(f"max(outrider_job_run_start_seconds{{{_JOB}}})", "last run"),),
             when_empty="no batch job",
-            width=5,
+            width=4,
         ),
     ),
 )
@@ -183,7 +208,7 @@ _GROUPS = Row(
             ),
             kind=PanelKind.TABLE,
             columns=("task_group", "state", "cause"),
-            series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
+            series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_JOB}}})", "for"),),
             highest_first=("for",),
             when_empty="none, or needs serve",
             height=6,
@@ -199,18 +224,10 @@ _GROUPS = Row(
             columns=("task_group",),
             series=(
                 Series(f"sum by (task_group) ({_MISSING})", "missing", steps=cell_steps(Color.BAD)),
-                Series(f"sum by (task_group) ({running(_OF)})", "running"),
-                Series(f"sum by (task_group) ({wanted(_OF)})", "wanted"),
+                Series(f"sum by (task_group) ({_RUNNING})", "running"),
+                Series(f"sum by (task_group) ({_WANTED})", "wanted"),
                 *(
-                    column(
-                        Series(
-                            f"sum by (task_group) (nomad_nomad_job_summary_{state}{{{_OF}}} {LED})",
-                            state,
-                            steps=cell_steps(Color.CAUTION),
-                        ),
-                        rows=f"group by (task_group) ({running(_OF)})",
-                        by="task_group",
-                    )
+                    Series(_summary_cells(state), state, steps=cell_steps(Color.CAUTION), words=(DASH,))
                     for state in ("queued", "failed", "lost")
                 ),
             ),
@@ -229,7 +246,7 @@ _GROUPS = Row(
             columns=("task_group", "task", "reason"),
             series=(
                 Series(
-                    f"max by (task_group, task, reason) (outrider_job_failures{{{_OF}}})",
+                    f"max by (task_group, task, reason) (outrider_job_failures{{{_JOB}}})",
                     "failures",
                     steps=((None, Color.CAUTION), (3, Color.BAD)),
                 ),
@@ -248,7 +265,7 @@ _TIME = Row(
         Panel(
             title="Running and wanted allocations",
             description="Allocations that ran, and how many the job asked for. Where the lines part, look for marks of deployments.",
-            series=(Series(_RUNNING, "running"), Series(_WANTED, "wanted")),
+            series=(Series(f"sum({_RUNNING})", "running"), Series(f"sum({_WANTED})", "wanted")),
             when_empty="no such job",
             height=6,
         ),
@@ -269,7 +286,7 @@ _TIME = Row(
                 "`serve` knows this."
             ),
             series=tuple(
-                Series(f"max(outrider_job_run_{name}seconds{{{_OF}}})", legend)
+                Series(f"max(outrider_job_run_{name}seconds{{{_JOB}}})", legend)
                 for name, legend in (
                     ("duration_", "last run"),
                     ("", "current run"),
@@ -285,7 +302,7 @@ _TIME = Row(
                 "Down time that the job's `outrider_target` still allows this month; below zero, the target is missed. "
                 "The job's page in `serve` lists the outages."
             ),
-            series=(Series(f"min(outrider_job_error_budget_left_seconds{{{_OF}}})", "left"),),
+            series=(Series(f"min(outrider_job_error_budget_left_seconds{{{_JOB}}})", "left"),),
             when_empty="no target, or needs serve",
             width=24,
             height=6,
@@ -303,7 +320,7 @@ _DETAILS = Row(
                 "client. Look at them with `nomad job status`; only `serve` knows this."
             ),
             series=tuple(
-                Series(f"max by (task_group{by}) (outrider_job_{name}{{{_OF}}})", f"{{{{task_group}}}}: {legend}")
+                Series(f"max by (task_group{by}) (outrider_job_{name}{{{_JOB}}})", f"{{{{task_group}}}}: {legend}")
                 for name, by, legend in (
                     ("sidecars_down", ", task", "sidecar {{task}} down"),
                     ("service_failing", ", service", "service {{service}} failing"),
@@ -327,7 +344,7 @@ _ALLOCATIONS = Row(
                 f"CPU usage of the {SHOWN_MAX} busiest tasks, and what they reserve. Raise the `cpu` of tasks that stay "
                 "above it: on a busy client they get no more."
             ),
-            series=_usage(lambda seen: seen(_of_tasks("cpu_total_ticks")), "cpu_allocated"),
+            series=(_usage(f"{_CPU} and {_largest(_CPU)}"), _reserved("cpu_allocated")),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
         ),
@@ -337,47 +354,43 @@ _ALLOCATIONS = Row(
                 f"Memory usage of the {SHOWN_MAX} largest tasks, and what they reserve. The kernel kills a task that "
                 "reaches this limit, or `memory_max` where the job sets it."
             ),
-            series=_usage(partial(task_memory, _OF_TASKS), "memory_allocated"),
+            series=(_usage(f"{_RSS} > 0 and {_largest(_RSS)}"), _usage(_WITHOUT_RSS), _reserved("memory_allocated")),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
         ),
         Panel(
             title="Allocations",
             description=(
-                "Status and client of each task that has started, its restarts within the last hour, and the share of its "
+                "Status and client of each task, its most consecutive restarts within the last hour, and the share of its "
                 "reserved CPU and memory that it uses. Pass an allocation's ID to `nomad alloc status` for its events."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
-            columns=("allocation", "task", "instance"),
+            columns=_TASK,
             series=(
-                Series(_by_allocation(_STATUS), "status", words=tuple(state[:3] for state in _STATES)),
-                _task_column(
-                    Series(
-                        _by_allocation(restarts(_OF_TASKS, "alloc_id, task, instance")),
-                        "restarts",
-                        steps=cell_steps(Color.CAUTION),
-                    ),
-                    otherwise=0,
+                Series(_cells(or_dash(_CLIENT_DOWN, _HAS_RUN)), "client", words=((1, "down", Color.BAD), DASH)),
+                Series(_cells(_STATUS), "status", words=_STATUS_WORDS),
+                Series(
+                    _cells(f"max_over_time({_of_tasks('restart')}[1h]) or 0 * {_HAS_RUN}"),
+                    "consecutive restarts",
+                    steps=cell_steps(Color.CAUTION),
                 ),
-                _task_column(
-                    Series(
-                        _by_allocation(f"{_of_tasks('cpu_total_ticks')} / {_of_tasks('cpu_allocated')}"),
-                        "CPU",
-                        unit=Unit.RATIO,
-                        steps=cell_steps(Color.CAUTION),
-                    )
+                Series(
+                    _cells(or_dash(f"{_CPU} / nomad_client_allocs_cpu_allocated{{{_ROUGHLY_TASKS}}}", _HAS_RUN)),
+                    "CPU",
+                    unit=Unit.RATIO,
+                    steps=cell_steps(Color.CAUTION),
+                    words=(DASH,),
                 ),
-                _task_column(
-                    Series(
-                        _by_allocation(f"{task_memory(_OF_TASKS)} / {_of_tasks('memory_allocated')}"),
-                        "memory",
-                        unit=Unit.RATIO,
-                        steps=MEMORY_STEPS,
-                    )
+                Series(
+                    _cells(or_dash(f"{task_memory(_ROUGHLY_TASKS)} / {_of_tasks('memory_allocated')}", _HAS_RUN)),
+                    "memory",
+                    unit=Unit.RATIO,
+                    steps=MEMORY_STEPS,
+                    words=(DASH,),
                 ),
             ),
-            highest_first=("status", "restarts", "memory"),
+            highest_first=("client", "status", "consecutive restarts", "memory"),
             leads=(TO_CLIENT,),
             when_empty="-",
             width=24,
@@ -399,7 +412,7 @@ JOB = Dashboard(
         Choice(
             "alias",
             "Job name",
-            f'outrider_job_name{{{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}`}}',
+            f"outrider_job_name{{{_JOB}}}",
             "name",
             is_hidden=True,
         ),
@@ -408,12 +421,12 @@ JOB = Dashboard(
         Note("Alerts", marked_alerts(_OF_TASKS), "{{alertname}}", "{{severity}}"),
         Note(
             "Deployments",
-            marked(f'outrider_job_deployment_seconds{{status!="failed", {_OF}}}'),
+            marked(f'outrider_job_deployment_seconds{{status!="failed", {_JOB}}}'),
             "Deployment: {{status}}",
             "{{namespace}}",  # not the job's name: Grafana reads this text as HTML
             Color.PLAIN,
         ),
-        versions_note(_OF),
+        versions_note(_JOB),
     ),
     rows=(_SUMS, _GROUPS, _TIME, _ALLOCATIONS, _DETAILS),
 )

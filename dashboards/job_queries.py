@@ -1,42 +1,25 @@
-"""PromQL about jobs. In each function, *of* has the matchers that select the jobs."""
+"""PromQL that the dashboards about jobs share. In each function, *of* has the matchers that select the jobs.
+
+`0 * SELECTOR + 3` gives each series the value 3. Tables use that to turn a series into a word.
+"""
 
 from dashboards.panel import Color
-from dashboards.selecting import LED, Seen, firing
-from dashboards.state import named
+from dashboards.selecting import UNKNOWN, WHERE, Seen, firing_in_rules, firing_in_serve
 from telemetry.alerting import alerts
+from telemetry.catalogue.workload import Trouble
 
-_GROUP = "namespace, exported_job, task_group"
+RUN_SUFFIX = "(/(periodic|dispatch)-.*)?"
+"""Matches what Nomad appends to the ID of a periodic or parameterized job to name one of its runs."""
 
+DASH = (UNKNOWN, "-", Color.UNKNOWN)
 
-def wanted(of: str) -> str:
-    """Return PromQL for the desired number of allocations of each task group.
-
-    It prefers the exporter's series, because Nomad's series omit failed allocations that are not rescheduled yet.
-    """
-    placed = " + ".join(f"nomad_nomad_job_summary_{state}{{{of}}}" for state in ("running", "starting", "queued"))
-    return _of_groups(f"outrider_job_wanted{{{of}}}", placed)
-
-
-def running(of: str) -> str:
-    """Return PromQL for how many allocations of each task group run."""
-    return _of_groups(f"outrider_job_running{{{of}}}", f"nomad_nomad_job_summary_running{{{of}}}")
-
-
-def oom_kills(of: str, seen: Seen = str) -> str:
-    """Return PromQL for how many tasks of each group were killed for lack of memory within the last hour."""
-    counts = (seen(f"{name}{{{of}}}") for name in ("outrider_job_oom_kills", "outrider:group_oom_kills"))
-    return " or ".join(f"max by ({_GROUP}) ({count})" for count in counts)
-
-
-def _of_groups(exporters: str, nomads: str) -> str:
-    return f"max by ({_GROUP}) ({exporters} or on ({_GROUP}) {nomads} {LED})"
-
-
-def task_memory(of: str, seen: Seen = str) -> str:
-    """Return PromQL for the memory of each task. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
-    rss, usage = (seen(f"nomad_client_allocs_memory_{name}{{{of}}}") for name in ("rss", "usage"))
-    return f"({rss} > 0 or {usage})"
-
+TROUBLE_WORDS = (
+    (Trouble.UNKNOWN, "unknown", Color.UNKNOWN),
+    (Trouble.RECOVERING, "recovering", Color.CAUTION),
+    (Trouble.NOT_SERVING, "not serving", Color.CAUTION),
+    (Trouble.RUN_FAILED, "run failed", Color.BAD),
+    (Trouble.DOWN, "down", Color.BAD),
+)
 
 MEMORY_STEPS = ((None, Color.TEXT), (0.9, Color.CAUTION), (1, Color.BAD))
 """Thresholds for a task's memory use as a share of its reservation. Excess CPU is harmless, but may be throttled."""
@@ -49,25 +32,51 @@ DEPLOYMENT_WORDS = (
 )
 
 
-def deployment(of: str) -> str:
-    """Return PromQL for the state of each job's last deployment, by `DEPLOYMENT_WORDS`; only the exporter knows it."""
-    states = ((3, 'status="failed"'), (2, 'status="promotion"'), (1, 'status!~"failed|promotion"'))
-    found = [f"{value} * (outrider_job_deployment_seconds{{{status}, {of}}} >= bool 0)" for value, status in states]
-    return f"max by (namespace, exported_job) ({' or '.join(found)} or 0 * outrider_job_wanted{{{of}}})"
+def any_firing(matchers: str) -> str:
+    """Return PromQL for the alerts of both senders. An alert can have several series, so aggregate them."""
+    return f"({firing_in_serve(matchers)} or {firing_in_rules(matchers)})"
 
 
-def restarts(of: str, by: str) -> str:
-    """Return PromQL for how often tasks were restarted within the last hour.
+def paged_as_down(of: str) -> str:
+    """Return PromQL for the firing alerts that report a job as down."""
+    return any_firing(f'alertname="{alerts.JOB_DOWN.name}", {of}')
 
-    The counter exists only for a minute after a restart. Each step looks back one step, so that each appearance and each
-    increase counts once. The 45 s span a failed scrape, after which the series must not count as new.
+
+def unless_blind(of_serve: str) -> str:
+    """Return PromQL for the series *of_serve*, except those of a `serve` that cannot see the jobs or their checks."""
+    return f"({of_serve} unless on (instance) outrider_jobs_blind{{{WHERE}}})"
+
+
+def or_dash(expr: str, rows: str) -> str:
+    """Return PromQL for *expr*, and for `DASH` in each of *rows*. Aggregate it with `max`, so that a value wins.
+
+    This keeps a table's column from being empty; `column` says why that matters.
     """
-    last = f"last_over_time(nomad_client_allocs_restart{{{of}}}[45s]"
-    growth = f"{last}) - ({last} offset 30s) or 0 * {last}))"
-    return f"sum by ({by}) ( sum_over_time( clamp_min( {growth}, 0 )[1h:30s] ) )"
+    return f"{expr} or 0 * {rows} - {-UNKNOWN}"
 
 
-def job_is_down(of: str) -> str:
-    """Return PromQL that is 1 for each job that is down. *of* selects jobs, whose alerts may be turned off."""
-    paged = firing(f"{named(alerts.JOB_DOWN)}, {of}")
-    return f'group by (namespace, exported_job) ({paged} or outrider_job_state_seconds{{state="down", {of}}})'
+def deployment(of: str) -> str:
+    """Return PromQL whose maximum is the state of a job's last deployment, by `DEPLOYMENT_WORDS`. It needs `serve`."""
+    return (
+        f'0 * outrider_job_deployment_seconds{{status="failed", {of}}} + 3'
+        f' or 0 * outrider_job_deployment_seconds{{status="promotion", {of}}} + 2'
+        f" or 0 * outrider_job_deployment_seconds{{{of}}} + 1"
+        f" or 0 * outrider_job_wanted{{{of}}}"
+    )
+
+
+def task_memory(of: str, seen: Seen = str) -> str:
+    """Return PromQL for the memory of each task. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
+    rss, usage = (seen(f"nomad_client_allocs_memory_{name}{{{of}}}") for name in ("rss", "usage"))
+    return f"({rss} > 0 or {usage})"
+
+
+def restarts(of: str) -> str:
+    """Return PromQL for how often each task was restarted within the last hour. Use it only in instant queries.
+
+    The counter exists only for a minute after a restart. Zeros fill its gaps, so that `increase` counts each appearance.
+    The 45 s span a failed scrape, which must not look like a gap. `floor` drops what `increase` extrapolates.
+    """
+    counter = f"nomad_client_allocs_restart{{{of}}}"
+    without_gaps = f"max_over_time({counter}[45s]) or 0 * max_over_time({counter}[1h] @ end())"
+    return f"floor(increase(({without_gaps})[1h:30s]))"

@@ -1,132 +1,118 @@
 """Every job of a region, those with trouble first."""
 
-from functools import partial
-
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
 from dashboards.job_queries import (
+    DASH,
     DEPLOYMENT_WORDS,
     MEMORY_STEPS,
+    RUN_SUFFIX,
+    TROUBLE_WORDS,
+    any_firing,
     deployment,
-    job_is_down,
-    oom_kills,
+    or_dash,
+    paged_as_down,
     restarts,
-    running,
-    wanted,
+    unless_blind,
 )
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
     CLUSTER,
-    CRITICAL,
     LED,
-    NOTIFYING,
     REGION,
     SERVERS,
     SHOWN_MAX,
     TO_JOB,
+    UNKNOWN,
     WHERE,
     alerts_note,
     cell_steps,
-    column,
     counted,
-    firing,
     foremost,
     none_is_plain,
     versions_note,
 )
-from dashboards.state import jobs_are_seen, unless_outage
+from dashboards.state import unless_outage
 from telemetry.catalogue.metric import Unit
+from telemetry.catalogue.workload import Trouble
 
 _JOB = ("namespace", "exported_job")
 _BY_JOB = ", ".join(_JOB)
+_NAME = ("namespace", "name")
+_BY_NAME = ", ".join(_NAME)
 _ALL = f'{WHERE}, namespace=~"$namespace"'
 _MISSING = f"outrider:job_missing{{{_ALL}}}"
-_RUN = ".+/(periodic|dispatch)-.+"
-_RUNS = f'{_ALL}, exported_job=~"{_RUN}"'
-_NOT_RUNS = f'{_ALL}, exported_job!~"{_RUN}"'
+_TROUBLE = f"outrider_job_trouble{{{_ALL}}}"
+_LAST_RUN = f"outrider_job_run_start_seconds{{{_ALL}}}"
 
 _WATCHED = f"outrider_job_wanted{{{_ALL}}}"
-_SUMMARIZED = f'nomad_nomad_job_summary_running{{parent_id="", {_ALL}}} {LED}'
-_ROWS = f"group by ({_BY_JOB}) ({_WATCHED} or on ({_BY_JOB}) {_SUMMARIZED})"
-"""Every job by its ID, without the runs of periodic and parameterized jobs."""
-
-_column = partial(column, rows=_ROWS, by=_BY_JOB)
-_watched_column = partial(column, rows=f"group by ({_BY_JOB}) ({_SUMMARIZED})", by=_BY_JOB)
-"""A column whose query already has a value for every job that `serve` watches."""
+_SUMMARIZED = f'nomad_nomad_job_summary_running{{parent_id="", {_ALL}}}'
+_ROWS = f"({_WATCHED} or {_SUMMARIZED})"
+"""Every job, without the runs of periodic and parameterized jobs. Only a leader exports the summaries."""
 
 
-def _each(expr: str) -> str:
-    """Return PromQL for the sum of *expr* for each job. Runs count under their parent, which the job dashboard lists."""
-    # Without a distinguishing label, the runs of one job would be duplicate series.
-    apart = f'label_replace({expr}, "run", "$1", "exported_job", "({_RUN})")'
-    return f'sum by ({_BY_JOB}) (label_replace({apart}, "exported_job", "$1", "run", "(.+?)/(periodic|dispatch)-.+"))'
+def _cells(expr: str) -> str:
+    """Return PromQL for a column of the table of jobs."""
+    return f"max by ({_BY_JOB}) ({expr})"
 
 
-def _as_name(expr: str) -> str:
-    return f'label_replace({expr}, "name", "$1", "exported_job", "(.+)")'
+def _named(expr: str) -> str:
+    """Return PromQL for the sum of *expr* by `name`: the job's label without the suffix of a run."""
+    return f'sum by ({_BY_NAME}) (label_replace({expr}, "name", "$1", "exported_job", "(.+?){RUN_SUFFIX}"))'
 
 
-def _by_id(expr: str) -> str:
-    """Return PromQL for *expr* by each job's ID and `name`. Clients label their series with the name, which may differ."""
-    names = f"group by ({_BY_JOB}, name) (outrider_job_name{{{_ALL}}}) or {_as_name(_ROWS)}"
-    return f"{_as_name(expr)} * on (namespace, name) group_right () ({names})"
+def _allocations(of_serve: str, of_nomad: str) -> str:
+    """Return PromQL for a count of each job's allocations. Runs count under their parent.
+
+    It prefers the series of `serve`, because Nomad's series omit failed allocations that are not rescheduled yet.
+    """
+    groups = f"max by ({_BY_JOB}, task_group) ({of_serve})"
+    with_runs = f'label_replace({of_nomad} {LED}, "exported_job", "$1", "parent_id", "(.+)")'
+    return f"sum by ({_BY_JOB}) ({groups} or on ({_BY_JOB}) {with_runs})"
+
+
+def _alert_column(severity: str, legend: str, color: Color) -> Series:
+    alerts = any_firing(f'severity="{severity}", exported_job!="", {_ALL}')
+    return Series(_cells(or_dash(alerts, _ROWS)), legend, words=((1, "firing", color), DASH))
 
 
 def _share(used: str, reserved: str) -> str:
-    """Return PromQL for each job's usage as a share of its reservation. Only runs need the slow relabeling of `_each`."""
-    jobs = " / ".join(f"sum by ({_BY_JOB}) ({name}{{{_NOT_RUNS}}})" for name in (used, reserved))
-    runs = " / ".join(_each(f"{name}{{{_RUNS}}}") for name in (used, reserved))
-    return _by_id(f"{jobs} or {runs}")
-
-
-def _restarts() -> str:
-    """Return PromQL for each job's restarts. It is 0 only if restarts could be matched to the job by ID or name."""
-    jobs, runs = (f"outrider:task_memory_reserved_bytes{{{of}}}" for of in (_NOT_RUNS, _RUNS))
-    counts = _each(f"{restarts(_ALL, _BY_JOB)} or 0 * {runs}") + f" or 0 * group by ({_BY_JOB}) ({jobs})"
-    return f"{_by_id(counts)} or on ({_BY_JOB}) 0 * {_WATCHED}"
+    """Return PromQL for each job's usage as a share of its reservation. The inner sums leave fewer series to relabel."""
+    part, whole = (_named(f"sum by ({_BY_JOB}) ({name}{{{_ALL}}})") for name in (used, reserved))
+    return f"max by ({_BY_NAME}) ({part} / {whole})"
 
 
 def _peak(series: str) -> str:
     return f"max_over_time({series}[$__range] @ end())"
 
 
-def _most(name: str) -> str:
-    """Return PromQL for the jobs with the highest values of the metric *name* in the time range."""
-    series = f"{name}{{{_ALL}}}"
-    peaks = _each(_peak(series))
-    # Drop the other jobs first, because `_each` works on every series at every step. Runs match only after `_each`.
-    candidates = f"{foremost(series, peaks, _BY_JOB)} or {name}{{{_RUNS}}}"
-    return foremost(_each(candidates), peaks, _BY_JOB)
+def _most(series: str) -> Series:
+    """Return a line for each of the jobs with the highest *series* in the time range."""
+    return Series(foremost(_named(series), _named(_peak(series)), _BY_NAME), "{{namespace}} {{name}}")
+
+
+def _most_killed(name: str) -> Series:
+    """Return `_most` for a metric of kills. It has no runs, and two `serve` processes export the same kills."""
+    kills = f"{name}{{{_ALL}}}"
+    now, peak = (f"sum by ({_BY_JOB}) (max by ({_BY_JOB}, task_group) ({each}))" for each in (kills, _peak(kills)))
+    return Series(foremost(now, peak, _BY_JOB), "{{namespace}} {{exported_job}}")
 
 
 _FAILING = " or ".join(f"last_over_time(nomad_client_allocs_{event}{{{_ALL}}}[10m])" for event in ("restart", "failed"))
 
 _FAILED = f'max by ({_BY_JOB}) (outrider_job_deployment_seconds{{status="failed", {_ALL}}})'
 
-_KILLED = foremost(_each(oom_kills(_ALL)), _each(oom_kills(_ALL, _peak)), _BY_JOB)
-
-_SEEN = jobs_are_seen(WHERE)
+_DOWN = f"group by ({_BY_JOB}) ({paged_as_down(_ALL)} or {_TROUBLE} == {Trouble.DOWN})"
+_SEEN = unless_blind(f"outrider_jobs_left_out{{{WHERE}}}")
 _HAS_LEADER = unless_outage(f"outrider:leader{{{WHERE}}}", WHERE)
-_OF_SEEN_NAMESPACES = f"{_ROWS} and on (namespace) (outrider_namespace_seen_seconds{{{_ALL}}} and on () {_SEEN})"
 
+_STATE = or_dash(f"{_TROUBLE} or 0 * {unless_blind(f'({_WATCHED} or {_LAST_RUN})')}", _ROWS)
+_STATE_WORDS = (*TROUBLE_WORDS, (0, "ok", Color.TEXT), (UNKNOWN, "unknown", Color.UNKNOWN))
+"""The word "ok" is not green, because an alert about the job may fire all the same."""
 
-def _alerted(severity: str) -> str:
-    return firing(f'{severity}, exported_job!="", {_ALL}')
-
-
-_STATES = (
-    (6, "down", Color.BAD, job_is_down(_ALL)),
-    (5, "critical alert", Color.BAD, _alerted(CRITICAL)),
-    (4, "not serving", Color.CAUTION, f'outrider_job_state_seconds{{state!~"unknown|recovering", {_ALL}}}'),
-    (3, "warning", Color.CAUTION, _alerted(NOTIFYING)),
-    (2, "degraded", Color.CAUTION, _each(_MISSING)),
-    (1, "unknown", Color.UNKNOWN, f'outrider_job_state_seconds{{state="unknown", {_ALL}}}'),
-    (0, "no alert", Color.GOOD, _OF_SEEN_NAMESPACES),
-    (1, "unknown", Color.UNKNOWN, _ROWS),
-)
-"""A job gets the first state whose series exists. The table is sorted by the state's number."""
-_STATE = " or ".join(f"{value} * group by ({_BY_JOB}) ({expr})" for value, _, _, expr in _STATES)
-_STATE_WORDS = tuple(dict.fromkeys((value, word, color) for value, word, color, _ in _STATES))
+_MISSING_BY_JOB = f'label_replace({_named(_MISSING)}, "exported_job", "$1", "name", "(.+)")'
+_RUNNING = f"nomad_nomad_job_summary_running{{{_ALL}}}"
+_PLACED = f"{_RUNNING} + nomad_nomad_job_summary_starting{{{WHERE}}} + nomad_nomad_job_summary_queued{{{WHERE}}}"
 
 _SUMS = Row(
     "Summary",
@@ -139,7 +125,7 @@ _SUMS = Row(
                 "below begins with them."
             ),
             unit=Unit.COUNT,
-            series=(Series(f"count({job_is_down(_ALL)}) or 0 * group({_SEEN})", "jobs"),),
+            series=(Series(f"count({_DOWN}) or 0 * group({_SEEN})", "jobs"),),
             steps=none_is_plain(Color.BAD),
             width=4,
         ),
@@ -147,7 +133,7 @@ _SUMS = Row(
             title="Jobs below their count",
             description="Jobs that run fewer allocations than they ask for. The table below has them near the top.",
             unit=Unit.COUNT,
-            series=(Series(f"count({_each(_MISSING)}) or 0 * group({_SEEN} or {_HAS_LEADER})", "jobs"),),
+            series=(Series(f"count({_named(_MISSING)}) or 0 * group({_HAS_LEADER})", "jobs"),),
             steps=none_is_plain(Color.BAD),
             width=5,
         ),
@@ -186,42 +172,61 @@ _TABLE = Row(
         Panel(
             title="Jobs",
             description=(
-                "Each job's state, allocations, restarts within the last hour, and the share of its reserved CPU and "
-                "memory that it uses; a dash means unknown. Memory is that of each task's fullest allocation; states and "
-                "deployments need `serve`."
+                "Each job's state, alerts and allocations, and the start of a batch job's last run; a dash means none or "
+                "unknown. States, deployments and runs need `serve`."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
             columns=_JOB,
             series=(
-                Series(f"max by ({_BY_JOB}) ({_STATE})", "state", words=_STATE_WORDS),
-                _column(Series(_each(_MISSING), "missing", steps=cell_steps(Color.BAD)), otherwise=0),
-                Series(_each(running(_ALL)), "running"),
-                Series(_each(wanted(_ALL)), "wanted"),
-                _watched_column(Series(_restarts(), "restarts", steps=cell_steps(Color.CAUTION))),
-                _watched_column(Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS)),
-                _column(
-                    Series(
-                        _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
-                        "CPU",
-                        unit=Unit.RATIO,
-                        steps=cell_steps(Color.CAUTION),
-                    )
+                Series(_cells(_STATE), "state", unit=Unit.NONE, words=_STATE_WORDS),
+                _alert_column("critical", "critical alert", Color.BAD),
+                _alert_column("warning", "warning", Color.CAUTION),
+                Series(_cells(f"{_MISSING_BY_JOB} or 0 * {_ROWS}"), "missing", steps=cell_steps(Color.BAD)),
+                Series(_allocations(f"outrider_job_running{{{_ALL}}}", _RUNNING), "running"),
+                Series(_allocations(_WATCHED, _PLACED), "wanted"),
+                Series(
+                    _cells(or_dash(deployment(_ALL), _SUMMARIZED)), "last deployment", words=(*DEPLOYMENT_WORDS, DASH)
                 ),
-                _column(
-                    Series(
-                        _share("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
-                        "memory",
-                        unit=Unit.RATIO,
-                        steps=MEMORY_STEPS,
-                    )
-                ),
+                Series(_cells(or_dash(_LAST_RUN, _ROWS)), "last run", unit=Unit.UNIX_SECONDS, words=(DASH,)),
             ),
-            highest_first=("state", "missing", "restarts", "memory"),
+            highest_first=("critical alert", "state", "warning", "missing"),
             leads=(TO_JOB,),
             when_empty="-",
             width=24,
             height=13,
+        ),
+        Panel(
+            title="Restarts and usage by job",
+            description=(
+                "Each job's restarts within the last hour, and the share of its reserved CPU and memory that it uses. "
+                "Memory is that of each task's fullest allocation; clients report a job by its name, not its ID."
+            ),
+            unit=Unit.COUNT,
+            kind=PanelKind.TABLE,
+            columns=_NAME,
+            series=(
+                Series(
+                    _named(f"{restarts(_ALL)} or 0 * outrider:task_memory_reserved_bytes{{{_ALL}}}"),
+                    "restarts",
+                    steps=cell_steps(Color.CAUTION),
+                ),
+                Series(
+                    _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
+                    "CPU",
+                    unit=Unit.RATIO,
+                    steps=cell_steps(Color.CAUTION),
+                ),
+                Series(
+                    _share("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
+                    "memory",
+                    unit=Unit.RATIO,
+                    steps=MEMORY_STEPS,
+                ),
+            ),
+            highest_first=("restarts", "memory"),
+            when_empty="-",
+            width=24,
         ),
     ),
 )
@@ -235,7 +240,7 @@ _TIME = Row(
                 f"Allocations that do not run although their job asks for them, of the {SHOWN_MAX} jobs that lack most. "
                 "The first to rise is closest to the cause."
             ),
-            series=(Series(_most("outrider:job_missing"), "{{namespace}} {{exported_job}}"),),
+            series=(_most(_MISSING),),
             when_empty="none",
         ),
         Panel(
@@ -244,13 +249,16 @@ _TIME = Row(
                 f"Restarts of tasks in a row, of the {SHOWN_MAX} jobs with most. If many jobs restart at once, look for "
                 "what they share."
             ),
-            series=(Series(_most("nomad_client_allocs_restart"), "{{namespace}} {{exported_job}}"),),
+            series=(_most(f"nomad_client_allocs_restart{{{_ALL}}}"),),
             when_empty="none",
         ),
         Panel(
             title="Out-of-memory kills by job",
-            description=f"Tasks killed for lack of memory within the last hour, of the {SHOWN_MAX} jobs with most.",
-            series=(Series(_KILLED, "{{namespace}} {{exported_job}}"),),
+            description=(
+                f"Tasks killed for lack of memory within the last hour, of the {SHOWN_MAX} jobs with most. Without "
+                "`serve`, the number is a lower bound."
+            ),
+            series=(_most_killed("outrider_job_oom_kills"), _most_killed("outrider:group_oom_kills")),
             when_empty="none",
         ),
     ),

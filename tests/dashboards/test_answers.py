@@ -112,12 +112,13 @@ def test_no_elections_are_told_only_where_somebody_counts(answers):
 OF = f'{PLACE}, namespace="namespace", exported_job="job", task_group="web"'
 LISTED = series("outrider_job_wanted", "1x300", OF)
 ROW = '{namespace="namespace", exported_job="job"}'
+NAMED = '{namespace="namespace", name="job"}'
 
 
 def column(name):
-    """Return the query of a column of the table of jobs."""
-    [found] = [each for each in JOBS.panels if each.title == "Jobs"]
-    return next(each.expr for each in found.series if each.legend == name)
+    """Return the query of a column of the tables of jobs."""
+    tables = [each for each in JOBS.panels if each.columns]
+    return next(each.expr for table in tables for each in table.series if each.legend == name)
 
 
 @pytest.mark.parametrize(("has_exporter", "wanted"), [(True, 3), (False, 2)])
@@ -126,7 +127,7 @@ def test_what_a_job_is_to_have_is_known_without_the_exporter_too(answers, has_ex
     Nomad's series lack an allocation that failed and is not placed again yet. A former leader does not speak for a job,
     and runs that are over have no row.
     """
-    over = OF.replace('"job"', '"job/periodic-1"')
+    over = OF.replace('"job"', '"job/periodic-1"') + ', parent_id="job", periodic_id="1"'
     told = [
         series(f"nomad_nomad_job_summary_{state}", f"{value} {value}", f'{labels}, instance="{server}"')
         for state, count in {"running": 1, "starting": 0, "queued": 1}.items()
@@ -139,6 +140,72 @@ def test_what_a_job_is_to_have_is_known_without_the_exporter_too(answers, has_ex
     answers(column("running"), told, {"1m": [(ROW, 1)]})
     answers(column("wanted"), told, {"1m": [(ROW, wanted)]})
     answers(exprs(JOB, "Running and wanted allocations")[1], told, {"1m": [("{}", wanted)]})
+    answers(exprs(JOB, "Task groups")[0], told, {"1m": [('{task_group="web"}', wanted - 1)]})
+
+
+def test_the_allocations_of_runs_add_up_and_those_of_a_job_with_a_longer_id_do_not(answers):
+    runs = [
+        OF.replace('"job"', f'"job/dispatch-{number}"') + f', parent_id="job", dispatch_id="{number}"'
+        for number in (1, 2)
+    ]
+    told = [
+        series(f"nomad_nomad_job_summary_{state}", "1 1", labels)
+        for state in ("running", "starting", "queued")
+        for labels in (*runs, OF.replace('"job"', '"job-2"'))
+    ]
+    told.append(series("outrider:leader", "1 1"))
+
+    answers(column("wanted"), told, {"1m": [(ROW, 6), (ROW.replace('"job"', '"job-2"'), 3)]})
+    answers(exprs(JOB, "Running and wanted allocations")[1], told, {"1m": [("{}", 6)]})
+
+
+OF_JOB = f'{PLACE}, namespace="namespace", exported_job="job"'
+SUMMARIZED = series("nomad_nomad_job_summary_running", "1 1", OF)
+HAS_RUN = series("outrider_job_run_start_seconds", "1700000000 1700000000", OF_JOB)
+BLIND = series("outrider_jobs_blind", "1 1", f'{PLACE}, reason="no leader"')
+DOWN = series("outrider_job_trouble", "5 5", OF_JOB)
+
+
+@pytest.mark.parametrize(
+    ("given", "state"),
+    [
+        ([LISTED, SUMMARIZED], 0),
+        ([HAS_RUN, SUMMARIZED], 0),
+        ([LISTED, SUMMARIZED, DOWN], 5),
+        ([LISTED, BLIND, DOWN], 5),
+        ([LISTED, BLIND], -1),
+        ([HAS_RUN, SUMMARIZED, BLIND], -1),
+        ([SUMMARIZED], -1),
+    ],
+)
+def test_a_job_is_ok_only_while_serve_sees_it(answers, given, state):
+    answers(column("state"), given, {"1m": [(ROW, state)]})
+
+
+def test_a_job_that_is_down_counts_and_is_red_without_an_alert(answers):
+    """Its owner has turned the alerts off."""
+    answers(exprs(JOBS, "Jobs down")[0], [DOWN], {"1m": [("{}", 1)]})
+    answers(exprs(JOB, "Running allocations")[2], [DOWN], {"1m": [("{}", -5)]})
+
+
+def test_the_table_shows_when_the_last_run_of_a_batch_job_started(answers):
+    """In milliseconds, as Grafana reads a date. Any other job has a dash."""
+    table = panel(JOBS, "Jobs")
+    [expr] = [target["expr"] for target in table["targets"] if target["legendFormat"] == "last run"]
+    [own] = [each for each in table["fieldConfig"]["overrides"] if each["matcher"]["options"] == "last run"]
+    [mapping] = next(each["value"] for each in own["properties"] if each["id"] == "mappings")
+
+    answers(expr, [SUMMARIZED, HAS_RUN], {"1m": [(ROW, 1.7e12)]})
+    answers(expr, [SUMMARIZED], {"1m": [(ROW, -1000)]})
+    assert "-" == mapping["options"]["-1000"]["text"]
+
+
+@pytest.mark.parametrize(("event", "status"), [("failed", 2), ("complete", 0), ("restart", 1)])
+def test_a_task_that_has_ended_is_not_called_started_while_its_resources_linger(answers, event, status):
+    task = f'{OF}, task="t", alloc_id="a", instance="c"'
+    told = [series(f"nomad_client_allocs_{name}", "1 1", task) for name in ("cpu_allocated", event)]
+
+    answers(exprs(JOB, "Allocations")[1], told, {"1m": [('{alloc_id="a", task="t", instance="c"}', status)]})
 
 
 def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
@@ -160,8 +227,8 @@ def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
         for name, value in zip(names, values, strict=True)
     ]
 
-    answers(column("CPU"), [*told, LISTED], {"1m": [(ROW, 0.3)]})
-    answers(column("memory"), [*told, LISTED], {"1m": [(ROW, 0.25)]})
+    answers(column("CPU"), told, {"1m": [(NAMED, 0.3)]})
+    answers(column("memory"), told, {"1m": [(NAMED, 0.25)]})
 
 
 def test_runs_count_under_their_parent(answers):
@@ -174,14 +241,13 @@ def test_runs_count_under_their_parent(answers):
         for run, value in zip(runs, pair, strict=True)
     ]
     told += [series("nomad_client_allocs_restart", f"{n} {n}", OF.replace('"job"', f'"{n}"')) for n in range(21, 34)]
-    highest = [(ROW, 40), *((ROW.replace('"job"', f'"{n}"'), n) for n in range(23, 34))]
+    highest = [(NAMED, 40), *((NAMED.replace('"job"', f'"{n}"'), n) for n in range(23, 34))]
     reserved = series("outrider:task_memory_reserved_bytes", "1 1", runs[0])
-    without_serve = [series("nomad_nomad_job_summary_running", "0 0", OF), series("outrider:leader", "1 1")]
 
-    answers(column("CPU"), [*told, LISTED], {"1m": [(ROW, 0.25)]})
+    answers(column("CPU"), told, {"1m": [(NAMED, 0.25)]})
     answers(exprs(JOBS, "Task restarts by job")[0], told, {"1m": highest})
-    answers(column("restarts"), [*without_serve, reserved], {"1m": [(ROW, 0)]})
-    answers(column("restarts"), without_serve, {"1m": [(ROW, -1)]})
+    answers(column("restarts"), [reserved], {"1m": [(NAMED, 0)]})
+    answers(column("restarts"), [SUMMARIZED], {"1m": []})
 
 
 @pytest.mark.parametrize(("rss", "used"), [("30 30", 30), ("0 0", 50), ("_ _", 50)])
@@ -192,10 +258,13 @@ def test_memory_is_the_usage_where_nomad_reports_no_rss(answers, rss, used):
         series(f"nomad_client_allocs_memory_{name}", values, task)
         for name, values in {"rss": rss, "usage": "50 50", "allocated": "100 100"}.items()
     ]
-    allocation = 'allocation="0123abcd", task="t"'
+    of_rss, of_usage, _ = exprs(JOB, "Memory usage by allocation")
+    line = [('{allocation="0123abcd", task="t"}', used)]
+    row = '{alloc_id="0123abcd-1", task="t", instance="instance"}'
 
-    answers(exprs(JOB, "Memory usage by allocation")[0], told, {"1m": [(f"{{{allocation}}}", used)]})
-    answers(exprs(JOB, "Allocations")[-1], told, {"1m": [(f'{{{allocation}, instance="instance"}}', used / 100)]})
+    answers(of_rss, told, {"1m": line if used == 30 else []})
+    answers(of_usage, told, {"1m": line if used == 50 else []})
+    answers(exprs(JOB, "Allocations")[-1], told, {"1m": [(row, used / 100)]})
     answers(exprs(CLIENTS_WORK, "Task memory usage")[0], told, {"1m": [('{exported_job="job", task="t"}', used)]})
 
 
@@ -215,15 +284,23 @@ def test_restarts_are_counted_although_their_counter_ends_after_a_minute(answers
         series("nomad_client_allocs_restart", "5 stale _x100 1 2 stale _x20 1 stale", f'{OF}, task="t", alloc_id="a"'),
         series("nomad_client_allocs_restart", "_x110 1 stale", f'{OF}, task="t", alloc_id="b"'),
     ]
+    reserved = series("outrider:task_memory_reserved_bytes", "1x300", OF)
 
-    answers(column("restarts"), [*told, LISTED], {"140m": [(ROW, 4)], "250m": [(ROW, 0)]})
+    answers(column("restarts"), [*told, reserved], {"140m": [(NAMED, 4)], "250m": [(NAMED, 0)]})
+    answers(exprs(JOB, "Task restarts")[0], told, {"140m": [("{}", 4)]})
 
 
 def test_a_restart_counts_if_its_client_dies_seconds_later(answers):
     """The series begins and ends between two steps of the subquery."""
     told = series("nomad_client_allocs_restart", "_x7 1 1 stale", f'{OF}, task="t", alloc_id="a"')
 
-    answers(column("restarts"), [told, LISTED], {"5m": [(ROW, 1)]}, interval="5s")
+    answers(column("restarts"), [told], {"5m": [(NAMED, 1)]}, interval="5s")
+
+
+def test_a_failed_scrape_adds_no_restart(answers):
+    told = series("nomad_client_allocs_restart", "_x7 1 2 stale 2 2 stale", f'{OF}, task="t", alloc_id="a"')
+
+    answers(column("restarts"), [told], {"10m": [(NAMED, 2)]}, interval="15s")
 
 
 @pytest.mark.parametrize(("status", "value"), [("running", 1), ("promotion", 2), ("failed", 3), ("", 0)])

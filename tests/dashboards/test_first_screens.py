@@ -35,6 +35,7 @@ PROMTOOLS, _ = find_or_explain("promtool")
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)]
 
 RED, GREEN, GREY = (css(color.value) for color in (Color.BAD, Color.GOOD, Color.UNKNOWN))
+BLUE = css(Color.PLAIN.value)
 DOCUMENTS = {board.view: document_of(board, SHIPPED) for board in DASHBOARDS}
 RECORDING = json.loads(gzip.decompress(recording.FILE.read_bytes()))
 NOW = RECORDING["moments"]["healthy"]
@@ -240,7 +241,6 @@ def test_nothing_is_green_during_a_lost_quorum(screen, sender):
         ("NomadTwoLeaders", views.CLUSTER, "Leader", "two leaders"),
         ("NomadManyClientsDown", views.CLIENTS, "Clients alive", "2 of 2"),
         ("NomadZoneDown", views.CLIENTS, "Clients alive", "2 of 2"),
-        ("NomadJobDown", views.JOB, "Running allocations", "3 of 3"),
     ],
 )
 def test_the_tile_about_the_subject_of_a_page_is_red(screen, sender, alert, view, title, text):
@@ -253,12 +253,13 @@ def test_a_job_that_pages_leads_the_table_and_is_nowhere_green(screen, sender):
     jobs, job = (screen(view, f"NomadJobDown-{sender}") for view in (views.JOBS, views.JOB))
     first, second, *_ = jobs.rows("Jobs")
 
-    assert [("default", ""), ("web", ""), ("down", RED)] == first[:3]
+    assert ["default", "web"] == [text for text, _ in first[:2]]
+    assert (("firing", RED), ("-", GREY)) == (first[3], second[3])
     assert [CRITICAL_ALERTS, "Jobs down"] == list(jobs.panels)[:2]
     assert [("1", RED)] == jobs.tiles("Jobs down")
-    assert GREEN not in dict(first).values()
-    assert ("no alert", GREEN) == second[2]
-    assert ({"Jobs"}, set()) == (jobs.green(), job.green())
+    assert [("3", BLUE), ("3", BLUE), ("down", RED)] == job.tiles("Running allocations")
+    assert "ok" == second[2][0]
+    assert (set(), set()) == (jobs.green(), job.green())
 
 
 @pytest.mark.parametrize("view", DOCUMENTS, ids=lambda view: view.uid)
@@ -274,7 +275,7 @@ def test_jobs_that_no_serve_sees_are_grey(screen, cluster):
 
     assert {("unknown", GREY)} == {row[2] for row in jobs.rows("Jobs")}
     assert [("no data", GREY)] == jobs.tiles("Jobs down")
-    assert [("3 of 3", GREY)] == job.tiles("Running allocations")
+    assert [("3", BLUE), ("3", BLUE), ("unknown", GREY)] == job.tiles("Running allocations")
     assert (set(), set()) == (jobs.green(), job.green())
 
 
@@ -295,7 +296,7 @@ def test_the_healthy_cluster_reads_as_it_was_set_up(screen):
     assert ["server-1", "server-2", "server-3"] == sorted([leader, *(each.name for each in followers)])
     assert [("1", GREEN)] == cluster.tiles("Failures tolerated")
     assert re.fullmatch(r"\d+\.\d+\.\d+ 3", " ".join(text for text, _ in versions[2:]))
-    assert [("3 of 3", GREEN)] == screen(views.JOB, "healthy").tiles("Running allocations")
+    assert [("3", BLUE), ("3", BLUE)] == screen(views.JOB, "healthy").tiles("Running allocations")
 
 
 @pytest.mark.parametrize("view", OF_RULES_ONLY, ids=lambda view: view.uid)

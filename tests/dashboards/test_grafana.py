@@ -142,19 +142,39 @@ def test_links_choose_values_that_their_dashboard_offers(shown, asked):
 
 def test_each_job_has_one_row_with_its_runs_and_its_zeros(shown):
     """The job api has another name, export has two dispatched runs, and 2024 looks like a number."""
-    rows = table(shown, Opened(JOBS, HEALTHY), "Jobs", "job", "missing", "running", "wanted", "restarts")
+    rows = table(shown, Opened(JOBS, HEALTHY), "Jobs", "job", "missing", "running", "wanted")
 
     assert ["2024", "api", "checkout", "export", "logs", "report", "search", "web"] == [row[0] for row in rows]
-    assert ("api", "0", "2", "2", "0") in rows
-    assert ("export", "0", "2", "2", "0") in rows
+    assert ("api", "0", "2", "2") in rows
+    assert ("export", "0", "2", "2") in rows
 
 
-@pytest.mark.parametrize(("cluster", "restarts"), [(CLUSTER, "1 orange"), (WITHOUT_EXPORTER, "- gray")])
-def test_the_tasks_of_a_named_job_are_found_through_the_exporter(shown, cluster, restarts):
-    """Without it the job still has one row, which does not claim 0 restarts."""
-    rows = table(shown, Opened(JOBS, BROKEN, cluster=cluster), "Jobs", "job", "restarts")
+@pytest.mark.parametrize("cluster", [CLUSTER, WITHOUT_EXPORTER])
+def test_the_restarts_of_a_named_job_are_listed_under_its_name(shown, cluster):
+    rows = table(shown, Opened(JOBS, BROKEN, cluster=cluster), "Restarts and usage by job", "name", "restarts")
 
-    assert [("api", restarts)] == [row for row in rows if "api" in row[0].lower()]
+    assert [("Public API", "1 orange")] == [row for row in rows if "api" in row[0].lower()]
+
+
+def test_only_batch_jobs_have_a_last_run(shown):
+    rows = table(shown, Opened(JOBS, BROKEN), "Jobs", "job", "last run")
+
+    assert ["export", "import", "report"] == [job for job, last_run in rows if last_run != "- gray"]
+
+
+@pytest.mark.parametrize(
+    ("opened", "expected"),
+    [
+        (Opened(JOB, HEALTHY), ["3 blue", "3 blue"]),
+        (Opened(JOB, HEALTHY, cluster=WITHOUT_EXPORTER), ["3 blue", "3 blue", "unknown gray"]),
+        (Opened(JOB, BROKEN, "search"), ["2 blue", "3 blue", "too few red"]),
+        (Opened(JOB, BROKEN, "gone"), ["no such job gray"]),
+    ],
+)
+def test_a_tile_beside_the_counts_says_what_is_wrong(shown, opened, expected):
+    rows = shown[opened, "Running allocations"]["rows"]
+
+    assert expected == [f"{cell['text']} {cell['color']}" for row in rows for cell in row.values()]
 
 
 def test_a_job_with_too_few_allocations_is_missing_some(shown):
@@ -168,11 +188,6 @@ def test_a_job_with_too_few_allocations_is_missing_some(shown):
 @pytest.mark.parametrize(
     ("opened", "title", "expected"),
     [
-        (Opened(JOB, HEALTHY), "Running allocations", ("3 of 3", "green")),
-        (Opened(JOB, BROKEN, "search"), "Running allocations", ("2 of 3", "red")),
-        (Opened(JOB, BROKEN, "billing"), "Running allocations", ("0 of 1", "red")),
-        (Opened(JOB, BROKEN, "import"), "Running allocations", ("0 of 0", "blue")),
-        (Opened(JOB, BROKEN, "gone"), "Running allocations", ("no such job", "gray")),
         (Opened("outrider-cluster", HEALTHY), "Servers alive", ("3 of 3", "green")),
         (Opened("outrider-cluster", OUTAGE), "Servers alive", ("1 of 3", "red")),
         (Opened("outrider-cluster", OUTAGE), "Failures tolerated", ("quorum lost", "red")),
@@ -183,7 +198,7 @@ def test_a_job_with_too_few_allocations_is_missing_some(shown):
     ],
 )
 def test_too_few_are_not_shown_in_a_calm_color(shown, opened, title, expected):
-    """Allocations, servers and clients."""
+    """Servers and clients."""
     [row] = shown[opened, title]["rows"]
 
     assert [expected] == [(cell["text"], cell["color"]) for cell in row.values()]
@@ -192,16 +207,19 @@ def test_too_few_are_not_shown_in_a_calm_color(shown, opened, title, expected):
 @pytest.mark.parametrize(
     ("opened", "expected"),
     [
-        (Opened(JOB, HEALTHY), {"running"}),
-        (Opened(JOB, BROKEN, "api"), {"running"}),
-        (Opened(JOB, BROKEN, "checkout"), {"complete blue", "restarting orange"}),
+        (Opened(JOB, HEALTHY), {"started"}),
+        (Opened(JOB, BROKEN, "api"), {"started"}),
+        (Opened(JOB, BROKEN, "checkout"), {"complete blue", "started"}),
         (Opened(JOB, BROKEN, "import"), {"failed red"}),
-        (Opened(JOB, OUTAGE), {"client down red", "running"}),
     ],
 )
 def test_allocations_have_a_status(shown, opened, expected):
     """The tasks of checkout's old version were stopped, and those of the new one fail again and again."""
     assert expected == {status for [status] in table(shown, opened, "Allocations", "status")}
+
+
+def test_allocations_on_a_dead_client_are_marked(shown):
+    assert {"down red", "- gray"} == {client for [client] in table(shown, Opened(JOB, OUTAGE), "Allocations", "client")}
 
 
 @pytest.mark.parametrize(

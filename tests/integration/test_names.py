@@ -98,11 +98,11 @@ def series(number, name):
     failures["labels"] = labels | {"task": "-t;"}
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}
-    for record in ("outrider_job_running", "outrider_job_wanted", "nomad_nomad_job_summary_running"):
+    for state, count in {"running": number + 1, "starting": 0, "queued": 0}.items():
+        summary = {"record": f"nomad_nomad_job_summary_{state}", "expr": f"vector({count})"}
         jobs = (name, f"{name}/periodic-1", f"{name}/other")
-        rules += [
-            {"record": record, "expr": f"vector({number + 1})", "labels": place | {"exported_job": job}} for job in jobs
-        ]
+        rules += [summary | {"labels": place | {"exported_job": job}} for job in jobs]
+    rules.append({"record": "outrider:leader", "expr": "vector(1)", "labels": place})
     return rules
 
 
@@ -436,7 +436,7 @@ def test_the_preview_shows_one_job_and_its_name_as_text(prometheus):
         assert 'class="failed"' not in page, name
         assert Shown(pages[0]).tags == Shown(page).tags, name
         assert f">{html.escape(name)}</td>" in page
-        assert f'<div class="stat-value">{2 * (number + 1)} of {2 * (number + 1)}</div>' in page, name
+        assert 2 == page.count(f'<div class="stat-value">{2 * (number + 1)}</div>'), name
 
 
 ALLOCATION, NODE = "54624495-1c36-932a-c986-29d011b39632", "cfef12ce-ddcc-3d83-e15c-c30de4b45557"
