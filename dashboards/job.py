@@ -43,11 +43,16 @@ also accepts quotes and line breaks.
 """
 _OF = f"{_NAMESPACE}, exported_job=~`${{job:regex}}{RUN_SUFFIX}`"
 """Selects the job and, for a periodic or parameterized job, its runs."""
-_OF_TASKS = f"{_NAMESPACE}, exported_job=~`(${{job:regex}}|${{alias:regex}}){RUN_SUFFIX}`"
+_ID_OR_NAME = f"exported_job=~`(${{job:regex}}|${{alias:regex}}){RUN_SUFFIX}`"
+_OF_TASKS = f"{_NAMESPACE}, {_ID_OR_NAME}"
 """Selects the job and its runs in client metrics, which are labelled with the job's name instead of its ID."""
 _ROUGHLY = 'cluster="$cluster", exported_job=~`${job:regex}.*`'
-_ROUGHLY_TASKS = 'cluster="$cluster", namespace="$namespace"'
-"""Shorter matchers that select too much. They suit an operand that is joined on all labels to an exact one."""
+_ROUGHLY_TASKS = f'cluster="$cluster", {_ID_OR_NAME}'
+_ANY_JOB = 'cluster="$cluster", namespace="$namespace"'
+"""Shorter matchers that select too much. They suit an operand that is joined on all labels to an exact one.
+
+`_ANY_JOB` reads too many series for a graph.
+"""
 
 _TASK = ("alloc_id", "task", "instance")
 
@@ -113,7 +118,8 @@ def _reserved(name: str) -> Series:
 
 _CPU, _RSS = _of_tasks("cpu_total_ticks"), _of_tasks("memory_rss")
 _WITHOUT_RSS = (
-    f"nomad_client_allocs_memory_usage{{{_ROUGHLY_TASKS}}} and {_largest(_of_tasks('memory_usage'))} unless {_RSS} > 0"
+    f"nomad_client_allocs_memory_usage{{{_ROUGHLY_TASKS}}} and {_largest(_of_tasks('memory_usage'))}"
+    f" unless nomad_client_allocs_memory_rss{{{_ROUGHLY_TASKS}}} > 0"
 )
 """Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
 
@@ -383,7 +389,7 @@ _ALLOCATIONS = Row(
                     words=(DASH,),
                 ),
                 Series(
-                    _cells(or_dash(f"{task_memory(_ROUGHLY_TASKS)} / {_of_tasks('memory_allocated')}", _HAS_RUN)),
+                    _cells(or_dash(f"{task_memory(_ANY_JOB)} / {_of_tasks('memory_allocated')}", _HAS_RUN)),
                     "memory",
                     unit=Unit.RATIO,
                     steps=MEMORY_STEPS,

@@ -33,6 +33,8 @@ NOT_LIVED: Mapping[str, str] = {
     "nomad_client_allocations_pending": "a task starts in milliseconds; a scrape that meets one that waits is luck",
     "nomad_client_allocations_migrating": "a client of ours moves no disks",
     "outrider_job_": "these need faults of jobs that this life lacks; `make dashboards-grafana` has a recording of some",
+    "outrider:group_oom_kills": "the rule records nothing in a region with `serve`",
+    "unless nomad_client_allocs_memory_rss": "a client of ours reports the RSS of every task",
     "outrider-job: Alerts": "the job that is asked about may have no alert",
     ": Critical alerts: ": "nothing may page in this life; `test_first_screens.py` has every page",
     "9 * group by (alertname)": "these bars need a page, too",
