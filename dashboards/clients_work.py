@@ -2,6 +2,7 @@
 
 from alert_rules.texts import views
 from dashboards.banner import critical_alerts
+from dashboards.job_queries import task_memory
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLIENT,
@@ -20,7 +21,6 @@ from dashboards.selecting import (
     no_data,
     none_is_plain,
     share,
-    task_memory,
 )
 from dashboards.shared import FIRING_WORD, NEEDS_OURS, alert_bars
 from dashboards.state import clients_alive, named

@@ -6,10 +6,10 @@ from alert_rules.texts import views
 from dashboards.banner import critical_alerts
 from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series, stat
 from dashboards.selecting import (
+    DASH,
     NOT_OF_JOBS,
     NOTIFYING,
     UNKNOWN,
-    UNKNOWN_WORD,
     WARNING,
     alert_notes,
     any_firing,
@@ -115,7 +115,7 @@ _TABLES = Row(
                 ),
                 # The columns that a phone has no room for come last.
                 Series(tolerated(_WHERE), "failures tolerated", words=TOLERATED_WORDS, steps=TOLERATED_STEPS),
-                Series(_ALERTS, "alerts", steps=none_is_good(Color.BAD), words=(UNKNOWN_WORD,)),
+                Series(_ALERTS, "alerts", steps=none_is_good(Color.BAD), words=(DASH,)),
                 Series(_each(f"outrider:servers_up{{{_WHERE}}}"), "servers alive"),
                 Series(_each(f"outrider:servers_expected{{{_WHERE}}}"), "servers expected"),
                 Series(_each(f"outrider:clients_targeted{{{_WHERE}}}"), "clients"),

@@ -48,11 +48,6 @@ def any_firing(matchers: str) -> str:
     return f"({firing_in_serve(matchers)} or {firing_in_rules(matchers)})"
 
 
-def firing(matchers: str) -> str:
-    """Return `any_firing`."""
-    return any_firing(matchers)
-
-
 def marked_alerts(matchers: str) -> str:
     """Return an annotation query for the alerts that *matchers* select, also for those between two steps."""
     seen = f"last_over_time({any_firing(matchers)}[$__interval:{NOTE_STEP}])"
@@ -128,7 +123,7 @@ def cell_steps(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
 
 UNKNOWN = -1
 """The value of a cell for which Prometheus has nothing. It is shown as a dash, and sorts below 0."""
-UNKNOWN_WORD = (UNKNOWN, "-", Color.UNKNOWN)
+DASH = (UNKNOWN, "-", Color.UNKNOWN)
 
 
 def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> Series:
@@ -137,7 +132,7 @@ def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> S
     The column must not be empty. Grafana joins a table's queries by the labels that all results have. An empty result
     has no labels, so Grafana would compare every row with every other row.
     """
-    words = (*series.words, UNKNOWN_WORD) if otherwise == UNKNOWN else series.words
+    words = (*series.words, DASH) if otherwise == UNKNOWN else series.words
     return replace(series, expr=f"max by ({by}) ({series.expr} or on ({by}) {otherwise} * {rows})", words=words)
 
 
@@ -155,29 +150,6 @@ def share(value: int, part: str, whole: str) -> Series:
     """Return a tile that reads "2 of 3", in the color of *value*. It is there while *part* has a series."""
     both = f'count_values("part", {part}) * on () group_left (whole) count_values("whole", {whole})'
     return Series(f"{value} * {both}", "{{part}} of {{whole}}")
-
-
-def with_text(expr: str, text: str, label: str = "text") -> str:
-    """Return PromQL for *expr* with *text* in *label*, for a stat that shows names."""
-    return f'label_replace({expr}, "{label}", "{text}", "", "")'
-
-
-def or_no_data(expr: str, label: str = "text") -> str:
-    """Return PromQL for *expr*, or else -2 with the name "no data". Grafana leaves a stat blank that has no name to show."""
-    return f"{expr} or on () {with_text('vector(-2)', 'no data', label)}"
-
-
-def out_of(part: str, whole: str, verdict: str, otherwise: str = "") -> Series:
-    """Return the series of a stat that reads "2 of 3"; the value of *verdict* gives its color.
-
-    Each of the three queries returns one series without labels. If they return nothing although the region has data,
-    the stat reads *otherwise* and has the value -2.
-    """
-    both = f'count_values("part", {part}) * on () group_left (whole) count_values("whole", {whole})'
-    found = f'label_join({both}, "text", " of ", "part", "whole") * on () group_left () ({verdict})'
-    if otherwise:
-        found += f" or on () -2 * {with_text(f'group(outrider:servers_expected{{{WHERE}}})', otherwise)}"
-    return Series(or_no_data(found), "{{text}}")
 
 
 SHOWN_MAX = 12
@@ -270,67 +242,3 @@ def mean(series: str, matchers: str, by: str = "") -> str:
 def _quotient(series: str, by: str, read: Callable[[str], str]) -> str:
     parts = (read(f"{series}_{part}") for part in ("sum", "count"))
     return " / ".join(f"sum by ({by}) ({part})" if by else part for part in parts)
-
-
-# Queries about jobs. *of* has the matchers that select the jobs.
-
-_GROUP = "namespace, exported_job, task_group"
-
-
-def wanted(of: str) -> str:
-    """Return PromQL for the desired number of allocations of each task group.
-
-    It prefers the exporter's series, because Nomad's series omit failed allocations that are not rescheduled yet.
-    """
-    placed = " + ".join(f"nomad_nomad_job_summary_{state}{{{of}}}" for state in ("running", "starting", "queued"))
-    return _of_groups(f"outrider_job_wanted{{{of}}}", placed)
-
-
-def running(of: str) -> str:
-    """Return PromQL for how many allocations of each task group run."""
-    return _of_groups(f"outrider_job_running{{{of}}}", f"nomad_nomad_job_summary_running{{{of}}}")
-
-
-def oom_kills(of: str, seen: Seen = _as_it_is) -> str:
-    """Return PromQL for how many tasks of each group were killed for lack of memory within the last hour."""
-    counts = (seen(f"{name}{{{of}}}") for name in ("outrider_job_oom_kills", "outrider:group_oom_kills"))
-    return " or ".join(f"max by ({_GROUP}) ({count})" for count in counts)
-
-
-def _of_groups(exporters: str, nomads: str) -> str:
-    return f"max by ({_GROUP}) ({exporters} or on ({_GROUP}) {nomads} {LED})"
-
-
-def task_memory(of: str, seen: Seen = _as_it_is) -> str:
-    """Return PromQL for the memory of each task. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
-    rss, usage = (seen(f"nomad_client_allocs_memory_{name}{{{of}}}") for name in ("rss", "usage"))
-    return f"({rss} > 0 or {usage})"
-
-
-MEMORY_STEPS = ((None, Color.TEXT), (0.9, Color.CAUTION), (1, Color.BAD))
-"""Thresholds for a task's memory use as a share of its reservation. Excess CPU is harmless, but may be throttled."""
-
-DEPLOYMENT_WORDS = (
-    (0, "complete", Color.PLAIN),
-    (1, "in progress", Color.PLAIN),
-    (2, "needs promotion", Color.CAUTION),
-    (3, "failed", Color.BAD),
-)
-
-
-def deployment(of: str) -> str:
-    """Return PromQL for the state of each job's last deployment, by `DEPLOYMENT_WORDS`; only the exporter knows it."""
-    states = ((3, 'status="failed"'), (2, 'status="promotion"'), (1, 'status!~"failed|promotion"'))
-    found = [f"{value} * (outrider_job_deployment_seconds{{{status}, {of}}} >= bool 0)" for value, status in states]
-    return f"max by (namespace, exported_job) ({' or '.join(found)} or 0 * outrider_job_wanted{{{of}}})"
-
-
-def restarts(of: str, by: str) -> str:
-    """Return PromQL for how often tasks were restarted within the last hour.
-
-    The counter exists only for a minute after a restart. Each step looks back one step, so that each appearance and each
-    increase counts once. The 45 s span a failed scrape, after which the series must not count as new.
-    """
-    last = f"last_over_time(nomad_client_allocs_restart{{{of}}}[45s]"
-    growth = f"{last}) - ({last} offset 30s) or 0 * {last}))"
-    return f"sum by ({by}) ( sum_over_time( clamp_min( {growth}, 0 )[1h:30s] ) )"

@@ -5,7 +5,7 @@ rules follow from these metrics, so they add nothing. Each query takes the match
 """
 
 from dashboards.panel import Color
-from dashboards.selecting import firing, firing_in_rules, firing_in_serve
+from dashboards.selecting import firing_in_rules, firing_in_serve
 from telemetry.alerting import alerts
 from telemetry.alerting.definition import AlertDefinition
 
@@ -87,9 +87,3 @@ def alert_counts(matchers: str, where: str) -> str:
     of_rules = f"count by (cluster, region, alertname) ({firing_in_rules(matchers)})"
     none = f"0 * outrider:servers_expected{{{where}}} unless on {_REGION} {serve_is_blind(where)}"
     return f"max without (instance) ({of_each_serve}) or {of_rules} or {none}"
-
-
-def job_is_down(of: str) -> str:
-    """Return PromQL that is 1 for each job that is down. *of* selects jobs, whose alerts may be turned off."""
-    paged = firing(f"{named(alerts.JOB_DOWN)}, {of}")
-    return f'group by (namespace, exported_job) ({paged} or outrider_job_state_seconds{{state="down", {of}}})'

@@ -112,7 +112,11 @@ CRASH_LOOPING = decided(
     summary=group_summary("keeps failing"),
     description=CAUSE,
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
-    see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
+    see_also=(
+        Also(
+            JOBS, ("Failing tasks", "Task restarts by job", "Restarts and usage by job"), "whether other jobs fail, too"
+        ),
+    ),
     fault="crash-looping-task",
 )
 

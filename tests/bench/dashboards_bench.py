@@ -201,6 +201,12 @@ def compare(
     return silent
 
 
+def _panels_without_answer(asked: Sequence[Question], empty: Sequence[str]) -> set[str]:
+    """The queries of a panel can exclude each other, so one answer is enough."""
+    answered = {each.name.partition(".")[0] for each in asked if each.name not in empty}
+    return {name.partition(".")[0] for name in empty} - answered
+
+
 def main() -> int:
     """Print the figures for every Prometheus that is found."""
     clients = int(sys.argv[1]) if len(sys.argv) > 1 else sized(CLIENTS, 12)
@@ -217,7 +223,8 @@ def main() -> int:
             asked = questions(dashboard, end)
             for each in sized(prometheuses, prometheuses[-1:]):
                 progress(f"sending the {len(asked)} queries of {dashboard.uid} to {each}")
-                silent |= {f"{each}: {name}" for name in run(each, folder / "blocks", folder, asked, end, dashboard)}
+                empty = run(each, folder / "blocks", folder, asked, end, dashboard)
+                silent |= {f"{each}: {panel}" for panel in _panels_without_answer(asked, empty)}
     for each in sorted(silent):
         print(f"no answer: {each}", file=sys.stderr)
     return int(bool(silent))
