@@ -5,16 +5,15 @@ from dashboards.banner import critical_alerts
 from dashboards.job_queries import task_memory
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
+    ALERT_NOTES,
     CLIENT,
     CLIENTS,
     CLUSTER,
-    NOT_OF_JOBS,
     PICKED,
     REGION,
     SHOWN_MAX,
     WHERE,
     Seen,
-    alert_notes,
     foremost,
     highest,
     last,
@@ -319,6 +318,6 @@ CLIENTS_WORK = Dashboard(
             has_all=True,
         ),
     ),
-    notes=alert_notes(f"{NOT_OF_JOBS}, {WHERE}"),
+    notes=ALERT_NOTES,
     rows=(_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS),
 )

@@ -80,8 +80,9 @@ NOT_OF_JOBS = 'exported_job=""'
 """Excludes job alerts. On a large cluster some job alert is always firing, and would annotate every graph."""
 
 _LEADER = f"outrider:leader{{{WHERE}}}"
+ALERT_NOTES = alert_notes(f"{NOT_OF_JOBS}, {WHERE}")
 NOTES = (
-    *alert_notes(f"{NOT_OF_JOBS}, {WHERE}"),
+    *ALERT_NOTES,
     Note(
         "New leaders",
         # `$__interval` is one step of the graph, so that each change is marked once.

@@ -184,7 +184,7 @@ def _dashboard(panels: Sequence[Panel], settings: RuleSettings) -> str:
         view=_VIEW,
         description="",
         choices=(selecting.CLUSTER, selecting.REGION),
-        notes=(selecting.ALERTS_NOTE,),
+        notes=selecting.ALERT_NOTES,
         rows=(drawn.Row("Panels", laid_out),),
     )
     document = document_of(board, settings)
