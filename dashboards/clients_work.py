@@ -5,15 +5,16 @@ from dashboards.banner import critical_alerts
 from dashboards.job_queries import task_memory
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
-    ALERT_NOTES,
     CLIENT,
     CLIENTS,
     CLUSTER,
+    OF_REGION,
     PICKED,
     REGION,
     SHOWN_MAX,
     WHERE,
     Seen,
+    alert_notes,
     foremost,
     highest,
     last,
@@ -300,6 +301,8 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS)
+
 CLIENTS_WORK = Dashboard(
     view=views.CLIENTS,
     description="Capacity and hosts of the clients of one region, and the allocations and tasks on them.",
@@ -318,6 +321,6 @@ CLIENTS_WORK = Dashboard(
             has_all=True,
         ),
     ),
-    notes=ALERT_NOTES,
-    rows=(_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS),
+    notes=alert_notes(OF_REGION, rows=_ROWS),
+    rows=_ROWS,
 )

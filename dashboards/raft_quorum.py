@@ -7,13 +7,15 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
+    LEADERS_NOTE,
     LED,
-    NOTES,
+    OF_REGION,
     OF_SERVERS,
     PICKED,
     REGION,
     SERVER,
     WHERE,
+    alert_notes,
     mean,
     running_mean,
     with_names,
@@ -276,10 +278,12 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS)
+
 RAFT_QUORUM = Dashboard(
     view=views.RAFT,
     description="Leadership, log, replication and gossip of the servers of one region.",
     choices=(CLUSTER, REGION, SERVER),
-    notes=NOTES,
-    rows=(_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS),
+    notes=(*alert_notes(OF_REGION, rows=_ROWS), LEADERS_NOTE),
+    rows=_ROWS,
 )

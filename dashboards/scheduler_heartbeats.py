@@ -7,11 +7,13 @@ from dashboards.banner import critical_alerts
 from dashboards.panel import Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
+    LEADERS_NOTE,
     LED,
-    NOTES,
+    OF_REGION,
     OF_SERVERS,
     REGION,
     WHERE,
+    alert_notes,
     mean,
     rate,
     with_names,
@@ -256,10 +258,12 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_BROKER, _TROUBLE, _HEARTBEATS, _OURS)
+
 SCHEDULER_HEARTBEATS = Dashboard(
     view=views.SCHEDULER,
     description="Evaluations, plans, workers and heartbeats of one region.",
     choices=(CLUSTER, REGION),
-    notes=NOTES,
-    rows=(_BROKER, _TROUBLE, _HEARTBEATS, _OURS),
+    notes=(*alert_notes(OF_REGION, rows=_ROWS), LEADERS_NOTE),
+    rows=_ROWS,
 )

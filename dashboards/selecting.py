@@ -4,11 +4,14 @@ Gauges that only the leader updates are read from the current leader. A server t
 values for a minute, and a sum would count them twice.
 """
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 
+from alert_rules.alerts import SPECS
+from alert_rules.choices.settings import Severity
 from alert_rules.texts import views
-from dashboards.panel import NO_DATA, NOTE_STEP, Choice, Color, Lead, Note, Series
+from dashboards.panel import NO_DATA, NOTE_STEP, Choice, Color, Lead, Note, Row, Series
 
 WHERE = 'cluster="$cluster", region="$region"'
 SERVERS = f'role="server", {WHERE}'
@@ -54,12 +57,26 @@ def marked_alerts(matchers: str) -> str:
     return f"group by (alertname, severity, cluster, region, namespace, exported_job) ({seen})"
 
 
-def alert_notes(matchers: str, text: str = "{{severity}}") -> tuple[Note, Note]:
-    """Return the annotations for the alerts that *matchers* select. A reader can turn off that for warnings."""
+def alert_notes(matchers: str, text: str = "{{severity}}", rows: tuple[Row, ...] = ()) -> tuple[Note, Note]:
+    """Return the annotations for the alerts that *matchers* select. With *rows*, only their kinds of warning are marked."""
+    warnings = f"{WARNING}, {_concerning(rows)}" if rows else WARNING
     return (
         Note("Critical alerts", marked_alerts(f"{CRITICAL}, {matchers}"), "{{alertname}}", text),
-        Note("Warnings", marked_alerts(f"{WARNING}, {matchers}"), "{{alertname}}", text, Color.CAUTION),
+        Note("Warnings", marked_alerts(f"{warnings}, {matchers}"), "{{alertname}}", text, Color.CAUTION),
     )
+
+
+def _concerning(rows: tuple[Row, ...]) -> str:
+    """Return a matcher for the warnings with a panel in *rows*, their inhibitors, and those about the monitoring.
+
+    It has only the first word of each name, because the whole list would be too long to read.
+    """
+    titles = {panel.title for row in rows for panel in row.panels}
+    own = [spec for spec in SPECS if any(panel.title in titles for panel in spec.all_panels)]
+    names = {name for spec in own for name in (spec.alert, *spec.silenced_by)}
+    warnings = (spec.alert for spec in SPECS if spec.alert in names and spec.severity is Severity.WARNING)
+    words = {found[1] for name in warnings if (found := re.match("Nomad([A-Z][a-z]+)", name))}
+    return f'alertname=~"Nomad({"|".join(sorted(words))}).*|Outrider.*"'
 
 
 def versions_note(matchers: str) -> Note:
@@ -80,18 +97,17 @@ NOT_OF_JOBS = 'exported_job=""'
 """Excludes job alerts. On a large cluster some job alert is always firing, and would annotate every graph."""
 
 _LEADER = f"outrider:leader{{{WHERE}}}"
-ALERT_NOTES = alert_notes(f"{NOT_OF_JOBS}, {WHERE}")
-NOTES = (
-    *ALERT_NOTES,
-    Note(
-        "New leaders",
-        # `$__interval` is one step of the graph, so that each change is marked once.
-        f"{_LEADER} unless on (cluster, region, instance) {_LEADER} offset $__interval",
-        "New leader: {{instance}}",
-        "{{region}}",
-        Color.PLAIN,
-    ),
+OF_REGION = f"{NOT_OF_JOBS}, {WHERE}"
+ALERT_NOTES = alert_notes(OF_REGION)
+LEADERS_NOTE = Note(
+    "New leaders",
+    # `$__interval` is one step of the graph, so that each change is marked once.
+    f"{_LEADER} unless on (cluster, region, instance) {_LEADER} offset $__interval",
+    "New leader: {{instance}}",
+    "{{region}}",
+    Color.PLAIN,
 )
+NOTES = (*ALERT_NOTES, LEADERS_NOTE)
 
 TO_JOB = Lead("Open job", views.JOB, ("namespace", "job"))
 TO_SERVER = Lead("Open server", views.RAFT, ("instance",))

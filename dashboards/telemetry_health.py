@@ -371,6 +371,8 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_TARGETS, _TRUST, _RULES, _OURS)
+
 TELEMETRY_HEALTH = Dashboard(
     view=views.TELEMETRY,
     description="Targets, scrapes, rules and notifications: what all other dashboards and alerts rely on.",
@@ -379,6 +381,6 @@ TELEMETRY_HEALTH = Dashboard(
         Choice("role", "Role", f"up{{{_WHERE}}}", "role", has_all=True),
         Choice("instance", "Instance", f'up{{{_WHERE}, role=~"$role"}}', "instance", has_all=True),
     ),
-    notes=alert_notes(f"{NOT_OF_JOBS}, {_WHERE}"),
-    rows=(_TARGETS, _TRUST, _RULES, _OURS),
+    notes=alert_notes(f"{NOT_OF_JOBS}, {_WHERE}", rows=_ROWS),
+    rows=_ROWS,
 )

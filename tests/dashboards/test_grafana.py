@@ -188,12 +188,12 @@ def test_a_job_with_too_few_allocations_is_missing_some(shown):
 @pytest.mark.parametrize(
     ("opened", "title", "expected"),
     [
-        (Opened("outrider-cluster", HEALTHY), "Servers alive", ("3 of 3", "green")),
+        (Opened("outrider-cluster", HEALTHY), "Servers alive", ("3 of 3", "blue")),
         (Opened("outrider-cluster", OUTAGE), "Servers alive", ("1 of 3", "red")),
-        (Opened("outrider-cluster", OUTAGE), "Failures tolerated", ("quorum lost", "red")),
+        (Opened("outrider-cluster", OUTAGE), "Failures tolerated", ("no quorum", "red")),
         (Opened(JOB, BROKEN, "checkout"), "Critical alerts", ("checkout is down", "red")),
         (Opened(JOB, BROKEN), "Critical alerts", ("none", "green")),
-        (Opened("outrider-clients", HEALTHY), "Clients alive", ("2 of 2", "green")),
+        (Opened("outrider-clients", HEALTHY), "Clients alive", ("2 of 2", "blue")),
         (Opened("outrider-clients", OUTAGE), "Clients alive", ("1 of 2", "orange")),
     ],
 )
