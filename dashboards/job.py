@@ -161,7 +161,7 @@ _SUMS = Row(
             unit=Unit.COUNT,
             series=(Series(f"sum({_RUNNING})", "running"), Series(f"sum({_WANTED})", "wanted"), *_VERDICTS),
             words=_VERDICT_WORDS,
-            when_empty="no such job",
+            when_empty="no such job, or no leader",
             width=8,
         ),
         stat(
@@ -238,7 +238,7 @@ _GROUPS = Row(
                 ),
             ),
             highest_first=("missing",),
-            when_empty="no such job",
+            when_empty="no such job, or no leader",
             width=9,
             height=6,
         ),
@@ -272,7 +272,7 @@ _TIME = Row(
             title="Running and wanted allocations",
             description="Allocations that ran, and how many the job asked for. Where the lines part, look for marks of deployments.",
             series=(Series(f"sum({_RUNNING})", "running"), Series(f"sum({_WANTED})", "wanted")),
-            when_empty="no such job",
+            when_empty="no such job, or no leader",
             height=6,
         ),
         Panel(

@@ -107,8 +107,8 @@ _SEEN = unless_blind(f"outrider_jobs_left_out{{{WHERE}}}")
 _HAS_LEADER = unless_outage(f"outrider:leader{{{WHERE}}}", WHERE)
 
 _STATE = or_dash(f"{_TROUBLE} or 0 * {unless_blind(f'({_WATCHED} or {_LAST_RUN})')}", _ROWS)
-_STATE_WORDS = (*TROUBLE_WORDS, (0, "ok", Color.TEXT), (UNKNOWN, "unknown", Color.UNKNOWN))
-"""The word "ok" is not green, because an alert about the job may fire all the same."""
+_STATE_WORDS = (*TROUBLE_WORDS, (0, "no failure", Color.TEXT), (UNKNOWN, "unknown", Color.UNKNOWN))
+"""The state "no failure" is not green, because an alert about the job may fire all the same."""
 
 _MISSING_BY_JOB = f'label_replace({_named(_MISSING)}, "exported_job", "$1", "name", "(.+)")'
 _RUNNING = f"nomad_nomad_job_summary_running{{{_ALL}}}"

@@ -283,7 +283,7 @@ def test_a_job_that_pages_leads_the_table_and_is_nowhere_green(screen, sender):
     assert [CRITICAL_ALERTS, "Jobs down"] == list(jobs.panels)[:2]
     assert [("1", RED)] == jobs.tiles("Jobs down")
     assert [("3", BLUE), ("3", BLUE), ("down", RED)] == job.tiles("Running allocations")
-    assert "ok" == second[2][0]
+    assert "no failure" == second[2][0]
     assert (set(), set()) == (jobs.green(), job.green())
 
 

@@ -168,7 +168,7 @@ def test_only_batch_jobs_have_a_last_run(shown):
         (Opened(JOB, HEALTHY), ["3 blue", "3 blue"]),
         (Opened(JOB, HEALTHY, cluster=WITHOUT_EXPORTER), ["3 blue", "3 blue", "unknown gray"]),
         (Opened(JOB, BROKEN, "search"), ["2 blue", "3 blue", "too few red"]),
-        (Opened(JOB, BROKEN, "gone"), ["no such job gray"]),
+        (Opened(JOB, BROKEN, "gone"), ["no such job, or no leader gray"]),
     ],
 )
 def test_a_tile_beside_the_counts_says_what_is_wrong(shown, opened, expected):
