@@ -2,7 +2,7 @@
 
 import html
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlencode, urlsplit
@@ -128,12 +128,20 @@ def firing(
         yield {name: value for name, value in theirs.items() if value}
 
 
-def as_html(alert: str, page: str, labels: Mapping[str, str]) -> str:
-    """Return the runbook *page* as a part of an HTML page. Names of other alerts link to their pages, for the same region."""
+def as_html(alert: str, page: str, labels: Mapping[str, str], completed: Callable[[str], str] = str) -> str:
+    """Return the runbook *page* as a part of an HTML page.
+
+    Names of other alerts link to their pages, for the same region. *completed* can add to the address of such a link.
+    """
     from markdown_it import MarkdownIt  # noqa: PLC0415, only a process that serves a page pays for the import
 
-    query = html.escape(urlencode({name: labels[name] for name in (CLUSTER, REGION) if name in labels}))
+    query = urlencode({name: labels[name] for name in (CLUSTER, REGION) if name in labels})
+
+    def link(name: re.Match[str]) -> str:
+        address = completed(f"{name[0]}.md?{query}")
+        return f'<a href="{html.escape(address)}">{name[0]}</a>'
+
     others = re.compile(rf"\b(?:{'|'.join(name for name in runbook_names() if name != alert)})\b")
     parts = re.split(r"(<code.*?</code>)", MarkdownIt("commonmark", {"html": False}).render(page), flags=re.DOTALL)
-    parts[::2] = [others.sub(lambda name: f'<a href="{name[0]}.md?{query}">{name[0]}</a>', each) for each in parts[::2]]
+    parts[::2] = [others.sub(link, each) for each in parts[::2]]
     return "".join(parts)

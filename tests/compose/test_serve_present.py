@@ -5,10 +5,11 @@ import math
 import re
 from dataclasses import replace
 from html import unescape
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 import pytest
 
+from compose.serve.http import runbooks
 from compose.serve.notify.region import Standalone
 from compose.serve.running.plan import Options, plan_of
 from compose.serve.running.service import WatchedRegions
@@ -187,6 +188,16 @@ def test_an_ended_incident_and_the_week_say_what_happened(start):
     assert "shop/api, shop/db and shop/worker work again" == heading(outage.get(outage.link, STRANGER))
 
 
+def test_the_link_of_an_ended_incident_names_the_jobs_that_an_update_has_called_over(start):
+    outage = start().repair("db", "api").run(320).repair("worker").run(120)
+    assert outage.world.webhook.attempts[-1].text.startswith("RESOLVED: shop/worker works again")
+
+    page = outage.get(outage.link, STRANGER)
+
+    assert "shop/api, shop/db and shop/worker work again" == heading(page)
+    assert "Affected: shop/api, shop/db, shop/worker" in page
+
+
 def test_the_signed_link_shows_the_present_and_says_so(start):
     outage = start().repair("db", "api").run(120)
 
@@ -242,6 +253,57 @@ def test_signing_in_on_a_link_keeps_its_buttons(start):
 
     page = outage.get(answer.headers["Location"].removeprefix("./"), "shop")
     assert ('value="acknowledge"' in page, 'id="timeline"' in page) == (True, True)
+
+
+def links_in(page):
+    """Return the addresses of our own pages in *page*."""
+    found = map(unescape, re.findall(r'<a [^>]*href="([^"#]*)', page))
+    return [address for address in found if not address.startswith("http")]
+
+
+def test_every_link_from_a_signed_page_leads_back_to_its_buttons(start):
+    outage = start()
+    signed = outage.link
+
+    for address in links_in(outage.get(signed, "shop")):
+        if address.startswith("runbooks/"):
+            page = runbook_at(outage, address)
+        else:
+            page = outage.get(address.removeprefix("./"), "shop")
+        assert [] == [each for each in links_in(page) if "signature" not in each], address
+        back = unescape(re.search(r'href="(?:\.\./)?([^"]*)">Back to the incident', page)[1])
+        assert query_of(signed.partition("?")[2]) == query_of(back.partition("?")[2])
+
+
+def runbook_at(outage, address):
+    parts = urlsplit(address)
+    alert, query = parts.path.removeprefix("runbooks/").removesuffix(".md"), query_of(parts.query)
+    return runbooks.page(outage.service.plan.settings, alert, query)[0] if alert else runbooks.index(query)
+
+
+@pytest.mark.parametrize("path", ["incident?", "job?"])
+def test_the_pages_of_its_jobs_have_the_buttons_of_a_signed_link(start, path):
+    outage = start()
+    address = next(each for each in links_in(outage.get(outage.link, "shop")) if each.startswith(path))
+
+    page = outage.get(address, "shop")
+
+    action = re.search(r'<form method="post" action="([^"]*)" class="buttons"', page)[1]
+    outage.answer(action, STRANGER, {"action": "acknowledge"})
+    assert 'id="acknowledged"' in outage.get(address, "shop")
+    forged = outage.get(address.replace("signature%3D", "signature%3D0"), "shop")
+    assert (False, False) == ("undo-acknowledgement" in forged, "Back to the incident" in forged)
+
+
+def test_a_signed_link_gives_no_buttons_to_another_incident(start):
+    outage = start(meta={"outrider_down_after": "5m"})
+    via = "&" + urlencode({"via": outage.link.partition("?")[2]})
+
+    outage.repair("db", "api").run(300)
+
+    for address in (outage.first_link(), "job?namespace=shop&job=worker"):
+        page = outage.get(address + via, "shop")
+        assert (True, False) == ("Back to the incident" in page, 'value="acknowledge"' in page)
 
 
 def test_a_present_cause_needs_the_rights_to_its_namespaces(start):

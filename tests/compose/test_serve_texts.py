@@ -82,7 +82,7 @@ def test_the_runbooks_have_the_header_and_the_style_of_the_other_pages(serve):  
     links = re.compile(r'href="(?:\.\./|\./)?([^"]*)"')
     runbook, _ = runbooks.page(pages.service.plan.settings, "NomadJobDown", {"exported_job": "<b>-x"})
 
-    for page in (runbook, runbooks.index()):
+    for page in (runbook, runbooks.index({})):
         assert links.findall(pages.get(""))[:6] == links.findall(page)[:6]
         assert ('href="../style.css"' in page, None) == (True, re.search("<style|<script|<b>-x", page))
     assert '<span class="word">-namespace</span>' in runbook

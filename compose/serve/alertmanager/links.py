@@ -152,7 +152,10 @@ def notified_of(incident: Incident, message: News, describer: Describer) -> Noti
 
 
 def _ended(incident: Incident, describer: Describer) -> NotifiedIncident | None:
+    """The link of a shared incident also names the jobs that recovered before its last message."""
     ends = [post for post in incident.posts if incident.members[post.member].record.ended_at]
-    last_at = max((post.resolved_at or 0.0 for post in ends), default=0.0)
-    over = news.members_of(incident, {post.member: None for post in ends if post.resolved_at == last_at})
+    if incident.shared is None:
+        last_at = max((post.resolved_at or 0.0 for post in ends), default=0.0)
+        ends = [post for post in ends if post.resolved_at == last_at]
+    over = news.members_of(incident, {post.member: None for post in ends})
     return notified_of(incident, News(over=over), describer) if over else None

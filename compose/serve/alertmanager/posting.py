@@ -129,6 +129,8 @@ class Posting:
         for incident in self._decided():
             if changes := wanted.changes_of(incident):
                 self._apply(incident, changes, present.now)
+                if incident.shared and incident.is_over:
+                    self.links.note_ends(self.describer())  # `_forget` drops the jobs that recovered earlier.
             self._forget(incident, present.now)
         self._index()
         for post in self.wanted(present).superseded():

@@ -226,7 +226,7 @@ class ServePort(HttpServer):
         place = regions[chosen[0]].exporter.region_state.place() if len(chosen) == 1 else None
         is_standalone = self.service.plan.standalone is not None
         page = runbooks.page(settings, alert, request.query, place, is_standalone=is_standalone)
-        found = page if alert else (runbooks.index(), HTML)
+        found = page if alert else (runbooks.index(request.query), HTML)
         if found is None:
             return Response(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
-        return Response(HTTPStatus.OK, found[0].encode(), found[1], {"Content-Security-Policy": runbooks.POLICY})
+        return Response(HTTPStatus.OK, found[0].encode(), found[1], runbooks.HEADERS)

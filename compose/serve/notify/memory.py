@@ -13,7 +13,8 @@ from compose.serve.answering.silences import LocalSilence, fault_of
 from compose.serve.incidents import texts
 from compose.serve.incidents.describing import Describer
 from compose.serve.incidents.feed import IncidentFeed
-from compose.serve.incidents.incident import Incident, Told
+from compose.serve.incidents.incident import Incident, Told, member_id
+from compose.serve.incidents.news import News, members_of
 from compose.serve.incidents.notifications import Notification, NotifiedIncident
 from compose.serve.messages.fields import began_at
 from compose.serve.notify import pacing
@@ -21,6 +22,7 @@ from compose.serve.notify.audience import ServiceAudience
 from compose.serve.notify.due import Deciding, DueMessage, keys_of, note_sent
 from compose.serve.notify.stored import StoredNotifications
 from telemetry.jobs.visibility import StaleReason
+from telemetry.watching.present import Present
 
 log = logging.getLogger("outrider.serve")
 
@@ -129,16 +131,28 @@ class NotifyMemory:
 
     def written(self, incident: Incident, told: Told, due: DueMessage, deciding: Deciding) -> Notification:
         """Return the notification, with its link signed."""
-        place = self.feed.region_state.place()
-        place = place if self.names_cluster else replace(place, cluster="")
-        describer = Describer(self.feed.table.messages, deciding.present, place, self._instance)
         reminder = due.reminder.value if due.reminder else ""
-        written = texts.NotificationWriter(describer, incident).notification(
-            due.news, keys_of(incident, told, due), reminder
-        )
+        writer = self._writer(incident, deciding.present)
+        written = writer.notification(due.news, keys_of(incident, told, due), reminder)
         if not (written.link and self.has_signed_links):
             return written
         return msgspec.structs.replace(written, link=links.signed(written.link, incident.key, self.secret))
+
+    def _writer(self, incident: Incident, present: Present) -> texts.NotificationWriter:
+        place = self.feed.region_state.place()
+        place = place if self.names_cluster else replace(place, cluster="")
+        return texts.NotificationWriter(Describer(self.feed.table.messages, present, place, self._instance), incident)
+
+    def _whole_end(self, incident: Incident, last: News, end: Notification) -> Notification:
+        """Return the *end* of a shared incident for its link. It also names the jobs that an update has called over."""
+        earlier = {name for told in incident.told.values() for name in told.over}
+        earlier -= {member_id(member.record) for member in last.over}
+        recovered = [member for member in members_of(incident, sorted(earlier)) if not member.is_open]
+        if incident.shared is None or not recovered:
+            return end
+        writer = self._writer(incident, self.feed.present())
+        whole = writer.notification(News(over=[*recovered, *last.over]), end.keys)
+        return msgspec.structs.replace(whole, link=end.link, alerts=())
 
     def note_attempt(self, incident: Incident, due: DueMessage, notification: Notification) -> None:
         """Prepare for a message that may arrive: its link must work, and a later outage must be news."""
@@ -148,7 +162,7 @@ class NotifyMemory:
         link = self.links.setdefault(incident.key, NotifiedIncident(told=shown, opened_at=since))
         link.faults = tuple(sorted({*link.faults, *(fault_of(member.record) for member in due.news.down)}))
         if not due.news.down:
-            link.end = shown
+            link.end = self._whole_end(incident, due.news, shown)
         elif not (due.news.is_late and link.end):
             link.told, link.end = shown, None
 

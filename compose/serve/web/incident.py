@@ -5,7 +5,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from msgspec.structs import replace
 
@@ -286,7 +286,7 @@ class IncidentView:
         return {
             "Runbook": owners
             if owners.startswith(("http://", "https://"))
-            else f"runbooks/{alert}.md?{urlencode(labels | group)}",
+            else view.page_link(f"runbooks/{alert}.md", labels | group),
             "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
             "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
         }

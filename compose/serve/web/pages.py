@@ -1,6 +1,6 @@
 """Renders the web pages. All links are relative, so that they work behind a proxy."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -21,6 +21,7 @@ from compose.serve.web.silencing import Silencing
 from compose.serve.web.templates import TEMPLATES
 from compose.serve.web.views import RegionView
 from compose.serve.web.week import WeekView
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.job_login import CHALLENGE
 from telemetry.shared.http_server import Response
 
@@ -57,6 +58,7 @@ class SignedLink(NamedTuple):
 
     region: Key
     incident: IncidentState
+    query: Mapping[str, str]
 
 
 class _Content(NamedTuple):
@@ -77,10 +79,26 @@ class PageWriter:
     tokens: Mapping[str, str]
     form_token: str
     link: SignedLink | None
+    """The link that has opened this page."""
+    followed: SignedLink | None = None
+    """The link that has opened an earlier page. It grants nothing here: its buttons post to the link itself."""
+
+    @property
+    def _origin(self) -> Mapping[str, str]:
+        link = self.link or self.followed
+        return link.query if link else {}
 
     def view(self, key: Key) -> RegionView:
         """Return what the visitor sees of a region."""
-        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now)
+        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now, self._origin)
+
+    def followed_about(self, view: RegionView, records: Iterable[AlertRecord]) -> IncidentState | None:
+        """Return the open incident of the followed link, if it has one of the open *records*."""
+        link = self.followed
+        if link is None or link.region != (view.cluster, view.region) or link.incident.notified.end:
+            return None
+        covered = {record.key for record in link.incident.records}
+        return link.incident if any(record.key in covered for record in records if not record.ended_at) else None
 
     def silencing_of(self, view: RegionView) -> Silencing:
         """Return what the visitor may do with the region's silences."""
@@ -122,6 +140,8 @@ class PageWriter:
             "form_token": self.form_token,
             "takes_password": request.takes_password,
             "signed": self.link and self.link.incident,
+            "origin": self._origin,
+            "followed_about": self.followed_about,
         }
 
     def _content(self, chosen: list[RegionView], views: list[RegionView], locked: list[RegionView]) -> _Content:

@@ -14,6 +14,7 @@ from compose.serve.queries.callers import CallerRefused, cluster_of_caller, in_p
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms
+from compose.serve.web.origin import origin_in
 from compose.serve.web.pages import HEADERS, PageWriter, SignedLink, Visit
 from compose.serve.web.report import ReportEndpoint
 from compose.serve.web.views import RegionView
@@ -56,7 +57,8 @@ class Site:
             request=request,
             tokens=tokens,
             form_token=self._form_token(session if tokens else "", has_password=request.has_password),
-            link=_signed_link(service, request),
+            link=_signed_link(service, request.query) if request.path == "/incident" else None,
+            followed=_signed_link(service, origin_in(request.query)),
         )
         try:
             if request.form is None:
@@ -129,12 +131,12 @@ def _verify(service: WatchedRegions, cluster: str, token: str, now: float) -> li
     raise CallerRefused(HTTPStatus.FORBIDDEN, error)
 
 
-def _signed_link(service: WatchedRegions, request: Visit) -> SignedLink | None:
-    if request.path != "/incident" or SIGNATURE not in request.query:
+def _signed_link(service: WatchedRegions, query: Mapping[str, str]) -> SignedLink | None:
+    if SIGNATURE not in query:
         return None
-    for key in chosen_by(request.query, service.regions):
-        if incident := service.regions[key].answers.of_link(request.query):
-            return SignedLink(key, incident)
+    for key in chosen_by(query, service.regions):
+        if incident := service.regions[key].answers.of_link(query):
+            return SignedLink(key, incident, query)
     return None
 
 

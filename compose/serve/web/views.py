@@ -23,6 +23,7 @@ from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
+from compose.serve.web.origin import with_origin
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.summaries import Summary, SummaryWriter, in_the_past, partial_title, recovering_title
 from compose.serve.web.visitors import Rights
@@ -43,8 +44,12 @@ HIDDEN_LOGS = "The servers' log lines are hidden, because your token does not ha
 class RegionView:
     """A region's data for the templates. It queries Nomad only for values that a template uses."""
 
-    def __init__(self, service: WatchedRegions, key: Key, token: str, now: float) -> None:
+    def __init__(
+        self, service: WatchedRegions, key: Key, token: str, now: float, origin: Mapping[str, str] | None = None
+    ) -> None:
+        """*origin* is the query of the signed link from which the visitor has come."""
         self.cluster, self.region = key
+        self.origin = origin or {}
         self.name = "/".join(key)
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
@@ -105,7 +110,7 @@ class RegionView:
     @property
     def home_link(self) -> str:
         """The relative URL of the region's incidents and servers."""
-        return f"./?{urlencode({'cluster': self.cluster, 'region': self.region})}"
+        return self.page_link("./")
 
     @cached_property
     def _all(self) -> list[RecordedIncident]:
@@ -282,8 +287,11 @@ class RegionView:
 
     def job_quiet_until(self, job: Subject) -> float:
         """Return until when all open alerts of *job* are silenced; 0 if one is not, or if it has none."""
-        records = (each for each in self.region_state.alert_store.records() if each.job == job and not each.ended_at)
-        return min(map(self.answers.quiet_until, records), default=0.0)
+        return min(map(self.answers.quiet_until, self.open_records(job)), default=0.0)
+
+    def open_records(self, job: Subject) -> list[AlertRecord]:
+        """Return the open alerts of *job*."""
+        return [each for each in self.region_state.alert_store.records() if each.job == job and not each.ended_at]
 
     @cached_property
     def clients(self) -> Mapping[Subject, ListedClient] | None:
@@ -364,11 +372,16 @@ class RegionView:
     def link(self, record: AlertRecord) -> str:
         """Return the relative URL of the incident page for *record*. That page explains the record's job."""
         more = {"alert": record.alert, "incident": record.incident, "at": f"{record.opened_at:.0f}"}
-        return f"incident?{urlencode(self.labels(record) | more)}"
+        return self.page_link("incident", self.labels(record) | more)
 
     def job_link(self, job: Subject) -> str:
         """Return the relative URL of the page of *job*."""
-        return f"job?{urlencode({'cluster': self.cluster, 'region': self.region, 'namespace': job[0], 'job': job[1]})}"
+        return self.page_link("job", {"namespace": job[0], "job": job[1]})
+
+    def page_link(self, path: str, query: Mapping[str, str] | None = None) -> str:
+        """Return the relative URL of a page about this region."""
+        whole = {"cluster": self.cluster, "region": self.region, **(query or {})}
+        return with_origin(f"{path}?{urlencode(whole)}", self.origin)
 
     def labels(self, record: AlertRecord) -> dict[str, str]:
         """Return the labels that identify the alert of *record* in Prometheus, without its task group."""

@@ -391,6 +391,15 @@ def test_a_link_survives_a_new_key_of_its_incident():
     assert world.wait(20).serve.answers.of_link(query).key == incident.key
 
 
+def test_the_link_of_an_ended_incident_names_the_jobs_that_recovered_earlier():
+    world = paged("a", "b", cause=LOST)
+    query = link_in(world)
+
+    world.up("a").wait(1_000).up("b").wait(20)
+
+    assert world.serve.answers.of_link(query).notified.end.title == "RESOLVED: a and b work again"
+
+
 def test_a_link_expires_a_day_after_the_end():
     world = paged("web")
     query = link_in(world)
