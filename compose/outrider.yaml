@@ -1,6 +1,8 @@
 # What watches the cluster of compose.yaml; `outrider build -f compose/outrider.yaml -o compose/generated` renews it.
 # Addresses are as Prometheus and Alertmanager see them, inside the containers' network.
 cluster: demo
+# The advice names `docker compose`. Remove this line in a copy for a real cluster.
+demo: containers
 region: global
 expected_servers: 3
 servers:

@@ -61,6 +61,7 @@ def subject_of(settings: Settings, labels: Mapping[str, str], running: str = "")
         alertmanager=likely_up(alertmanagers),
         address=urls.get(instance or "", ""),
         with_login=frozenset(of_the_job if settings.deploy.password_file else ()),
+        demo=settings.demo,
     )
 
 

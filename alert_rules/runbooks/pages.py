@@ -29,6 +29,7 @@ from alert_rules.queries.tree import (
     transformed,
 )
 from alert_rules.rule_set import rule_of, rule_set
+from alert_rules.runbooks.demo import for_demo
 from alert_rules.runbooks.mixin import for_mixin
 from alert_rules.runbooks.older_commands import with_older_ways
 from alert_rules.runbooks.standalone import for_standalone
@@ -113,6 +114,8 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
         text = _with_shared_checks(source(f"{alert}.md"), alert) + _generated_end(BY_NAME[alert])
         if subject.is_standalone:
             text = for_standalone(text, alert, own_labels(alert))
+        if subject.demo:
+            text = for_demo(text, subject.demo)
         scope = [label for label in (CLUSTER, REGION) if label in own_labels(alert)]
         text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect, scope), alert, dialect))
         yield alert, _CHECK.sub(_with_samples, with_subject(_substitute(text, prose, alert), alert, subject))

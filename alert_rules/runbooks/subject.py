@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from telemetry.apis.job_login import USER
 from telemetry.shared.commands import IN_TEXT, Place, shell_word, with_place
+from telemetry.shared.demo import Demo
 
 LABELS: Mapping[str, str] = {
     "CLUSTER": "cluster",
@@ -73,6 +74,7 @@ class Subject:
     """Whether the installation is `serve --notify`, without Prometheus and Alertmanager."""
     has_outrider: bool = True
     """Whether the reader has the command `outrider`. The mixin needs no installation."""
+    demo: Demo | None = None
 
 
 def with_subject(page: str, alert: str, subject: Subject) -> str:

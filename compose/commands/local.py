@@ -91,6 +91,7 @@ def up_command(
             group_wait_seconds=group_wait,
             group_interval_seconds=group_interval,
             exporter_port=_exporter_port(exporter_port, options["directory"], options["port_base"]),
+            is_demo=True,
             **options,
         )
     except ValueError as error:

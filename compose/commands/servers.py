@@ -24,6 +24,7 @@ from telemetry.cli.dashes import DashedCommand
 from telemetry.cluster.quorum import RUNNING
 from telemetry.shared.address import split_address
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.demo import WHERE
 from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
@@ -188,6 +189,8 @@ def recovery_plan_command(*, lost: tuple[str, ...], ids: dict[str, str], **optio
         sys.exit(error.code)
     if os.path.lexists(path) and not _has(path, steps.peers):
         fail(f"Error: this folder has another {FILE}. Move it away, or run the command in another folder.")
+    if demo := destination.place().demo:
+        say(f"The steps are for a real cluster with systemd. To end this outage, run `{demo.start}` {WHERE}.")
     say(*steps.lines(SystemClock().wall(), write_error=_save(path, steps.peers)))
 
 

@@ -78,4 +78,5 @@ class Destination:
             address=address or self.api.address,
             tls_server_name=self.api.tls_server_name,
             is_cluster_checked=self.settings is not None,
+            demo=self.settings.demo if self.settings else None,
         )

@@ -29,6 +29,7 @@ from telemetry.jobs.owner import Default
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
+from telemetry.shared.demo import Demo
 from telemetry.watching.state.settings import ConsulSource
 
 
@@ -51,6 +52,8 @@ class Settings:
     """Whether a merge follows the operator's routes for a cluster or region."""
     job_defaults: tuple[Default, ...] = ()
     own_files: OwnFiles = field(default_factory=OwnFiles)
+    demo: Demo | None = None
+    """How the demo runs; None for a real cluster."""
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -206,6 +209,7 @@ def settings_of(top: Section, text: str) -> Settings:
         follow_routes=top.boolean("follow_routes", default=True),
         job_defaults=job_defaults,
         own_files=read_own_files(top),
+        demo=top.choice("demo", {way.value: way for way in Demo}, None),
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from telemetry.shared.demo import Demo
+
 UNKNOWN_ADDRESS = "SERVER_URL"
 UNKNOWN_REGION = "REGION"
 """Placeholders for unknown values. A command fails until the reader has replaced them."""
@@ -44,6 +46,8 @@ class Place:
     """The name in that agent's certificate, if it is not the host of *address*."""
     is_cluster_checked: bool = True
     """False if only an option says that *address* is in *cluster*."""
+    demo: Demo | None = None
+    """How the region's agents run, if they are those of the demo."""
 
     @property
     def public_address(self) -> str:

@@ -27,6 +27,7 @@ from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import RESTARTED, is_refusal
 from telemetry.nomad.source import ANY_NAMESPACE
 from telemetry.shared.commands import Place, command
+from telemetry.shared.demo import WHERE
 from telemetry.shared.durations import short_duration
 from telemetry.shared.terminal import printable
 
@@ -377,6 +378,8 @@ def outage_commands(quorum: Quorum, place: Place, flags: Sequence[str] = ()) -> 
         return (command(place, "outrider recovery-plan", *flags),)
     if not quorum.is_lost:
         return (command(place, "outrider runbook", *flags, "NomadNoLeader"),)
+    if place.demo:
+        return (f"{place.demo.start}    # {WHERE}",)
     down = sorted(name for name in quorum.gone if quorum.may_vote(quorum.servers[name]))
     lost = (word for name in down for word in ("--lost", name))
     is_our_agent = any(server.raft_address for server in quorum.servers.values())

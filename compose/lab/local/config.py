@@ -15,6 +15,7 @@ from compose.lab.local.receiver import RUNBOOKS_PATH
 from compose.lab.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSettings, client_config, server_config
 from compose.settings.file import parse_settings
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.demo import Demo
 from telemetry.shared.whole_files import File, write_files
 
 _NOT_REMEMBERED = {
@@ -37,6 +38,7 @@ _NOT_REMEMBERED = {
     "agent_command",
     "nomad",
     "has_test_job",
+    "is_demo",
     "vault_url",
     "docker_socket",
     "consul_address",
@@ -92,6 +94,7 @@ def outrider_yaml(settings: LocalSettings) -> str:
     """Return the settings of everything that watches the cluster; every notification goes to the local receiver."""
     document = {
         "cluster": settings.cluster,
+        **({"demo": Demo.PROCESSES.value} if settings.is_demo else {}),
         **_regions(settings),
         **_scrape(settings),
         **_serve(settings),

@@ -179,6 +179,8 @@ class LocalSettings:
     """The path of a real Nomad binary to run for every agent; None for our own agent."""
     chroot_files: Mapping[str, str] = field(default_factory=dict)
     """Maps host files to their chroot paths for a real Nomad's exec driver. If empty, that driver is disabled."""
+    is_demo: bool = False
+    """Whether the advice names the commands of the demo, and every visitor of the web pages may silence."""
     has_test_job: bool = False
     vault_url: str = ""
     """For a real Nomad: the Vault that gives tasks their secrets, and protects the servers' keyring."""

@@ -3,6 +3,7 @@
 import math
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from urllib.parse import urlencode
 
@@ -55,7 +56,7 @@ class RegionView:
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
         self.alertmanagers = service.alertmanagers.urls
         self.region_state = self.watched.exporter.region_state
-        self.place = self.region_state.place()
+        self.place = replace(self.region_state.place(), demo=self.plan.settings.demo)
         self.status = self.watched.exporter.status()
         self.problems = self.watched.problems()
         self.is_dark = is_dark(self.watched)
