@@ -122,7 +122,13 @@ services:
 
   exporter:
     <<: *agent
-    command: [serve, -f, /etc/outrider/outrider.yaml, -state-dir, /var/lib/outrider, "--listen=0.0.0.0:4650"]
+    command:
+      - serve
+      - --file=/etc/outrider/outrider.yaml
+      - --state-dir=/var/lib/outrider
+      - --listen=0.0.0.0:4650
+      # Every visitor may silence alerts. Remove this line if you publish the port beyond 127.0.0.1.
+      - --trust-visitors
     ports: ["127.0.0.1:4650:4650"]
     volumes: ["agents:/etc/outrider:ro", "exporter:/var/lib/outrider"]
     healthcheck:

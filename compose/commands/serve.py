@@ -80,6 +80,11 @@ log = logging.getLogger("outrider.serve")
     show_default=True,
     help="Rate limit for reading Nomad service checks, in allocations per second. The limit applies per region.",
 )
+@click.option(
+    "--trust-visitors",
+    is_flag=True,
+    help="Only for the demo, whose port no other machine reaches: let every visitor at a loopback address silence alerts.",
+)
 @with_log_level
 def serve_command(file: Path, listen: str | None, state_dir: Path | None, **options: Any) -> None:
     """Detect the faults of jobs, servers and clients, and serve the web pages about them.
@@ -103,6 +108,7 @@ def serve_command(file: Path, listen: str | None, state_dir: Path | None, **opti
         credentials=taken_credentials(options),
         urls=partial(given_urls, options["notify"], options["notify_file"], os.environ),
         dead_mans_switch=options["dead_mans_switch"],
+        trusts_visitors=options["trust_visitors"],
     )
     with errors_as_sentences(SettingsError, FolderInUse):
         has_urls = bool(given.urls())
@@ -129,13 +135,15 @@ class _Given:
     credentials: dict[str, Any]
     urls: Callable[[], list[GivenUrl]]
     dead_mans_switch: str | None
+    trusts_visitors: bool
 
     def options(self) -> Options:
         api = given_api(self.token_file, self.credentials)
         return Options(file=self.file, api=api, token_file=self.token_file, checks_per_second=self.checks_per_second)
 
     def port(self, loopback: str) -> ServePort:
-        return listening(self.listen or loopback, partial(ServePort, follows_settings=not self.listen))
+        port_at = partial(ServePort, follows_settings=not self.listen, trusts_visitors=self.trusts_visitors)
+        return listening(self.listen or loopback, port_at)
 
     def folder(self, server: ServePort) -> Path:
         return self.state_dir or default_folder(os.environ, server.server_address[1])

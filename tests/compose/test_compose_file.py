@@ -78,6 +78,12 @@ def test_everything_is_published_on_loopback_alone(service):
     assert "network_mode" not in service
 
 
+def test_the_visitors_of_the_pages_may_silence():
+    """That is safe because the port is published on loopback alone."""
+    assert "--trust-visitors" in SERVICES["exporter"]["command"]
+    assert ["127.0.0.1:4650:4650"] == SERVICES["exporter"]["ports"]
+
+
 def test_no_two_services_share_a_port():
     """Every published port is published once."""
     ports = [port.split(":")[1] for service in LASTING.values() for port in service["ports"]]

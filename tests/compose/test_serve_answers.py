@@ -29,7 +29,7 @@ FORM = {"action": "silence-job", "cluster": "c", "region": "global", "namespace"
 
 
 class Serve:
-    def __init__(self, stack, folder, *, has_password=False, is_standalone=True, other_region=""):
+    def __init__(self, stack, folder, *, has_password=False, is_standalone=True, other_region="", demo=None):
         nomad = FakeNomad("s1", leads=True)
         nomad.answer = lambda *_: (400, {}, b"ACL support disabled")
         stack.callback(nomad.close)
@@ -40,11 +40,12 @@ class Serve:
         if other_region:
             other = {"name": other_region, "servers": [{"name": "s2", "address": "127.0.0.2:1"}]}
             topology = {"regions": [{"name": "global", **topology}, other]}
-        settings = parse_settings(json.dumps({"cluster": "c", **topology, "serve": serve, "delivery": "direct"}))
+        settings = parse_settings(json.dumps({"cluster": "c", **topology, "serve": serve, "demo": demo}))
         plan = plan_of(
             settings, Options(file=folder / "o.yaml", api=ApiSettings()), Standalone() if is_standalone else None
         )
         server = stack.enter_context(ServePort(("127.0.0.1", 0)))
+        self.server = server
         self.service = server.service = WatchedRegions(plan, folder, SystemClock())
         stack.callback(self.service.stop)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
@@ -155,6 +156,48 @@ def test_the_password_silences_only_through_a_form_of_our_own_page(start):
     assert [("default", "db")] == serve.silenced()
     requests.post(serve.url + JOB, form | {"hours": "4"}, auth=LOGIN, timeout=10)
     assert 2 == len(serve.silenced())
+
+
+def test_every_visitor_of_the_demo_adds_and_ends_a_silence(start):
+    serve = start(demo="processes")
+    serve.server.trusts_visitors = True
+    assert "To silence, run" not in requests.get(f"{serve.url}/agents", timeout=10).text
+    page = requests.get(serve.url + JOB, timeout=10).text
+    form = FORM | {"form_token": re.search(r'name="form_token" value="(\w+)"', page)[1]}
+
+    assert 403 == requests.post(serve.url + JOB, FORM, timeout=10).status_code
+    page = requests.post(serve.url + JOB, form, timeout=10).text
+    assert [("default", "db")] == serve.silenced()
+
+    end = {"action": "end-silence", "id": re.search(r'name="id" value="([^"]+)"', page)[1]}
+    requests.post(serve.url + JOB, form | end, timeout=10)
+    assert [] == serve.silenced()
+
+
+@pytest.mark.parametrize(
+    ("how", "has_option", "headers"),
+    [
+        ({"demo": "containers"}, False, {}),
+        ({}, True, {}),
+        ({"demo": "containers", "has_password": True}, True, {}),
+        ({"demo": "containers"}, True, {"Host": "demo.example.com:4650"}),
+        ({"demo": "containers"}, True, {"X-Forwarded-For": "192.0.2.7"}),
+    ],
+    ids=["copied settings", "no demo", "password", "another name", "proxy"],
+)
+def test_only_the_demo_on_loopback_trusts_its_visitors(start, how, has_option, headers):
+    serve = start(**how)
+    serve.server.trusts_visitors = has_option
+
+    assert "Silence for" not in requests.get(serve.url + JOB, headers=headers, timeout=10).text
+
+
+def test_a_local_demo_that_listens_beyond_loopback_trusts_nobody(start):
+    serve = start(demo="processes")
+    serve.server.trusts_visitors = True
+    serve.server.server_address = ("192.0.2.7", 4650)
+
+    assert "Silence for" not in requests.get(serve.url + JOB, timeout=10).text
 
 
 @pytest.mark.parametrize("has_relapse", [False, True])

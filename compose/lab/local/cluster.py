@@ -268,6 +268,8 @@ class LocalCluster:
         for name, port in settings.exporters.items():
             token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
             serve = (*outrider, "serve", "-f", str(settings.serve_file))
+            if settings.is_demo:
+                serve = (*serve, "--trust-visitors")
             if settings.notify_options:
                 address = f"NOMAD_ADDR=http://{LOOPBACK}:{settings.server_agents[0].http}"
                 serve = ("env", f"--chdir={folder}/logs", address, *outrider, "serve", *settings.notify_options)

@@ -1,6 +1,7 @@
 """The HTTP server of `outrider serve`. docs/reference/serve.md lists its paths."""
 
 import asyncio
+import re
 import ssl
 from contextlib import suppress
 from dataclasses import replace
@@ -25,6 +26,7 @@ from telemetry.apis.serve_api import IDENTITY_PARAMETER, IDENTITY_PATH
 from telemetry.metrics import exposition
 from telemetry.scrape.endpoint import query_of, targets_answer
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.demo import Demo
 from telemetry.shared.http_server import Accept, HttpServer, Lane, Request, Response
 
 VISITORS_MAX = 16
@@ -32,6 +34,7 @@ VISITORS_MAX = 16
 
 _PAGES = ("/", "/incident", "/jobs", "/job", "/agents", "/week")
 _ASK_NOMAD = (*_PAGES, "/history", "/report", alert_test.PATH, SILENCES_PATH)
+_PORT = re.compile(r":\d+$")
 _FOR_MONITORING = ("/metrics", "/state")
 _PATHS = f"Outrider: see /, /jobs, /metrics, /targets, /history, /report, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 _LOGIN = b"log in as `outrider`, with the password from serve.password_file or from `outrider deploy`\n"
@@ -41,13 +44,16 @@ _NEEDS_PASSWORD = b"other hosts can reach it, so it needs `serve.password_file`\
 class ServePort(HttpServer):
     """Binds immediately, so that startup fails if the port is in use. Set `service` before serving.
 
-    With *follows_settings*, it also listens at `serve.address`.
+    With *follows_settings*, it also listens at `serve.address`. Only the demo *trusts_visitors*.
     """
 
     service: WatchedRegions
     methods = ("GET", "POST")
 
-    def __init__(self, address: tuple[str, int], *, follows_settings: bool = False) -> None:
+    def __init__(
+        self, address: tuple[str, int], *, follows_settings: bool = False, trusts_visitors: bool = False
+    ) -> None:
+        self.trusts_visitors = trusts_visitors
         self.own_address = OwnAddress(self._outer_addresses if follows_settings else tuple)
         self.history = HistoryEndpoint()
         self.report = ReportEndpoint()
@@ -140,6 +146,21 @@ class ServePort(HttpServer):
         is_private = is_loopback(str(self.server_address[0])) and not (has_proxy or self.own_address.configured())
         return not (is_private or own_login(plan.password_file))
 
+    def _is_visitor_of_demo(self, request: Request) -> bool:
+        """Return whether *request* comes from this machine to the demo, whose Alertmanager is open to it anyway.
+
+        A container cannot see that Docker publishes its port only on loopback, so `trusts_visitors` states that. The
+        test of the host also stops a web site that points its own name at 127.0.0.1.
+        """
+        demo = self.service.plan.settings.demo
+        if not self.trusts_visitors or demo is None:
+            return False
+        if demo is Demo.PROCESSES and self._is_open_to_strangers():
+            return False
+        is_forwarded = any(name in request.headers for name in ("Forwarded", "X-Forwarded-For"))
+        host = _PORT.sub("", request.headers.get("Host", ""))
+        return is_loopback(host) and not is_forwarded
+
     def _history(self, request: Request, token: str) -> Response:
         if request.query.get("alerts") != "open":
             return Response(*self.history.answer(self.service, request.query, token))
@@ -172,9 +193,11 @@ class ServePort(HttpServer):
         token = headers.get("X-Nomad-Token", "")
         visit = Visit(path, request.query, cookies, self.clock.wall(), is_secure, form, needs_token, token)
         if own_login(self.service.plan.password_file):
-            visit = replace(visit, takes_password=True, has_password=self._has_password(request))
-            if "login" in request.query and not visit.has_password:
+            visit = replace(visit, takes_password=True, is_trusted=self._has_password(request))
+            if "login" in request.query and not visit.is_trusted:
                 return Response(HTTPStatus.UNAUTHORIZED, _LOGIN, headers=CHALLENGE)
+        else:
+            visit = replace(visit, is_trusted=self._is_visitor_of_demo(request))
         return self.site.answer(self.service, visit)
 
     def _of_region(self, request: Request) -> Response:

@@ -50,7 +50,8 @@ class Visit:
     header_token: str = ""
     takes_password: bool = False
     """Whether `serve` has a password."""
-    has_password: bool = False
+    is_trusted: bool = False
+    """Whether the visitor may silence everything: with that password, or in the demo."""
 
 
 class SignedLink(NamedTuple):
@@ -102,7 +103,7 @@ class PageWriter:
 
     def silencing_of(self, view: RegionView) -> Silencing:
         """Return what the visitor may do with the region's silences."""
-        return Silencing(view, view.answers, is_trusted=self.request.has_password)
+        return Silencing(view, view.answers, is_trusted=self.request.is_trusted)
 
     def page(self, error: str = "") -> Response:
         """Return the page, with an *error* at its top."""

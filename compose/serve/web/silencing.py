@@ -31,7 +31,7 @@ _NEEDS_RIGHTS = (
 
 
 class Silencing:
-    """A visitor *is_trusted* with everything if they have the password or the local key of `serve`."""
+    """A visitor *is_trusted* with everything if they have the password or the local key, or visit the demo."""
 
     def __init__(self, view: RegionView, answers: Answers, *, is_trusted: bool) -> None:
         self.view = view

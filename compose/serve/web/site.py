@@ -56,7 +56,7 @@ class Site:
             reports=self._reports,
             request=request,
             tokens=tokens,
-            form_token=self._form_token(session if tokens else "", has_password=request.has_password),
+            form_token=self._form_token(session if tokens else "", is_trusted=request.is_trusted),
             link=_signed_link(service, request.query) if request.path == "/incident" else None,
             followed=_signed_link(service, origin_in(request.query)),
         )
@@ -70,11 +70,11 @@ class Site:
             return replace(writer.page(str(error)), status=error.status)
         return Response(HTTPStatus.SEE_OTHER, headers={**HEADERS, "Location": _back_to(request)})
 
-    def _form_token(self, session: str, *, has_password: bool) -> str:
+    def _form_token(self, session: str, *, is_trusted: bool) -> str:
         """Return a value that only a page for these credentials has; "" without any."""
-        if not (session or has_password):
+        if not (session or is_trusted):
             return ""
-        return hmac.digest(self._form_secret, f"{session} {has_password}".encode(), "sha256").hex()
+        return hmac.digest(self._form_secret, f"{session} {is_trusted}".encode(), "sha256").hex()
 
     def _new_session(self, request: Visit, tokens: dict[str, str]) -> Response:
         name = self._sessions.replace(self._session(request.cookies), tokens, request.now)
