@@ -116,6 +116,8 @@ class Links:
     """Where people reach `outrider serve`, which has a page for each incident."""
     alertmanager_url: str = ""
     """The Alertmanager URL for links on the incident page. Empty means the address that Prometheus uses."""
+    has_alertmanager_page: bool = True
+    """False for an Alertmanager without a web page, such as that of Debian's package."""
     places: tuple[Place, ...] = ()
     """Where the commands in the rules' descriptions go, for each region."""
     runbooks_of_copies: tuple[tuple[str, str], ...] = ()

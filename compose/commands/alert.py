@@ -203,7 +203,8 @@ def _what_to_look_for(rules: RuleSettings, url: str, severity: str, names: list[
     yield f"Within {over}, a resolved notification should follow{_but_for(silent)}."
     if any(each.mute for each in rules.receivers if each.name in names):
         yield "If a receiver's `mute` schedule is active now, that receiver will not get the test alert."
-    yield f"If a notification does not arrive, look at Alertmanager's log and at {url}/#/alerts."
+    page = f" and at {url}/#/alerts" if rules.links.has_alertmanager_page else ""
+    yield f"If a notification does not arrive, look at Alertmanager's log{page}."
 
 
 def _but_for(names: list[str]) -> str:

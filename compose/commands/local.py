@@ -187,7 +187,7 @@ def screen(cluster: LocalCluster) -> str:
             f"                  http://{LOOPBACK}:{settings.receiver_port}/",
             f"  alerts          {cluster.probes.alerts_page()}",
             f"  dashboards      {_preview(settings, outrider)}",
-            f"  Alertmanager    http://{LOOPBACK}:{settings.alertmanager_port}/",
+            f"  silences        {outrider} silence list -f {shlex.quote(_relative(settings.serve_file))}",
             *_asking(settings, outrider),
             f"  logs            {_relative(settings.directory / 'logs')}/",
             "",
@@ -209,7 +209,7 @@ def _breaking_the_database(settings: LocalSettings, outrider: str) -> list[str]:
         *_attempt(
             f"{put} cache=huge",
             "breaks the database. Within a minute, one page arrives for it and its two dependants.",
-            'To acknowledge the page, open its link and press "Acknowledge". Alertmanager then shows a silence.',
+            'To acknowledge the page, open its link and press "Acknowledge".',
         ),
         *_attempt(f"{outrider} why {address} -f {file} billing", "names the culprit."),
         *_attempt(f"{put} cache=64", "repairs the database."),

@@ -32,6 +32,9 @@ from telemetry.shared.address import watcher
 from telemetry.shared.demo import Demo
 from telemetry.watching.state.settings import ConsulSource
 
+NO_PAGE = "none"
+"""As `links.alertmanager`, it says that Alertmanager has no web page."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
@@ -283,11 +286,14 @@ def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> Se
 
 
 def _links(section: Section, serve: ServeSettings | None, deploy: DeploySettings) -> Links:
+    alertmanager = (section.optional_text("alertmanager") or "").rstrip("/")
+    has_alertmanager_page = alertmanager != NO_PAGE
     # There is no default URL, because a dead link wastes time during an incident.
     links = Links(
         dashboard_url=section.optional_text("dashboard") or "",
         serve_url=serve.home if serve else "",
-        alertmanager_url=(section.optional_text("alertmanager") or "").rstrip("/"),
+        alertmanager_url=alertmanager if has_alertmanager_page else "",
+        has_alertmanager_page=has_alertmanager_page,
     )
     runbooks = section.optional_text("runbooks")
     section.finish()

@@ -6,8 +6,11 @@ from pathlib import Path
 import pytest
 
 from alert_rules.runbooks import runbook_pages
+from compose.commands.local import screen
 from compose.inspection.why.cluster import outage_commands
+from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.config import outrider_yaml
+from compose.lab.local.probes import Probes
 from compose.lab.local.settings import LocalSettings
 from compose.locating.request import Destination
 from compose.runbooks import filled_page, subject_of
@@ -51,6 +54,15 @@ def test_no_runbook_of_the_demo_asks_systemd_about_its_processes():
     left = {alert: re.findall(r".*(?:systemctl|journalctl).*", page) for alert, page in pages.items()}
 
     assert {"NomadDriverUnhealthy"} == {alert for alert, lines in left.items() if lines}, "Docker's own daemon"
+
+
+def test_the_local_demo_has_no_link_to_the_web_page_that_its_alertmanager_lacks(tmp_path, monkeypatch):
+    monkeypatch.setattr(Probes, "alerts_page", lambda _: "")
+
+    guide = screen(LocalCluster(LocalSettings(directory=tmp_path, exporter_port=4650, is_demo=True)))
+
+    assert (":9093" in guide, "silence list" in guide) == (False, True)
+    assert not PROCESSES.rules.links.has_alertmanager_page
 
 
 def test_a_cluster_that_is_no_demo_keeps_systemctl():

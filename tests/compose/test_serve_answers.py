@@ -29,7 +29,7 @@ FORM = {"action": "silence-job", "cluster": "c", "region": "global", "namespace"
 
 
 class Serve:
-    def __init__(self, stack, folder, *, has_password=False, is_standalone=True, other_region="", demo=None):
+    def __init__(self, stack, folder, *, has_password=False, is_standalone=True, other_region="", **more):
         nomad = FakeNomad("s1", leads=True)
         nomad.answer = lambda *_: (400, {}, b"ACL support disabled")
         stack.callback(nomad.close)
@@ -40,7 +40,7 @@ class Serve:
         if other_region:
             other = {"name": other_region, "servers": [{"name": "s2", "address": "127.0.0.2:1"}]}
             topology = {"regions": [{"name": "global", **topology}, other]}
-        settings = parse_settings(json.dumps({"cluster": "c", **topology, "serve": serve, "demo": demo}))
+        settings = parse_settings(json.dumps({"cluster": "c", **topology, "serve": serve, **more}))
         plan = plan_of(
             settings, Options(file=folder / "o.yaml", api=ApiSettings()), Standalone() if is_standalone else None
         )
@@ -198,6 +198,15 @@ def test_a_local_demo_that_listens_beyond_loopback_trusts_nobody(start):
     serve.server.server_address = ("192.0.2.7", 4650)
 
     assert "Silence for" not in requests.get(serve.url + JOB, timeout=10).text
+
+
+@pytest.mark.parametrize(("link", "has_button"), [("http://am.example.com", True), ("none", False)])
+def test_an_incident_links_to_alertmanager_only_if_that_has_a_web_page(start, link, has_button):
+    serve = start(is_standalone=False, alertmanager="127.0.0.1:1", links={"alertmanager": link})
+
+    page = requests.get(f"{serve.url}/incident?alert=NomadCommitSlow", timeout=10).text
+
+    assert has_button == ("/#/silences/new" in page)
 
 
 @pytest.mark.parametrize("has_relapse", [False, True])

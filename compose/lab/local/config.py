@@ -13,7 +13,7 @@ import yaml
 from compose.install.builder.generate import artefacts
 from compose.lab.local.receiver import RUNBOOKS_PATH
 from compose.lab.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSettings, client_config, server_config
-from compose.settings.file import parse_settings
+from compose.settings.file import NO_PAGE, parse_settings
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.demo import Demo
 from telemetry.shared.whole_files import File, write_files
@@ -114,6 +114,8 @@ def outrider_yaml(settings: LocalSettings) -> str:
             ),
             # Link to the home page, because the paths of Prometheus's other pages depend on the package.
             "dashboard": f"http://{LOOPBACK}:{settings.prometheus_port}/",
+            # The demo downloads Debian's package.
+            **({"alertmanager": NO_PAGE} if settings.is_demo else {}),
         },
         "receivers": [
             {"name": "screen", "webhook": {"url": f"http://{LOOPBACK}:{settings.receiver_port}/"}, "watchdog": True},

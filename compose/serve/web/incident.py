@@ -280,6 +280,7 @@ class IncidentView:
             seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or view.alertmanagers[0]
+        new_silence = f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}"
         owners = first.owner[2] if first and not shared else ""
         subject = dict(zip(first.definition.subject, first.subject, strict=True)) if first else {}
         group = {"task_group": subject["task_group"]} if "task_group" in subject else {}
@@ -288,7 +289,7 @@ class IncidentView:
             if owners.startswith(("http://", "https://"))
             else view.page_link(f"runbooks/{alert}.md", labels | group),
             "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
-            "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
+            "Silence": new_silence if links.has_alertmanager_page else "",
         }
 
 
