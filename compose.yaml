@@ -136,7 +136,14 @@ services:
       interval: 10s
       timeout: 8s
       start_period: 30s
-    depends_on: {jobs: {condition: service_completed_successfully}}
+    # Compose stops a service before those that it depends on. So the monitoring never sees `down` stop the agents.
+    depends_on:
+      jobs: {condition: service_completed_successfully}
+      server-1: {condition: service_started}
+      server-2: {condition: service_started}
+      server-3: {condition: service_started}
+      client-1: {condition: service_started}
+      client-2: {condition: service_started}
 
   receiver:
     <<: *agent
@@ -223,7 +230,9 @@ services:
   # Prints the guide once the monitoring is ready, and stays for commands: `docker compose exec demo outrider why`.
   demo:
     <<: *agent
-    entrypoint: [sh, -ec, "cat after-up.txt; exec sleep infinity"]
+    # `down` stops this service first. It then stops the jobs, so that the next start finds no crashed tasks.
+    entrypoint: [python, -m, compose.lab.local.in_container]
+    stop_grace_period: 10s
     working_dir: /etc/outrider
     # `serve.url` in the settings is the address for a browser on the host.
     environment: {NOMAD_ADDR: "http://server-1:4646", OUTRIDER_HISTORY: "http://exporter:4650"}

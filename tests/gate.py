@@ -93,7 +93,7 @@ STEPS = (
     Step("faults", "stops", 5, "stop-proof SEED={seed} STATES=5"),
     # These two need the whole machine: one times the start of `serve`, and load raises real alerts in the other.
     Step("installs", "standalone", 10, "install-standalone"),
-    Step("installs", "compose-up", 10, "compose-up"),
+    Step("installs", "compose-up", 15, "compose-up"),
     Step("random", "random", 51, "needs-firewall drill-random SEED={seed} ARGS='--out {out}'"),
     # The random drill has a network of its own, and leaves enough CPU for the mixin, which mostly waits, and one light step.
     Step("others", "mixin", 25, "mixin", beside="random"),

@@ -158,7 +158,7 @@ install-exposure: $(TESTS) tools needs-root nomad-version ## After each of the f
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' exposure \
 		$(BIN)/python -m tests.install.exposure "$$program" $(ONLY)
 
-compose-up: $(TESTS) needs-docker ## `docker compose up`: a lost quorum pages and resolves, and the commands of docs/start/try.md work.
+compose-up: $(TESTS) needs-docker ## `docker compose up`: `down` is silent, a lost quorum pages and resolves, and docs/start/try.md works.
 	@$(BIN)/pytest -rs -m proof tests/compose/test_compose_up.py $(ARGS)
 
 containers: $(TESTS) needs-docker ## The drill's faults in those containers.

@@ -9,8 +9,10 @@ import yaml
 from agent.config.addresses import Host
 from agent.config.load import AgentFlags, load
 from compose.install.builder import generate
-from compose.lab.local.demo import FILES
+from compose.lab.local.demo import FILES, JOBS
+from compose.lab.local.in_container import stop_jobs
 from compose.settings.file import load_settings
+from tests.telemetry.watching.fake_nomad import FakeNomad
 
 ROOT = Path(__file__).parents[2]
 COMPOSE = ROOT / "compose"
@@ -197,6 +199,29 @@ def test_grafana_reads_the_generated_dashboards():
     assert "http://prometheus:9090" == source["url"]
     interval = source["jsonData"]["timeInterval"]
     assert f"{SETTINGS.description.scrape_interval_seconds:g}s" == interval
+
+
+def test_down_stops_the_monitoring_before_any_agent():
+    """Compose stops a service before those that it depends on. Otherwise `serve` would see the quorum go."""
+    agents = {name for name in SERVICES if name.startswith(("server-", "client-"))}
+
+    assert agents <= SERVICES["exporter"]["depends_on"].keys()
+    assert {"service_started"} == {SERVICES["exporter"]["depends_on"][name]["condition"] for name in agents}
+
+
+def test_down_stops_every_job_through_a_server_that_has_a_leader():
+    servers = [FakeNomad("server-1"), FakeNomad("server-2", leads=True)]
+    paths = []
+    servers[0].answer = lambda *_: (500, {}, b"No cluster leader")
+    servers[1].answer = lambda path, *_: paths.append(path) or (200, {}, b"[]")
+    try:
+        assert stop_jobs(f"http://{server.target.address}" for server in servers)
+    finally:
+        for server in servers:
+            server.close()
+
+    assert [*(f"/v1/job/{job}" for job in JOBS), "/v1/allocations"] == paths
+    assert stop_jobs.__module__ == SERVICES["demo"]["entrypoint"][-1]
 
 
 def test_prometheus_starts_after_the_exporter():

@@ -8,15 +8,15 @@ import shutil
 import subprocess
 import threading
 import uuid
+from contextlib import contextmanager
 from pathlib import Path
 
-import msgspec
 import pytest
 import requests
 import yaml
 
 from compose.install.builder.generate import build
-from compose.lab.local.receiver import Record
+from compose.lab.local.receiver import read_records
 from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
 from telemetry.shared.clock import SystemClock
@@ -33,7 +33,8 @@ SERVERS = ("server-1", "server-2", "server-3")
 CONTAINER_PORTS = {"prometheus": 9090, "alertmanager": 9093, "receiver": 9095, "exporter": 4650, "grafana": 3000}
 HEALTHY_SECONDS = 30.0
 FAILOVER_SECONDS = 20.0
-RECORD = "/tmp/record.jsonl"  # inside the receiver's container, on its tmpfs
+ROUND_SECONDS = (20.0, 20.0, 100.0)
+"""How long the demo runs in each round. The last one outlasts the minute after which a crashed task warns."""
 COMPLAINT = re.compile(r"error|warn|fail|refused|cannot", re.IGNORECASE)
 LINES_BEFORE_GUIDE_MAX = 20
 
@@ -42,6 +43,10 @@ class Containers:
     """One run of compose.yaml under a project name and ports of its own, with the interval of a second."""
 
     def __init__(self, folder: Path) -> None:
+        # On the host, the record outlasts `down`. The receiver runs as another user.
+        self._record = folder / "record" / "record.jsonl"
+        self._record.parent.mkdir()
+        self._record.parent.chmod(0o777)
         self._clock = SystemClock()
         self._pause = threading.Event()
         document = yaml.safe_load((ROOT / "compose.yaml").read_text(encoding="utf-8"))
@@ -70,7 +75,8 @@ class Containers:
             if name in {"prometheus", "alertmanager", "grafana"}:
                 lines.append(f"    volumes: [{json.dumps(mount)}]")
             if name == "receiver":
-                lines.append(f'    command: [receiver, "--listen=0.0.0.0:9095", "--record={RECORD}"]')
+                lines.append('    command: [receiver, "--listen=0.0.0.0:9095", "--record=/record/record.jsonl"]')
+                lines.append(f"    volumes: [{json.dumps(f'{self._record.parent}:/record:z')}]")
         path = folder / "override.yaml"
         path.write_text("\n".join(lines) + "\n", encoding="utf-8")
         return path
@@ -96,10 +102,14 @@ class Containers:
 
     def notifications(self) -> list[tuple[str, str]]:
         """Return (alert, status) of everything received so far but the Watchdog."""
-        lines = self.run("exec", "-T", "receiver", "cat", RECORD).splitlines()
-        alerts = [each for line in lines for each in msgspec.json.decode(line, type=Record).notification.alerts]
+        alerts = [alert for received in read_records(self._record) for alert in received.notification.alerts]
         told = [(alert.labels["alertname"], alert.status) for alert in alerts]
         return [each for each in told if each[0] != "Watchdog"]
+
+    def heartbeats(self) -> int:
+        """Return how often the Watchdog has arrived."""
+        alerts = (alert for received in read_records(self._record) for alert in received.notification.alerts)
+        return sum(alert.labels["alertname"] == "Watchdog" for alert in alerts)
 
     def incident_page(self) -> str:
         """Follow the newest link on the receiver's web page, as a browser on the host does."""
@@ -165,23 +175,42 @@ class Containers:
         self._pause.wait(seconds)
 
 
-@pytest.fixture(scope="module")
-def containers(tmp_path_factory):
+@contextmanager
+def started(folder):
     """The containers, started and healthy; removed with their volumes afterwards."""
     if shutil.which("docker") is None:
         pytest.skip("docker is not on this machine: the containers were not tried")
     for question in (["docker", "info"], ["docker", "compose", "version"]):
         if subprocess.run(question, capture_output=True, timeout=60, check=False, env=os.environ).returncode != 0:
             pytest.skip(f"`{' '.join(question)}` fails: the containers were not tried")
-    containers = Containers(tmp_path_factory.mktemp("containers"))
+    containers = Containers(folder)
     try:
         containers.run("up", "--detach", "--build", "--wait", timeout=600)
         containers.wait_targets()
-        ports = containers.ports
-        FIGURES.append(versions_line(f"127.0.0.1:{ports['prometheus']}", f"127.0.0.1:{ports['alertmanager']}"))
         yield containers
     finally:
         containers.run("down", "--volumes", "--timeout", "2")
+
+
+@pytest.fixture(scope="module")
+def containers(tmp_path_factory):
+    with started(tmp_path_factory.mktemp("containers")) as running:
+        ports = running.ports
+        FIGURES.append(versions_line(f"127.0.0.1:{ports['prometheus']}", f"127.0.0.1:{ports['alertmanager']}"))
+        yield running
+
+
+def test_three_rounds_of_up_and_down_send_no_notification(tmp_path):
+    """This test comes first, so that it has the machine to itself."""
+    with started(tmp_path) as demo:
+        for number, seconds in enumerate(ROUND_SECONDS, start=1):
+            demo.run("up", "--detach", "--wait")
+            demo.wait(seconds)
+            assert "Working allocations: 1 of 1" in demo.run("exec", "-T", "demo", "outrider", "why", "shop")
+            demo.run("down")
+
+            assert [] == demo.notifications(), f"in round {number}"
+        assert demo.heartbeats(), "a notification would have arrived"
 
 
 def test_grafana_has_every_dashboard(containers):

@@ -9,8 +9,8 @@ from compose.lab.local.tls import api_of
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.clock import SystemClock
 
-_JOBS = ("db", "shop", "billing", "clock", "worker")
-FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in _JOBS)
+JOBS = ("db", "shop", "billing", "clock", "worker")
+FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in JOBS)
 _BROKEN_BY_THE_READER = frozenset({"db", "shop", "billing"})
 _ASK_SECONDS = 10.0
 _POLL_SECONDS = 0.2
