@@ -29,7 +29,11 @@ from telemetry.jobs.owner import Default
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
+from telemetry.shared.demo import Demo
 from telemetry.watching.state.settings import ConsulSource
+
+NO_PAGE = "none"
+"""As `links.alertmanager`, it says that Alertmanager has no web page."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +55,8 @@ class Settings:
     """Whether a merge follows the operator's routes for a cluster or region."""
     job_defaults: tuple[Default, ...] = ()
     own_files: OwnFiles = field(default_factory=OwnFiles)
+    demo: Demo | None = None
+    """How the demo runs; None for a real cluster."""
     named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
     """Which of `prometheus` and `alertmanager` the file sets. An unset key gets its default address."""
     source: str = field(default="", compare=False, repr=False)
@@ -206,6 +212,7 @@ def settings_of(top: Section, text: str) -> Settings:
         follow_routes=top.boolean("follow_routes", default=True),
         job_defaults=job_defaults,
         own_files=read_own_files(top),
+        demo=top.choice("demo", {way.value: way for way in Demo}, None),
         source=text,
         named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
@@ -279,11 +286,14 @@ def _with_certificate(serve: ServeSettings | None, deploy: DeploySettings) -> Se
 
 
 def _links(section: Section, serve: ServeSettings | None, deploy: DeploySettings) -> Links:
+    alertmanager = (section.optional_text("alertmanager") or "").rstrip("/")
+    has_alertmanager_page = alertmanager != NO_PAGE
     # There is no default URL, because a dead link wastes time during an incident.
     links = Links(
         dashboard_url=section.optional_text("dashboard") or "",
         serve_url=serve.home if serve else "",
-        alertmanager_url=(section.optional_text("alertmanager") or "").rstrip("/"),
+        alertmanager_url=alertmanager if has_alertmanager_page else "",
+        has_alertmanager_page=has_alertmanager_page,
     )
     runbooks = section.optional_text("runbooks")
     section.finish()

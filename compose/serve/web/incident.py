@@ -5,7 +5,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from msgspec.structs import replace
 
@@ -280,15 +280,16 @@ class IncidentView:
             seen = {each[0] for each in (*self.unalerted, *(record.job for record in self.jobs))}
             matchers.append(f'namespace=~"{"|".join([*sorted(seen), *[""] * view.rights.reads_agents])}"')
         alertmanager = links.alertmanager_url or view.alertmanagers[0]
+        new_silence = f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}"
         owners = first.owner[2] if first and not shared else ""
         subject = dict(zip(first.definition.subject, first.subject, strict=True)) if first else {}
         group = {"task_group": subject["task_group"]} if "task_group" in subject else {}
         return {
             "Runbook": owners
             if owners.startswith(("http://", "https://"))
-            else f"runbooks/{alert}.md?{urlencode(labels | group)}",
+            else view.page_link(f"runbooks/{alert}.md", labels | group),
             "Dashboard": dashboard_address(SPECS[alert].dashboard, links.dashboard_url, labels),
-            "Silence": f"{alertmanager}/#/silences/new?filter={quote('{' + ','.join(matchers) + '}', safe='')}",
+            "Silence": new_silence if links.has_alertmanager_page else "",
         }
 
 

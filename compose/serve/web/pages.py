@@ -1,6 +1,6 @@
 """Renders the web pages. All links are relative, so that they work behind a proxy."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -21,6 +21,7 @@ from compose.serve.web.silencing import Silencing
 from compose.serve.web.templates import TEMPLATES
 from compose.serve.web.views import RegionView
 from compose.serve.web.week import WeekView
+from telemetry.alerting.records import AlertRecord
 from telemetry.apis.job_login import CHALLENGE
 from telemetry.shared.http_server import Response
 
@@ -49,7 +50,8 @@ class Visit:
     header_token: str = ""
     takes_password: bool = False
     """Whether `serve` has a password."""
-    has_password: bool = False
+    is_trusted: bool = False
+    """Whether the visitor may silence everything: with that password, or in the demo."""
 
 
 class SignedLink(NamedTuple):
@@ -57,6 +59,7 @@ class SignedLink(NamedTuple):
 
     region: Key
     incident: IncidentState
+    query: Mapping[str, str]
 
 
 class _Content(NamedTuple):
@@ -77,14 +80,30 @@ class PageWriter:
     tokens: Mapping[str, str]
     form_token: str
     link: SignedLink | None
+    """The link that has opened this page."""
+    followed: SignedLink | None = None
+    """The link that has opened an earlier page. It grants nothing here: its buttons post to the link itself."""
+
+    @property
+    def _origin(self) -> Mapping[str, str]:
+        link = self.link or self.followed
+        return link.query if link else {}
 
     def view(self, key: Key) -> RegionView:
         """Return what the visitor sees of a region."""
-        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now)
+        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now, self._origin)
+
+    def followed_about(self, view: RegionView, records: Iterable[AlertRecord]) -> IncidentState | None:
+        """Return the open incident of the followed link, if it has one of the open *records*."""
+        link = self.followed
+        if link is None or link.region != (view.cluster, view.region) or link.incident.notified.end:
+            return None
+        covered = {record.key for record in link.incident.records}
+        return link.incident if any(record.key in covered for record in records if not record.ended_at) else None
 
     def silencing_of(self, view: RegionView) -> Silencing:
         """Return what the visitor may do with the region's silences."""
-        return Silencing(view, view.answers, is_trusted=self.request.has_password)
+        return Silencing(view, view.answers, is_trusted=self.request.is_trusted)
 
     def page(self, error: str = "") -> Response:
         """Return the page, with an *error* at its top."""
@@ -122,6 +141,8 @@ class PageWriter:
             "form_token": self.form_token,
             "takes_password": request.takes_password,
             "signed": self.link and self.link.incident,
+            "origin": self._origin,
+            "followed_about": self.followed_about,
         }
 
     def _content(self, chosen: list[RegionView], views: list[RegionView], locked: list[RegionView]) -> _Content:
