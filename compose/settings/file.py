@@ -197,8 +197,7 @@ def settings_of(top: Section, text: str) -> Settings:
         backend=backend,
     )
     check_delivery(top)
-    job_defaults = read_job_defaults(top, keeps_history=serve is None or serve.history.enabled)
-    serve = serve and replace(serve, quotes_stderr=any(default.quotes_stderr for default in job_defaults))
+    job_defaults, serve = _job_defaults(top, serve)
     settings = Settings(
         description=description,
         rules=rules,
@@ -219,6 +218,12 @@ def settings_of(top: Section, text: str) -> Settings:
     top.finish()
     _check_rules(top, rules)
     return settings
+
+
+def _job_defaults(top: Section, serve: ServeSettings | None) -> tuple[tuple[Default, ...], ServeSettings | None]:
+    """Return the settings under `jobs`, and *serve* with what follows from them."""
+    defaults = read_job_defaults(top, keeps_history=serve is None or serve.history.enabled)
+    return defaults, serve and replace(serve, quotes_stderr=any(default.quotes_stderr for default in defaults))
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}

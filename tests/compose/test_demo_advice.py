@@ -2,15 +2,14 @@
 
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from alert_rules.runbooks import runbook_pages
 from compose.commands.local import screen
 from compose.inspection.why.cluster import outage_commands
-from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.config import outrider_yaml
-from compose.lab.local.probes import Probes
 from compose.lab.local.settings import LocalSettings
 from compose.locating.request import Destination
 from compose.runbooks import filled_page, subject_of
@@ -56,10 +55,12 @@ def test_no_runbook_of_the_demo_asks_systemd_about_its_processes():
     assert {"NomadDriverUnhealthy"} == {alert for alert, lines in left.items() if lines}, "Docker's own daemon"
 
 
-def test_the_local_demo_has_no_link_to_the_web_page_that_its_alertmanager_lacks(tmp_path, monkeypatch):
-    monkeypatch.setattr(Probes, "alerts_page", lambda _: "")
+def test_the_local_demo_has_no_link_to_the_web_page_that_its_alertmanager_lacks(tmp_path):
+    settings = LocalSettings(directory=tmp_path, exporter_port=4650, is_demo=True)
+    probes = SimpleNamespace(alerts_page=str)
+    cluster = SimpleNamespace(settings=settings, probes=probes, leader=lambda: None, log=tmp_path.joinpath)
 
-    guide = screen(LocalCluster(LocalSettings(directory=tmp_path, exporter_port=4650, is_demo=True)))
+    guide = screen(cluster)
 
     assert (":9093" in guide, "silence list" in guide) == (False, True)
     assert not PROCESSES.rules.links.has_alertmanager_page

@@ -12,6 +12,7 @@ from pathlib import Path
 import requests
 
 from compose.lab.local.demo import JOBS
+from telemetry.apis.answer_time import new_session
 from telemetry.shared.clock import SystemClock
 
 _SERVERS = tuple(f"http://server-{number}:4646" for number in (1, 2, 3))
@@ -23,28 +24,29 @@ _POLL_SECONDS = 0.1
 
 def stop_jobs(servers: Iterable[str]) -> bool:
     """Stop the jobs through the first of *servers* that can, and return whether one could."""
+    session = new_session()
     for server in servers:
         try:
             for job in JOBS:
-                _stop(server, job)
-            _await_tasks(server)
+                _stop(session, server, job)
+            _await_tasks(session, server)
         except requests.RequestException:
             continue
         return True
     return False
 
 
-def _stop(server: str, job: str) -> None:
-    answer = requests.delete(f"{server}/v1/job/{job}", timeout=_ASK_SECONDS)
+def _stop(session: requests.Session, server: str, job: str) -> None:
+    answer = session.delete(f"{server}/v1/job/{job}", timeout=_ASK_SECONDS)
     if answer.status_code != requests.codes.not_found:  # The reader may have purged it.
         answer.raise_for_status()
 
 
-def _await_tasks(server: str) -> None:
+def _await_tasks(session: requests.Session, server: str) -> None:
     clock, pause = SystemClock(), threading.Event().wait
     deadline = clock.monotonic() + _TASKS_SECONDS
     while clock.monotonic() < deadline:
-        answer = requests.get(f"{server}/v1/allocations", timeout=_ASK_SECONDS)
+        answer = session.get(f"{server}/v1/allocations", timeout=_ASK_SECONDS)
         answer.raise_for_status()
         if not any(each["JobID"] in JOBS and each["ClientStatus"] == "running" for each in answer.json()):
             return

@@ -8,8 +8,8 @@ from markupsafe import Markup
 from alert_rules.runbooks.pages import runbook_names
 from compose.runbooks import as_html, filled_page, standalone_page
 from compose.serve.web.markup import unbroken
-from compose.serve.web.origin import origin_in, with_origin
 from compose.serve.web.templates import TEMPLATES
+from compose.serve.web.via import via_in, with_via
 from compose.settings.file import Settings
 from telemetry.shared.commands import Place
 
@@ -36,14 +36,14 @@ def page(
         text = standalone_page(settings.rules, alert, labels, place)
     else:
         text = filled_page(settings, alert, labels, place=place)
-    origin = origin_in(labels)
-    html = as_html(alert, text, labels, lambda address: with_origin(address, origin))
+    via = via_in(labels)
+    html = as_html(alert, text, labels, lambda address: with_via(address, via))
     html = _COMMAND.sub(lambda code: code[1] + unbroken(code[2]), html)
     body = Markup(html)  # noqa: S704 - `as_html` escapes the page
-    document = TEMPLATES.get_template("runbook.html").render(alert=alert, body=body, root=_ROOT, origin=origin)
+    document = TEMPLATES.get_template("runbook.html").render(alert=alert, body=body, root=_ROOT, via=via)
     return document, "text/html; charset=utf-8"
 
 
 def index(query: Mapping[str, str]) -> str:
     """Return the list of all runbooks as HTML. Its links are relative, so that they work behind a proxy."""
-    return TEMPLATES.get_template("runbooks.html").render(names=runbook_names(), root=_ROOT, origin=origin_in(query))
+    return TEMPLATES.get_template("runbooks.html").render(names=runbook_names(), root=_ROOT, via=via_in(query))

@@ -85,13 +85,13 @@ class PageWriter:
     """The link that has opened an earlier page. It grants nothing here: its buttons post to the link itself."""
 
     @property
-    def _origin(self) -> Mapping[str, str]:
+    def _via(self) -> Mapping[str, str]:
         link = self.link or self.followed
         return link.query if link else {}
 
     def view(self, key: Key) -> RegionView:
         """Return what the visitor sees of a region."""
-        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now, self._origin)
+        return RegionView(self.service, key, self.tokens.get(key[0], ""), self.request.now, self._via)
 
     def followed_about(self, view: RegionView, records: Iterable[AlertRecord]) -> IncidentState | None:
         """Return the open incident of the followed link, if it has one of the open *records*."""
@@ -141,7 +141,7 @@ class PageWriter:
             "form_token": self.form_token,
             "takes_password": request.takes_password,
             "signed": self.link and self.link.incident,
-            "origin": self._origin,
+            "via": self._via,
             "followed_about": self.followed_about,
         }
 

@@ -14,9 +14,9 @@ from compose.serve.queries.callers import CallerRefused, cluster_of_caller, in_p
 from compose.serve.running.plan import chosen_by
 from compose.serve.running.service import WatchedRegions
 from compose.serve.web import forms
-from compose.serve.web.origin import origin_in
 from compose.serve.web.pages import HEADERS, PageWriter, SignedLink, Visit
 from compose.serve.web.report import ReportEndpoint
+from compose.serve.web.via import via_in
 from compose.serve.web.views import RegionView
 from compose.serve.web.visitors import SESSION_SECONDS, VisitorSessions
 from telemetry.apis.tokens import can_be_sent
@@ -58,7 +58,7 @@ class Site:
             tokens=tokens,
             form_token=self._form_token(session if tokens else "", is_trusted=request.is_trusted),
             link=_signed_link(service, request.query) if request.path == "/incident" else None,
-            followed=_signed_link(service, origin_in(request.query)),
+            followed=_signed_link(service, via_in(request.query)),
         )
         try:
             if request.form is None:

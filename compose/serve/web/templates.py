@@ -3,7 +3,7 @@
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from compose.inspection.report_formats import PASTE, exact_percent, tables_of
-from compose.serve.web import forms, home, markup, origin, strip
+from compose.serve.web import forms, home, markup, strip, via
 from compose.serve.web.summaries import in_the_past, recovering_title, steadying_title
 from telemetry.history.availability import FAILURES, SERVING_TYPES
 from telemetry.shared.durations import short_duration
@@ -22,8 +22,8 @@ TEMPLATES.filters.update(
     job_label=markup.job_label,
     without_default=markup.without_default,
     in_the_past=in_the_past,
-    with_origin=origin.with_origin,
-    incident_link=origin.incident_link,
+    with_via=via.with_via,
+    incident_link=via.incident_link,
 )
 TEMPLATES.globals.update(
     days=strip.days,

@@ -24,9 +24,9 @@ from compose.serve.queries.callers import is_dark
 from compose.serve.queries.history import KeptHistory
 from compose.serve.running.plan import Key
 from compose.serve.running.service import WatchedRegions
-from compose.serve.web.origin import with_origin
 from compose.serve.web.rows import OutageRow, rows_of
 from compose.serve.web.summaries import Summary, SummaryWriter, in_the_past, partial_title, recovering_title
+from compose.serve.web.via import with_via
 from compose.serve.web.visitors import Rights
 from telemetry.alerting.alerts import BY_NAME, JOB_DOWN, JOB_OUTAGES
 from telemetry.alerting.records import AlertRecord, Ending, Subject
@@ -46,11 +46,11 @@ class RegionView:
     """A region's data for the templates. It queries Nomad only for values that a template uses."""
 
     def __init__(
-        self, service: WatchedRegions, key: Key, token: str, now: float, origin: Mapping[str, str] | None = None
+        self, service: WatchedRegions, key: Key, token: str, now: float, via: Mapping[str, str] | None = None
     ) -> None:
-        """*origin* is the query of the signed link from which the visitor has come."""
+        """*via* is the query of the signed link from which the visitor has come."""
         self.cluster, self.region = key
-        self.origin = origin or {}
+        self.via = via or {}
         self.name = "/".join(key)
         self.is_signed_in = bool(token)
         self.plan, self.watched, self.now = service.plan, service.regions[key], now
@@ -382,7 +382,7 @@ class RegionView:
     def page_link(self, path: str, query: Mapping[str, str] | None = None) -> str:
         """Return the relative URL of a page about this region."""
         whole = {"cluster": self.cluster, "region": self.region, **(query or {})}
-        return with_origin(f"{path}?{urlencode(whole)}", self.origin)
+        return with_via(f"{path}?{urlencode(whole)}", self.via)
 
     def labels(self, record: AlertRecord) -> dict[str, str]:
         """Return the labels that identify the alert of *record* in Prometheus, without its task group."""

@@ -10,20 +10,20 @@ PARAMETER = "via"
 """Has the whole query of the signed link."""
 
 
-def origin_in(query: Mapping[str, str]) -> dict[str, str]:
+def via_in(query: Mapping[str, str]) -> dict[str, str]:
     """Return the query of the signed link from which the reader has come; empty without one. It may be forged."""
-    origin = query_of(query.get(PARAMETER, ""))
-    return dict(origin) if SIGNATURE in origin else {}
+    via = query_of(query.get(PARAMETER, ""))
+    return dict(via) if SIGNATURE in via else {}
 
 
-def incident_link(origin: Mapping[str, str]) -> str:
+def incident_link(via: Mapping[str, str]) -> str:
     """Return the relative URL of the signed link; "" without one."""
-    return f"incident?{urlencode(origin)}" if origin else ""
+    return f"incident?{urlencode(via)}" if via else ""
 
 
-def with_origin(address: str, origin: Mapping[str, str]) -> str:
+def with_via(address: str, via: Mapping[str, str]) -> str:
     """Return the *address* of one of our own pages, which has no fragment, with the signed link."""
-    if not origin:
+    if not via:
         return address
     separator = "&" if "?" in address.removesuffix("?") else "?"
-    return address.removesuffix("?") + separator + urlencode({PARAMETER: urlencode(origin)})
+    return address.removesuffix("?") + separator + urlencode({PARAMETER: urlencode(via)})
