@@ -1,5 +1,6 @@
 """`outrider up`, `down` and `ps`: the local cluster from the command line."""
 
+import os
 import shlex
 import shutil
 import signal
@@ -10,6 +11,7 @@ from types import FrameType
 from typing import Any, NoReturn
 
 import click
+from click.core import ParameterSource
 
 from compose.commands.shared import Duration, tools_folder
 from compose.lab.local.cluster import READY_SECONDS, LocalCluster, LocalError
@@ -27,11 +29,20 @@ EXPORTER_OFFSET = 4
 """Offset from the first agent's first port. Each agent reserves ten ports and uses four."""
 
 
+def _from_the_start_folder(context: click.Context, option: click.Parameter, directory: Path) -> Path:
+    """The demo's other commands run inside its folder, where its settings are. These work there too."""
+    is_default = context.get_parameter_source(str(option.name)) is ParameterSource.DEFAULT
+    if is_default and Path.cwd().parts[-len(LOCAL_FOLDER.parts) :] == LOCAL_FOLDER.parts:
+        os.chdir(Path.cwd().parents[len(LOCAL_FOLDER.parts) - 1])
+    return directory
+
+
 _folder = click.option(
     "--dir",
     "directory",
     type=click.Path(path_type=Path, file_okay=False),
     default=LOCAL_FOLDER,
+    callback=_from_the_start_folder,
     show_default=True,
     help="Directory for data, logs and configuration.",
 )

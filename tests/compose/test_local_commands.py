@@ -1,3 +1,5 @@
+from pathlib import Path
+
 import pytest
 from click.testing import CliRunner
 
@@ -61,3 +63,12 @@ def test_only_another_folder_than_the_default_one_is_named(tmp_path, monkeypatch
 
     assert ["", ""] == [dir_option(LOCAL_FOLDER), dir_option(tmp_path / LOCAL_FOLDER)]
     assert " --dir other" == dir_option(tmp_path / "other")
+
+
+def test_inside_the_demos_folder_the_commands_mean_that_demo(run, tmp_path, monkeypatch):
+    (tmp_path / LOCAL_FOLDER).mkdir(parents=True)
+    monkeypatch.chdir(tmp_path / LOCAL_FOLDER)
+
+    run(ps_command)
+
+    assert tmp_path == Path.cwd()

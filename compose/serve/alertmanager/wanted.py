@@ -1,7 +1,7 @@
 """Gives the alerts that Alertmanager should have: one for each member, from its joining until it is good. Pure."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from alert_rules.alerts import INHIBITING
@@ -17,11 +17,14 @@ from compose.serve.incidents.incident import Incident, Member, MemberId, Post, m
 from compose.serve.incidents.table import Membership, awaits_company
 from compose.serve.messages.writer import Messages, cause_label
 from telemetry.alerting.alerts import AT_RISK
-from telemetry.alerting.records import AlertRecord
+from telemetry.alerting.health import BAD
+from telemetry.alerting.records import AlertRecord, Ending
 from telemetry.watching.present import Present
 
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
+COMPANY_SECONDS = 10.0
+"""How long the end of a job waits for those of the other jobs, if all of them are recovering."""
 LATE = "late"
 """Ends the label `incident` of an outage that was over before it could be posted. It then shares no page's group."""
 
@@ -68,11 +71,12 @@ class Wanted:
             if post.is_firing:
                 firing[post.member].append(post)
         lacking, staying = [], []
+        is_ending = self._is_about_to_end(incident, firing)
         for name, member in incident.members.items():
             posts = firing.get(name, [])
             if member.has_left:
                 changes.ended += posts
-            elif self._is_over(incident, member, posts):
+            elif self._is_over(incident, member, posts) and not (is_ending and self._has_just_recovered(member, posts)):
                 changes.ended += posts
                 changes.left.append(member)
                 if not posts and not member.is_muted:
@@ -196,6 +200,16 @@ class Wanted:
             self.messages.team(record) or self.messages.external_labels.get(TEAM, ""),
         )
         return is_worse or owner != (post.labels.get("severity"), post.labels.get(TEAM, ""))
+
+    def _is_about_to_end(self, incident: Incident, firing: Iterable[MemberId]) -> bool:
+        """Return whether all that is left are recovering jobs. An update would call them down just before their end."""
+        left = [member for member in news.members_of(incident, firing) if member.is_open]
+        is_recovering = (member.record.job and self.present.health(member.record) is not BAD for member in left)
+        return bool(incident.shared and left) and all(is_recovering)
+
+    def _has_just_recovered(self, member: Member, posts: Sequence[Post]) -> bool:
+        is_recovery = bool(posts) and member.record.ending in {None, Ending.RECOVERED}
+        return is_recovery and news.good_seconds_of(member, self.present) < COMPANY_SECONDS
 
     def _is_over(self, incident: Incident, member: Member, posts: Sequence[Post]) -> bool:
         record = member.record

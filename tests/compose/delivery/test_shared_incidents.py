@@ -141,6 +141,22 @@ def test_every_alert_of_an_incident_links_to_it(world):
     assert numbers == {link.partition("&incident=")[2].partition("&")[0] for link in links}
 
 
+def recovering(world):
+    """Return *world* shortly before its group's next turn. Both of its jobs have paged, and now serve again."""
+    world.down("db", "shop", cause=LOST).wait(70)
+    world.findings[JOB_DOWN] = {job: replace(found, may_open=False) for job, found in world.findings[JOB_DOWN].items()}
+    return world.wait(8)
+
+
+def test_jobs_that_recover_seconds_apart_get_one_end(world):
+    """An update between their ends would call db down, half a minute after its repair."""
+    assert ["db shop/", "/db shop"] == recovering(world).up("shop").wait(8).up("db").wait(2 * TURN).got()
+
+
+def test_an_end_waits_only_seconds_for_a_job_that_is_still_recovering(world):
+    assert ["db"] == [name_of(each.labels) for each in recovering(world).up("shop").wait(12).alertmanager.firing()]
+
+
 def test_the_return_of_a_client_is_no_news_while_its_jobs_are_recovering():
     world = with_notify.World()
     world.findings[alerts.CLIENT_DOWN] = {}
