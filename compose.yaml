@@ -103,6 +103,7 @@ services:
       - sh
       - -ec
       - |
+        python -m compose.lab.local.await_clients
         failures=0
         for job in db shop billing clock worker; do
           until output=$$(outrider job run -detach /etc/outrider/$$job.nomad.hcl 2>&1); do

@@ -10,6 +10,7 @@ from agent.config.addresses import Host
 from agent.config.load import AgentFlags, load
 from compose.install.builder import generate
 from compose.lab.local.demo import FILES, JOBS
+from compose.lab.local.await_clients import are_registered
 from compose.lab.local.in_container import stop_jobs
 from compose.settings.file import load_settings
 from tests.telemetry.watching.fake_nomad import FakeNomad
@@ -62,6 +63,7 @@ def test_the_jobs_are_registered_before_the_exporter_starts():
 def test_the_jobs_print_an_error_only_if_no_leader_comes(failures, code):
     stand_ins = f"""
         sleep() {{ :; }}
+        python() {{ :; }}
         outrider() {{ [ $failures -ge {failures} ] || {{ echo "Error: no leader" >&2; return 1; }}; }}
     """
     script = SERVICES["jobs"]["entrypoint"][-1].replace("$$", "$")
@@ -227,3 +229,14 @@ def test_down_stops_every_job_through_a_server_that_has_a_leader():
 def test_prometheus_starts_after_the_exporter():
     """The exporter waits for a healthy server and the jobs, which can take longer than OutriderExporterDown allows."""
     assert "exporter" in SERVICES["prometheus"]["depends_on"]
+
+
+@pytest.mark.parametrize(("address", "is_known"), [("172.18.0.5", True), ("172.18.0.9", False)])
+def test_the_jobs_wait_until_the_servers_know_a_clients_new_address(address, is_known):
+    server = FakeNomad("s1", leads=True)
+    server.answers["/v1/nodes"] = [{"ID": "n1"}]
+    server.answers["/v1/node/n1"] = {"Name": "client-1", "Attributes": {"unique.network.ip-address": "172.18.0.5"}}
+    try:
+        assert is_known == are_registered(f"http://{server.target.address}", ["client-1"], lambda _: address)
+    finally:
+        server.close()

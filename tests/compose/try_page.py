@@ -30,6 +30,7 @@ class Outcome:
 
 OUTCOMES = {
     "make up-local": Outcome(r"var put -address=\S+ -force demo/db cache=huge"),
+    "outrider up": Outcome(r"var put -address=\S+ -force demo/db cache=huge"),
     "docker compose up --detach --wait": Outcome(),
     "outrider why shop": Outcome("Working allocations: 1 of 1", codes=(0, 1)),
     "outrider ok-to-stop server-3": Outcome("Yes: 2 of 3 voters"),

@@ -1,0 +1,48 @@
+"""Lets the service `jobs` of compose.yaml wait until the servers know the clients' present addresses.
+
+A new container can get another address. A task that is placed before its client has reported that cannot listen.
+"""
+
+import socket
+import threading
+from collections.abc import Callable, Iterable
+
+import requests
+
+from telemetry.apis.answer_time import new_session
+
+_SERVER = "http://server-1:4646"
+_CLIENTS = ("client-1", "client-2")
+_ATTEMPTS = 30
+_ASK_SECONDS = 2.0
+_PAUSE_SECONDS = 1.0
+
+
+def are_registered(server: str, clients: Iterable[str], resolve: Callable[[str], str] = socket.gethostbyname) -> bool:
+    """Return whether *server* has each of *clients* with the address of that host name."""
+    try:
+        with new_session() as session:
+            listed = _read(session, f"{server}/v1/nodes").json()
+            nodes = [_read(session, f"{server}/v1/node/{node['ID']}").json() for node in listed]
+        known = {(node["Name"], node["Attributes"].get("unique.network.ip-address")) for node in nodes}
+        return known >= {(name, resolve(name)) for name in clients}
+    except OSError:  # There is no leader yet, or a container has not started.
+        return False
+
+
+def _read(session: requests.Session, url: str) -> requests.Response:
+    answer = session.get(url, timeout=_ASK_SECONDS)
+    answer.raise_for_status()
+    return answer
+
+
+def main() -> None:
+    """Wait for the clients, but not for ever: the reader may have stopped one."""
+    for _ in range(_ATTEMPTS):
+        if are_registered(_SERVER, _CLIENTS):
+            return
+        threading.Event().wait(_PAUSE_SECONDS)
+
+
+if __name__ == "__main__":
+    main()
