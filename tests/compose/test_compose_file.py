@@ -9,8 +9,8 @@ import yaml
 from agent.config.addresses import Host
 from agent.config.load import AgentFlags, load
 from compose.install.builder import generate
-from compose.lab.local.demo import FILES, JOBS
 from compose.lab.local.await_clients import are_registered
+from compose.lab.local.demo import FILES, JOBS
 from compose.lab.local.in_container import stop_jobs
 from compose.settings.file import load_settings
 from tests.telemetry.watching.fake_nomad import FakeNomad
@@ -234,8 +234,9 @@ def test_prometheus_starts_after_the_exporter():
 @pytest.mark.parametrize(("address", "is_known"), [("172.18.0.5", True), ("172.18.0.9", False)])
 def test_the_jobs_wait_until_the_servers_know_a_clients_new_address(address, is_known):
     server = FakeNomad("s1", leads=True)
-    server.answers["/v1/nodes"] = [{"ID": "n1"}]
-    server.answers["/v1/node/n1"] = {"Name": "client-1", "Attributes": {"unique.network.ip-address": "172.18.0.5"}}
+    node = {"Name": "client-1", "Attributes": {"unique.network.ip-address": "172.18.0.5"}}
+    bodies = {"/v1/nodes": [{"ID": "n1"}], "/v1/node/n1": node}
+    server.answer = lambda path, *_: (200, {}, json.dumps(bodies[path]).encode())
     try:
         assert is_known == are_registered(f"http://{server.target.address}", ["client-1"], lambda _: address)
     finally:
