@@ -88,7 +88,8 @@ class Shell:
         return len(re.findall(pattern, requests.get(self._receiver, timeout=10).text, re.DOTALL))
 
     def _gives(self, command, outcome):
-        script = "\n".join([*self._set_up, command])
+        # The test's demo has other ports, and `up` needs the options of its start again.
+        script = "\n".join([*self._set_up, command.replace("outrider up", "outrider up $ARGS")])
         done = subprocess.run(
             ["bash", "-ec", script],
             cwd=self._folder,
