@@ -150,6 +150,8 @@ def _queries(dashboard: Dashboard) -> Iterator[tuple[Panel, object]]:
 
 def _is_sure(panel: Panel, expr: str) -> bool:
     """Say whether a healthy cluster must answer: its series are always there, and emptiness does not mean health."""
+    if panel.shows_name:
+        return False  # Its tiles exclude each other. test_first_screens.py has those of a healthy cluster.
     measured = expr.replace(OF_SERVERS, "")  # A healthy cluster has servers.
     metrics = [KNOWN.find(name).metric for name in resolve(substituted(measured)).metrics]
     if any(metric.present not in _SURE for metric in metrics) or _EMPTY_IN_HEALTH.match(panel.when_empty):
