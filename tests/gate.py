@@ -129,6 +129,7 @@ STEPS = (
         beside="stories",
     ),
     Step("code", "properties", 20, "properties SEED={seed} SEEDS=60", beside="stories"),
+    Step("code", "fixed-stories", 20, "stories-fixed"),
 )
 
 

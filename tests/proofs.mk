@@ -47,6 +47,9 @@ stories: MINUTES := 10
 stories: $(TESTS) ## Seeded stories of a busy cluster, judged by what a person receives. SEED=7 MINUTES=10; MINUTES=0 runs one seed.
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES)
 
+stories-fixed: $(TESTS) ## The stories that CI leaves out: those of fixed and planted faults, and two rounds of seeds.
+	@$(BIN)/pytest -rs -n 2 --timeout 900 -m proof tests/stories $(ARGS)
+
 stories-planted: MINUTES := 2
 stories-planted: $(TESTS) ## The stories find each planted fault within two minutes. SEED=7 MINUTES=2 ONLY=no_page_rings
 	@$(BIN)/python -m tests.stories.run --seed $(SEED) --minutes $(MINUTES) --planted $(ONLY)

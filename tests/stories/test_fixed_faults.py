@@ -6,12 +6,12 @@ from tests.stories import fixed_deliveries
 from tests.stories.events import Event, Kind, Setup
 from tests.stories.fixed_faults import RECOVERY_STAYS_UNPROVEN, STORIES, story
 from tests.stories.known_faults import new_findings
+from tests.stories.sampling import sampled
 from tests.stories.shrinking import narration
 from tests.stories.story import tell
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", STORIES)
+@pytest.mark.parametrize("name", sampled(STORIES))
 def test_the_story_keeps_the_promises(name):
     verdict = tell(STORIES[name])
 

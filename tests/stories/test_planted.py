@@ -6,6 +6,7 @@ from tests.drill.judge.violations import Breach
 from tests.stories.plan import draw
 from tests.stories.planted import FAULTS
 from tests.stories.run import caused_by
+from tests.stories.sampling import sampled
 
 FOUND_BY = {
     "an_unknown_member_holds_no_end": (31, Breach.FALSE_OVER),
@@ -39,8 +40,7 @@ FOUND_BY = {
 """A seed that finds each fault, and what the judge then says. `make stories-planted SEED=0` prints them."""
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sampled(FAULTS))
 def test_a_story_finds_the_planted_fault(name):
     seed, breach = FOUND_BY[name]
 
