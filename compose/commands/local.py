@@ -1,6 +1,5 @@
 """`outrider up`, `down` and `ps`: the local cluster from the command line."""
 
-import os
 import shlex
 import shutil
 import signal
@@ -13,7 +12,7 @@ from typing import Any, NoReturn
 import click
 from click.core import ParameterSource
 
-from compose.commands.shared import Duration, tools_folder
+from compose.commands.shared import Duration, tools_option
 from compose.lab.local.cluster import READY_SECONDS, LocalCluster, LocalError
 from compose.lab.local.config import recall
 from compose.lab.local.demo import run_demo_jobs, undeployed_demo_jobs
@@ -29,12 +28,15 @@ EXPORTER_OFFSET = 4
 """Offset from the first agent's first port. Each agent reserves ten ports and uses four."""
 
 
-def _from_the_start_folder(context: click.Context, option: click.Parameter, directory: Path) -> Path:
-    """The demo's other commands run inside its folder, where its settings are. These work there too."""
+def _start_folder() -> Path:
+    """Return the folder that the default paths start from. Inside the demo's folder, that is where the demo was started."""
+    here, depth = Path.cwd(), len(LOCAL_FOLDER.parts)
+    return here.parents[depth - 1] if here.parts[-depth:] == LOCAL_FOLDER.parts else Path()
+
+
+def _default_from_the_start_folder(context: click.Context, option: click.Parameter, path: Path) -> Path:
     is_default = context.get_parameter_source(str(option.name)) is ParameterSource.DEFAULT
-    if is_default and Path.cwd().parts[-len(LOCAL_FOLDER.parts) :] == LOCAL_FOLDER.parts:
-        os.chdir(Path.cwd().parents[len(LOCAL_FOLDER.parts) - 1])
-    return directory
+    return _start_folder() / path if is_default else path
 
 
 _folder = click.option(
@@ -42,7 +44,7 @@ _folder = click.option(
     "directory",
     type=click.Path(path_type=Path, file_okay=False),
     default=LOCAL_FOLDER,
-    callback=_from_the_start_folder,
+    callback=_default_from_the_start_folder,
     show_default=True,
     help="Directory for data, logs and configuration.",
 )
@@ -80,7 +82,7 @@ def _interval[F: Callable[..., Any]](name: str, seconds: float, text: str) -> Ca
     _SHIPPED.group_interval_seconds,
     "How long Alertmanager waits before it notifies you of changes to a group of alerts.",
 )
-@tools_folder
+@tools_option(callback=_default_from_the_start_folder)
 def up_command(
     *,
     scrape_interval: float,
@@ -261,7 +263,8 @@ def _preview(settings: LocalSettings, outrider: str) -> str:
 
 def dir_option(directory: Path) -> str:
     """Return the `--dir` option that later commands need to find the cluster; empty for the default directory."""
-    return "" if directory.absolute() == LOCAL_FOLDER.absolute() else f" --dir {_relative(directory)}"
+    is_default = directory.absolute() == (_start_folder() / LOCAL_FOLDER).absolute()
+    return "" if is_default else f" --dir {_relative(directory)}"
 
 
 def _attempt(command: str, *does: str) -> list[str]:

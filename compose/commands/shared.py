@@ -20,7 +20,8 @@ out_option = partial(
     click.option, "-o", "--out", type=click.Path(path_type=Path), default=DEFAULT_OUT, show_default=True
 )
 settings_file = file_option(default=DEFAULT_FILE, show_default=True, help="The settings file.")
-tools_folder = click.option(
+tools_option = partial(
+    click.option,
     "--tools",
     type=click.Path(path_type=Path, file_okay=False),
     default=TOOLS_FOLDER,

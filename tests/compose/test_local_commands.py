@@ -6,6 +6,7 @@ from click.testing import CliRunner
 from compose.commands.local import dir_option, down_command, ps_command, up_command
 from compose.lab.local.cluster import LocalCluster
 from compose.lab.local.settings import LOCAL_FOLDER
+from compose.tools import TOOLS_FOLDER
 
 
 @pytest.fixture
@@ -65,10 +66,14 @@ def test_only_another_folder_than_the_default_one_is_named(tmp_path, monkeypatch
     assert " --dir other" == dir_option(tmp_path / "other")
 
 
-def test_inside_the_demos_folder_the_commands_mean_that_demo(run, tmp_path, monkeypatch):
+def test_inside_the_demos_folder_the_commands_mean_that_demo(tmp_path, monkeypatch):
     (tmp_path / LOCAL_FOLDER).mkdir(parents=True)
     monkeypatch.chdir(tmp_path / LOCAL_FOLDER)
 
-    run(ps_command)
+    options = up_command.make_context("up", []).params
+    chosen = up_command.make_context("up", ["--tools", "bin"]).params
 
-    assert tmp_path == Path.cwd()
+    assert [tmp_path / LOCAL_FOLDER, tmp_path / TOOLS_FOLDER] == [options["directory"], options["tools"]]
+    assert Path("bin") == chosen["tools"]
+    assert "" == dir_option(options["directory"])
+    assert tmp_path / LOCAL_FOLDER == Path.cwd(), "the printed paths must work in the reader's shell"

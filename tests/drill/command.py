@@ -15,7 +15,7 @@ import click
 import msgspec
 
 from alert_rules.rule_set import rule_set
-from compose.commands.shared import tools_folder
+from compose.commands.shared import tools_option
 from compose.lab.local.cluster import LocalError
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
@@ -185,7 +185,7 @@ _INTERRUPTED = 130
 @click.option("--standalone", is_flag=True, help="With --random: test `outrider serve --notify`.")
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
-@tools_folder
+@tools_option()
 def drill_command(
     names: tuple[str, ...],
     *,
