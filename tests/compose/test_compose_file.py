@@ -241,3 +241,7 @@ def test_the_jobs_wait_until_the_servers_know_a_clients_new_address(address, is_
         assert is_known == are_registered(f"http://{server.target.address}", ["client-1"], lambda _: address)
     finally:
         server.close()
+
+
+def test_the_jobs_are_registered_after_the_wait_for_the_clients():
+    assert SERVICES["jobs"]["entrypoint"][-1].startswith(f"python -m {are_registered.__module__}\n")

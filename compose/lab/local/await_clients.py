@@ -4,12 +4,11 @@ A new container can get another address. A task that is placed before its client
 """
 
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterable
 
-import requests
-
-from telemetry.apis.answer_time import new_session
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 
 _SERVER = "http://server-1:4646"
 _CLIENTS = ("client-1", "client-2")
@@ -21,19 +20,12 @@ _PAUSE_SECONDS = 1.0
 def are_registered(server: str, clients: Iterable[str], resolve: Callable[[str], str] = socket.gethostbyname) -> bool:
     """Return whether *server* has each of *clients* with the address of that host name."""
     try:
-        with new_session() as session:
-            listed = _read(session, f"{server}/v1/nodes").json()
-            nodes = [_read(session, f"{server}/v1/node/{node['ID']}").json() for node in listed]
+        with NomadApi(ApiSettings(address=server, timeout_seconds=_ASK_SECONDS)) as api:
+            nodes = [api.get(f"/v1/node/{node['ID']}").value for node in api.get("/v1/nodes").value]
         known = {(node["Name"], node["Attributes"].get("unique.network.ip-address")) for node in nodes}
         return known >= {(name, resolve(name)) for name in clients}
-    except OSError:  # There is no leader yet, or a container has not started.
+    except ApiFailure, OSError:  # There is no leader yet, or a container has not started.
         return False
-
-
-def _read(session: requests.Session, url: str) -> requests.Response:
-    answer = session.get(url, timeout=_ASK_SECONDS)
-    answer.raise_for_status()
-    return answer
 
 
 def main() -> None:
@@ -42,6 +34,9 @@ def main() -> None:
         if are_registered(_SERVER, _CLIENTS):
             return
         threading.Event().wait(_PAUSE_SECONDS)
+    sys.stdout.write(
+        "A client has not registered its address. The jobs start anyway, and their tasks may fail on it.\n"
+    )
 
 
 if __name__ == "__main__":

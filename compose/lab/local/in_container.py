@@ -7,12 +7,11 @@ import signal
 import sys
 import threading
 from collections.abc import Iterable
+from http import HTTPStatus
 from pathlib import Path
 
-import requests
-
 from compose.lab.local.demo import JOBS
-from telemetry.apis.answer_time import new_session
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.shared.clock import SystemClock
 
 _SERVERS = tuple(f"http://server-{number}:4646" for number in (1, 2, 3))
@@ -24,31 +23,32 @@ _POLL_SECONDS = 0.1
 
 def stop_jobs(servers: Iterable[str]) -> bool:
     """Stop the jobs through the first of *servers* that can, and return whether one could."""
-    session = new_session()
     for server in servers:
         try:
-            for job in JOBS:
-                _stop(session, server, job)
-            _await_tasks(session, server)
-        except requests.RequestException:
+            with NomadApi(ApiSettings(address=server, timeout_seconds=_ASK_SECONDS)) as api:
+                for job in JOBS:
+                    _stop(api, job)
+                _await_tasks(api)
+        except ApiFailure:
             continue
         return True
     return False
 
 
-def _stop(session: requests.Session, server: str, job: str) -> None:
-    answer = session.delete(f"{server}/v1/job/{job}", timeout=_ASK_SECONDS)
-    if answer.status_code != requests.codes.not_found:  # The reader may have purged it.
-        answer.raise_for_status()
+def _stop(api: NomadApi, job: str) -> None:
+    try:
+        api.delete(f"/v1/job/{job}")
+    except ApiError as error:
+        if error.status != HTTPStatus.NOT_FOUND:  # The reader may have purged it.
+            raise
 
 
-def _await_tasks(session: requests.Session, server: str) -> None:
+def _await_tasks(api: NomadApi) -> None:
     clock, pause = SystemClock(), threading.Event().wait
     deadline = clock.monotonic() + _TASKS_SECONDS
     while clock.monotonic() < deadline:
-        answer = session.get(f"{server}/v1/allocations", timeout=_ASK_SECONDS)
-        answer.raise_for_status()
-        if not any(each["JobID"] in JOBS and each["ClientStatus"] == "running" for each in answer.json()):
+        allocations = api.get("/v1/allocations").value
+        if not any(each["JobID"] in JOBS and each["ClientStatus"] == "running" for each in allocations):
             return
         pause(_POLL_SECONDS)
 
