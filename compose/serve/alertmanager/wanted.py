@@ -23,7 +23,7 @@ from telemetry.watching.present import Present
 
 FALLBACK_SECONDS = 75.0
 """How long an end waits for that of the fall-back, which would notify as soon as it is no longer inhibited."""
-COMPANY_SECONDS = 10.0
+JOINT_END_SECONDS = 10.0
 """How long the end of a job waits for those of the other jobs, if all of them are recovering."""
 LATE = "late"
 """Ends the label `incident` of an outage that was over before it could be posted. It then shares no page's group."""
@@ -32,6 +32,14 @@ LATE = "late"
 def own_group(record: AlertRecord) -> str:
     """Return the group of a record that is in no shared incident. Only Alertmanager's routes know its company."""
     return repr((record.alert, *record.subject))
+
+
+def _firing_posts(incident: Incident) -> dict[MemberId, list[Post]]:
+    firing = defaultdict[MemberId, list[Post]](list)
+    for post in incident.posts:
+        if post.is_firing:
+            firing[post.member].append(post)
+    return firing
 
 
 @dataclass(slots=True)
@@ -66,31 +74,21 @@ class Wanted:
         changes = AlertChanges()
         if awaits_company(incident, self.present):
             return changes
-        firing = defaultdict[MemberId, list[Post]](list)
-        for post in incident.posts:
-            if post.is_firing:
-                firing[post.member].append(post)
-        lacking, staying = [], []
+        firing = _firing_posts(incident)
         is_ending = self._is_about_to_end(incident, firing)
+        lacking, staying = [], []
         for name, member in incident.members.items():
             posts = firing.get(name, [])
             if member.has_left:
                 changes.ended += posts
-            elif self._is_over(incident, member, posts) and not (is_ending and self._has_just_recovered(member, posts)):
-                changes.ended += posts
-                changes.left.append(member)
-                if not posts and not member.is_muted:
-                    changes.new.append(self._late_post((incident, member)))
-            elif kept := [post for post in posts if not self._is_obsolete(post, member)]:
-                changes.ended += (post for post in posts if not any(post is each for each in kept))
+            elif self._leaves_now(incident, member, posts, is_ending=is_ending):
+                self._take_leave(changes, (incident, member), posts)
+            elif kept := self._end_obsolete(changes, member, posts):
                 staying += kept
             else:
-                changes.ended += posts
                 lacking.append(member)
         self._add_alerts(changes, incident, lacking, staying)
-        successors = {post.member: post for post in changes.new if post.is_firing and not post.is_unheard}
-        pairs = ((post, successors[post.member]) for post in changes.ended if post.member in successors)
-        changes.replaced += (pair for pair in pairs if self._is_replaced(*pair))
+        changes.replaced += self._replacements(changes)
         return changes
 
     def superseded(self) -> list[Post]:
@@ -105,6 +103,29 @@ class Wanted:
     def labels(self, incident: Incident, member: Member) -> dict[str, str]:
         """Return the labels that a new alert about *member* gets."""
         return self.messages.labels(incident.as_labelled(member.record), self.instance, member.caused_by)
+
+    def _leaves_now(self, incident: Incident, member: Member, posts: Sequence[Post], *, is_ending: bool) -> bool:
+        return self._is_over(incident, member, posts) and not (is_ending and self._has_just_recovered(member, posts))
+
+    def _take_leave(self, changes: AlertChanges, membership: Membership, posts: Sequence[Post]) -> None:
+        """End the member's alerts. If it never had one, its outage is reported late."""
+        _, member = membership
+        changes.ended += posts
+        changes.left.append(member)
+        if not posts and not member.is_muted:
+            changes.new.append(self._late_post(membership))
+
+    def _end_obsolete(self, changes: AlertChanges, member: Member, posts: Sequence[Post]) -> list[Post]:
+        """End those of *posts* that are obsolete, and return the others."""
+        kept: list[Post] = []
+        for post in posts:
+            (changes.ended if self._is_obsolete(post, member) else kept).append(post)
+        return kept
+
+    def _replacements(self, changes: AlertChanges) -> list[tuple[Post, Post]]:
+        successors = {post.member: post for post in changes.new if post.is_firing and not post.is_unheard}
+        pairs = ((post, successors[post.member]) for post in changes.ended if post.member in successors)
+        return [pair for pair in pairs if self._is_replaced(*pair)]
 
     def _add_alerts(
         self, changes: AlertChanges, incident: Incident, lacking: Sequence[Member], staying: list[Post]
@@ -209,7 +230,7 @@ class Wanted:
 
     def _has_just_recovered(self, member: Member, posts: Sequence[Post]) -> bool:
         is_recovery = bool(posts) and member.record.ending in {None, Ending.RECOVERED}
-        return is_recovery and news.good_seconds_of(member, self.present) < COMPANY_SECONDS
+        return is_recovery and news.good_seconds_of(member, self.present) < JOINT_END_SECONDS
 
     def _is_over(self, incident: Incident, member: Member, posts: Sequence[Post]) -> bool:
         record = member.record
