@@ -35,6 +35,8 @@ class Asked:
     place: str
     expr: str
     is_sure: bool
+    tile_of: str = ""
+    """The stat whose tiles exclude each other, if this is one of them. A healthy cluster must answer one."""
     times: int = 0
     errors: list[str] = field(default_factory=list)
     values: int = 0
@@ -69,7 +71,10 @@ class Asker:
         interval = max(4 * self.scrape_seconds, STEP_SECONDS + self.scrape_seconds)
         values["$__rate_interval"] = f"{math.ceil(interval)}s"
         for panel, series in _queries(dashboard):
-            asked = self._asked(dashboard, panel.title, series.expr, is_sure=_is_sure(panel, series.expr))
+            is_sure = _is_sure(panel, series.expr)
+            asked = self._asked(dashboard, panel.title, series.expr, is_sure=is_sure and not panel.shows_name)
+            if is_sure and panel.shows_name:
+                asked.tile_of = f"{dashboard.uid}: {panel.title}"
             self._query(asked, filled(_SHIPPED.expression(series.expr), values), at, is_range=panel.kind in _TIME_LINES)
         for note in dashboard.notes:
             asked = self._asked(dashboard, note.name, note.expr, is_sure=False)
@@ -150,8 +155,6 @@ def _queries(dashboard: Dashboard) -> Iterator[tuple[Panel, object]]:
 
 def _is_sure(panel: Panel, expr: str) -> bool:
     """Say whether a healthy cluster must answer: its series are always there, and emptiness does not mean health."""
-    if panel.shows_name:
-        return False  # Its tiles exclude each other. test_first_screens.py has those of a healthy cluster.
     measured = expr.replace(OF_SERVERS, "")  # A healthy cluster has servers.
     metrics = [KNOWN.find(name).metric for name in resolve(substituted(measured)).metrics]
     if any(metric.present not in _SURE for metric in metrics) or _EMPTY_IN_HEALTH.match(panel.when_empty):

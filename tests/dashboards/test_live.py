@@ -60,6 +60,14 @@ def test_what_is_always_there_is_answered(asked):
     assert [] == [each.place for each in sure if not each.values]
 
 
+def test_every_stat_shows_one_of_its_tiles(asked):
+    stats = {each.tile_of for each in asked.values() if each.tile_of}
+    answered = {each.place.removesuffix(f": {each.expr}") for each in asked.values() if each.values}
+
+    assert stats
+    assert set() == stats - answered
+
+
 def test_most_queries_say_more_than_zero(asked):
     """A value other than 0 comes from most of what answers: no query is true of an empty cluster only."""
     answered = [each for each in asked.values() if each.values]
