@@ -22,13 +22,14 @@ PAGE, END = "CRITICAL: db is down", "RESOLVED: db works again"
 
 
 async def press(link, action, then):
-    """Press the button for *action* on a phone, and return the text of the page once it offers the action *then*."""
+    """Press the button for *action* on a phone, and return the text of the next page, which must offer *then*."""
     button = f"document.querySelector('button[value={action}]')"
     async with chromium.browser() as browser:
         await browser.open(link, width=390, is_dark=False, until=LOADED)
         assert await browser.value(f"{button}.getBoundingClientRect().bottom") < 700
-        await browser.value(f"setTimeout(() => {button}.click())")
-        await browser.wait(f"{LOADED} && document.querySelector('button[value={then}]') !== null")
+        await browser.value(f"window.isOldPage = true; setTimeout(() => {button}.click())")
+        await browser.wait(f"!window.isOldPage && {LOADED}")
+        assert await browser.value(f"document.querySelector('button[value={then}]') !== null")
         return await browser.value("document.body.innerText")
 
 
