@@ -102,10 +102,11 @@ async def test_members_that_are_said_to_be_elsewhere_find_each_other_again():
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as stranger:
                 stranger.sendto(packet, ("127.0.0.1", gossip.address.port))
         await stage.until(lambda: any(change.event is Event.FAILED for _, change in stage.changes))
+        # A member at its false address counts as alive until it is probed.
+        addresses = {gossip.address for gossip in stage.running.values()}
+        await stage.until(lambda: addresses == {view.address for view in stage.running["b"].members()})
         await stage.all_alive()
-        assert {gossip.address for gossip in stage.running.values()} == {
-            view.address for view in stage.running["b"].members()
-        }
+        assert addresses == {view.address for view in stage.running["b"].members()}
 
 
 @pytest.mark.parametrize("encrypt", ["", key_text(KEY)])
