@@ -9,7 +9,7 @@ from telemetry.explaining.evidence import JobEvidence
 from telemetry.explaining.placement import EVICTIONS
 from telemetry.jobs.policies.durations import ATTEMPTED_FIX_SECONDS, BLAME_SECONDS, PLACED_SECONDS, STREAK_GAP_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
-from telemetry.nomad.diagnosis import Fault, Kind, faults_of
+from telemetry.nomad.diagnosis import Fault, Kind, diagnose, faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, seconds_of
 
 
@@ -115,7 +115,11 @@ def _has_worked(group: GroupEvidence, own: Sequence[Allocation], first: Fault) -
         return True  # Only an allocation that has run for a while can be missing from the catalog.
     if any(_worked_before(group, fault) for allocation in own for fault in faults_of(allocation)):
         return True
-    return first.kind is not Kind.CHECK and any(allocation.ID in group.steady for allocation in own)
+    if first.kind is Kind.CHECK:
+        return False  # A task can run for long without passing its checks.
+    restarts = (each for allocation in own for each in diagnose(allocation) if each.kind is Kind.RESTART)
+    ran_until_restart = any(each.task == first.task and is_steady(each.ran) for each in restarts)
+    return ran_until_restart or any(allocation.ID in group.steady for allocation in own)
 
 
 def _was_never_healthy(group: GroupEvidence, version: Job, own: Sequence[Allocation]) -> bool:

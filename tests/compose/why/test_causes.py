@@ -457,3 +457,13 @@ def test_a_run_that_only_waited_for_check_restart_does_not_clear_its_version(dea
     answer = why([replace(new, TaskGroups=[group]), OLD], allocation(99, killed, "pending", DeploymentStatus=health))
 
     assert is_blamed == ("The failures began with version 1." in answer.cause)
+
+
+@pytest.mark.parametrize(("ran", "kind"), [(40, "task failure"), (5, "new version")])
+def test_a_version_has_worked_if_it_ran_steadily_until_a_template_restarted_it(ran, kind):
+    """A changed variable broke it, so a revert would not help."""
+    events = [event("Started", 99), *restarted(99 - ran, "Template with change_mode restart"), *crash(50, 49)]
+
+    answer = why([version(1, 100, stable=True), OLD], allocation(99, events), diffs=(diff(),))
+
+    assert kind == answer.kind
