@@ -71,6 +71,10 @@ REWORDED: Mapping[str, str] = {
         "remove the old targets from Prometheus. Keep three servers or more. The rules\n"
         "   expect the old number for $servers."
     ),
+    # The label `instance` may be an address.
+    'run `nomad server force-leave -- "$INSTANCE"."$REGION"`.': (
+        "run `nomad server force-leave NAME`, with its name from the gossip members.\n  "
+    ),
     "Remove the server from `outrider.yaml`. If you do not replace the server, lower `expected_servers`. Then run"
     " `outrider build`.": "Remove its target from Prometheus.\n   If you do not replace it, silence the alert for $servers.",
     "set `expected_servers` and run `outrider build`.": "remove the old targets from Prometheus.",
