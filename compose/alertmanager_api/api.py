@@ -74,11 +74,27 @@ class _Configuration(msgspec.Struct, frozen=True):
     original: str = ""
 
 
+class _Replica(msgspec.Struct, frozen=True):
+    name: str = ""
+
+
+class _Replicas(msgspec.Struct, frozen=True):
+    name: str = ""
+    peers: list[_Replica] | None = None
+
+
 class ProcessStatus(msgspec.Struct, frozen=True):
     """A running Alertmanager. It loses its alerts when it restarts."""
 
     started_at: str = msgspec.field(name="uptime")
     config: _Configuration = _Configuration()
+    cluster: _Replicas = _Replicas()
+
+    @property
+    def lead(self) -> float:
+        """The share of the other replicas that wait for this one to notify. They take turns in the order of their names."""
+        others = [peer.name for peer in self.cluster.peers or () if peer.name != self.cluster.name]
+        return sum(name > self.cluster.name for name in others) / max(1, len(others))
 
 
 class _ListedMatcher(msgspec.Struct, frozen=True, rename="camel"):

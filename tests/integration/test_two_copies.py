@@ -6,6 +6,7 @@ import ssl
 import time
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 
@@ -29,6 +30,14 @@ STOPPED = {"alertname": "OutriderCopyDown", "severity": "warning", "monitoring_c
 def fire(server, labels):
     now = datetime.now(UTC)
     Alertmanagers([server.url]).send_alert(labels, {}, now, now + timedelta(minutes=5))
+
+
+def wait_until_joined(servers):
+    def has_joined(server):
+        found = Alertmanagers([server.url]).status()["cluster"]
+        return ("ready", len(servers)) == (found["status"], len(found["peers"]))
+
+    wait_until(lambda: all(map(has_joined, servers)), 60, "the Alertmanagers have joined")
 
 
 def receivers(url):
@@ -56,12 +65,7 @@ def test_a_slow_receiver_gets_a_page_once_and_at_once(program, copies, seconds, 
             )
             for port in ports
         ]
-
-        def has_joined(server):
-            found = Alertmanagers([server.url]).status()["cluster"]
-            return ("ready", copies) == (found["status"], len(found["peers"]))
-
-        wait_until(lambda: all(map(has_joined, servers)), 60, "the Alertmanagers have joined")
+        wait_until_joined(servers)
         stranger = ssl.create_default_context(cafile=tmp_path / "pem")
         plain = socket.create_connection(("127.0.0.1", ports[0]), 10)
         with stranger.wrap_socket(plain, server_hostname="outrider-gossip") as caller, pytest.raises(ssl.SSLError):
@@ -72,6 +76,39 @@ def test_a_slow_receiver_gets_a_page_once_and_at_once(program, copies, seconds, 
         time.sleep(20)  # longer than the second flush and its wait
 
     assert [True] == [each.received_at - began < 2 for each in read_records(record)]
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("program", find("alertmanager"), ids=str)
+@pytest.mark.parametrize(
+    ("lead", "messages"),
+    [(0.0, ["firing", "resolved"]), (1.0, ["firing", "resolved", "firing", "resolved"])],
+    ids=["the last replica", "the first replica"],
+)
+def test_an_end_is_sent_once_only_if_the_last_replica_has_it_first(program, lead, messages, tmp_path):
+    """The replica with *lead* gets the end before a turn of the group, and the other one after it."""
+    record, ports = tmp_path / "record", [free_port(), free_port()]
+    labels = {"alertname": "NomadQuorumLost", "severity": "critical"}
+    with ExitStack() as stack:
+        text = PLAIN + receivers(stack.enter_context(slow_receiver(record, 0))) + "group_interval: 10s\n"
+        generate.build(parse_settings(text), tmp_path / "g")
+        run = partial(run_alertmanager, program.path, tmp_path / "g/alertmanager.yml")
+        cluster = {"peers": ports, "peer_seconds": PEER_WAIT_SECONDS}
+        servers = [stack.enter_context(run(tmp_path / str(port), gossip=port, **cluster)) for port in ports]
+        wait_until_joined(servers)
+        early, late = sorted(
+            (Alertmanagers([each.url]) for each in servers), key=lambda api: api.process().lead != lead
+        )
+        began = datetime.now(UTC)
+        for server in servers:
+            fire(server, labels)
+
+        for api, seconds in ((early, 7), (late, 5)):
+            time.sleep(seconds)
+            api.send_alert(labels, {}, began, datetime.now(UTC))
+        time.sleep(16)  # longer than the second turn and its wait
+
+    assert messages == [each.notification.status for each in read_records(record)]
 
 
 @pytest.mark.slow

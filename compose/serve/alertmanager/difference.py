@@ -188,6 +188,8 @@ class _Difference:
         if post.fingerprint in self._mutes.listed:
             # If the reason is unknown, only the list of firing alerts can show when it is over.
             return post.is_unheard or self._mutes.cover(post.labels, self._now)
+        if not post.is_unheard and self._holdings.awaits_replicas(post, self._now):
+            return False
         return not self._holdings.is_held(post) or self._now >= post.may_end_at.get(self._url, 0.0)
 
     def _needs_page(self, post: Post) -> bool:

@@ -14,6 +14,12 @@ LISTED_SECONDS = 3.0
 """A list may lack an alert that was posted this recently, as when another replica answers."""
 NOTIFIED_SECONDS = 20.0
 """Added to the times of a route. It covers a start delay, or the 15 s that the second Alertmanager of a pair waits."""
+REPLICA_SECONDS = 2.0
+"""The replica that notifies first gets an end this long after the last one.
+
+Each replica takes its alerts at its turn, and then waits for those before it. If one of them sends the end meanwhile,
+the replica pages again, and sends a second end at its next turn. In the opposite order, the end is sent once.
+"""
 KEPT_SECONDS = 900.0
 """A receiver may be failing, so a restarted Alertmanager gets the end of a whole group again for this long."""
 _FORGOTTEN = ""
@@ -38,6 +44,8 @@ class Holdings:
         self.url = url
         self.started_at = ""
         """Tells one process of the Alertmanager from the next."""
+        self.lead = 0.0
+        """The share of the other replicas that notify after it."""
         self.mutes = posting.mutes
         self._posting = posting
         self._heard_groups: Collection[AlertGroup] = ()
@@ -76,6 +84,12 @@ class Holdings:
     def groups_of(self, *posts: Post) -> set[AlertGroup]:
         """Return the groups in which *posts* notify somebody."""
         return {group for post in posts for group in self.mutes.grouping.groups_of(post.fingerprint)}
+
+    def awaits_replicas(self, post: Post, now: float) -> bool:
+        """Return whether other replicas must get the end of *post* first. One that keeps restarting cannot hold it back."""
+        due_at = max(post.resolved_at or 0.0, post.may_end_at.get(self.url, 0.0))
+        due_everywhere_at = min(max([due_at, *post.may_end_at.values()]), due_at + NOTIFIED_SECONDS)
+        return bool(self.lead) and due_at <= now < due_everywhere_at + self.lead * REPLICA_SECONDS
 
     def may_have_forgotten(self, post: Post, now: float) -> bool:
         """Alertmanager forgets a page after twice `repeat_interval`, and has repeated it until its mute began."""

@@ -255,6 +255,7 @@ class AlertmanagerSender:
         now = self._feed.clock.monotonic()
         status = self._statuses.get(self._holdings.url, self.api, now, max_age_seconds=max_age_seconds)
         self._knows_inhibitors, self._grouping = status.knows_inhibitors, status.grouping
+        self._holdings.lead = status.lead
         if status.started_at != self._holdings.started_at:
             self._inhibitors.forget_all()
         return status

@@ -20,6 +20,7 @@ class Status(NamedTuple):
     knows_inhibitors: bool
     """Whether it has a route for them. Otherwise they could notify somebody."""
     grouping: Grouping
+    lead: float
 
 
 class Statuses:
@@ -36,7 +37,7 @@ class Statuses:
         if status is None or abs(now - status.asked_at) >= max_age_seconds:
             process = api.process()
             started_at, config = self._newest(url, process.started_at), process.config.original
-            status = Status(now, started_at, knows_inhibitors=INHIBITOR in config, grouping=grouping_in(config))
+            status = Status(now, started_at, INHIBITOR in config, grouping_in(config), process.lead)
             self._last[url] = status
         return status
 

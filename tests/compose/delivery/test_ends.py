@@ -146,3 +146,47 @@ def test_a_relapse_pages_although_a_late_page_has_just_called_the_same_alert_ove
 
     assert ["a is down", "(late, now over) a is down", "a is down"] == effects(world)
     assert world.alertmanager.notifications[-1].firing
+
+
+def seconds_until_the_end(world):
+    """Return for how long each Alertmanager still has a firing alert."""
+    seconds = [0] * len(world.alertmanagers)
+    for _ in range(100):
+        for number, each in enumerate(world.wait(1).alertmanagers):
+            seconds[number] += bool(each.firing())
+    return seconds
+
+
+@pytest.mark.parametrize("leads", [(1.0, 0.0), (0.0, 1.0), (0.5, 1.0, 0.0)], ids=str)
+def test_the_replica_that_notifies_first_gets_an_end_last(leads):
+    """Otherwise the next one can page again after the end, as tests/integration/test_two_copies.py shows."""
+    world = World(alertmanagers=len(leads))
+    for each, lead in zip(world.alertmanagers, leads, strict=True):
+        each.model.lead = lead
+
+    seconds = seconds_until_the_end(world.down("a").wait(60).up("a"))
+
+    assert [2 * lead for lead in leads] == [each - min(seconds) for each in seconds]
+    assert ["a/", "/a"] == world.got()
+
+
+def test_the_first_replica_keeps_an_alert_while_a_restarted_one_must_still_have_it():
+    world = World(alertmanagers=2)
+    world.alertmanager.model.lead = 1.0
+    world.down("a").wait(60).alertmanagers[1].restart()
+
+    first, second = seconds_until_the_end(world.wait(10).up("a"))
+
+    assert 10 < second < first
+
+
+def test_a_replica_that_keeps_restarting_does_not_hold_back_the_end():
+    world = World(alertmanagers=2)
+    world.alertmanager.model.lead = 1.0
+    world.down("a").wait(60).up("a")
+
+    for _ in range(9):
+        world.alertmanagers[1].restart()
+        world.wait(5)
+
+    assert ["a/", "/a"] == world.got()

@@ -56,6 +56,7 @@ class Alertmanager:
         self._maintenance_seconds = maintenance_seconds
         self._alert_gc_seconds = alert_gc_seconds
         self._timing = timing
+        self.lead = 0.0
         self._configure(_generated(rules) | sections)
         self._log = NotificationLog()
         self._silences = Silences(map(str, count(1)), self._version)
@@ -184,7 +185,7 @@ class Alertmanager:
 
     def process(self):
         self._answer()
-        return SimpleNamespace(started_at=self._started_at, config=self._status)
+        return SimpleNamespace(started_at=self._started_at, config=self._status, lead=self.lead)
 
     def alerts_named(self, pattern):
         self._answer()
