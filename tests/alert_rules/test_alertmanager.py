@@ -77,7 +77,7 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
 
 
 @pytest.mark.parametrize("name", NEWER_CHANNELS)
-def test_what_is_newer_is_refused_by_an_older_amtool(amtool, name, tmp_path):
+def test_an_older_amtool_refuses_newer_receivers(amtool, name, tmp_path):
     """The version that a channel is said to need is no smaller than what Alertmanager itself needs."""
     settings, version = SET_UPS[name]
     if takes(amtool, version):
@@ -91,7 +91,7 @@ def test_what_is_newer_is_refused_by_an_older_amtool(amtool, name, tmp_path):
 
 
 @pytest.mark.parametrize("kind", FIRST_WITH)
-def test_each_kind_of_receiver_is_there_from_its_version_on(amtool, kind, tmp_path):
+def test_each_kind_of_receiver_works_from_its_stated_version_on(amtool, kind, tmp_path):
     """Amtool knows a list of raw settings exactly when its version is said to have it."""
     config = {"route": {"receiver": "a"}, "receivers": [{"name": "a", kind: []}]}
     (tmp_path / "alertmanager.yml").write_text(to_yaml(config))
@@ -101,7 +101,7 @@ def test_each_kind_of_receiver_is_there_from_its_version_on(amtool, kind, tmp_pa
     assert takes(amtool, FIRST_WITH[kind]) == (0 == said.returncode), said.stdout + said.stderr
 
 
-def test_every_channel_is_among_the_set_ups():
+def test_the_set_ups_cover_every_channel():
     """Each type of channel is judged, with every one of its settings."""
     judged = [*CHANNELS.values(), *(channel for channel, _ in NEWER_CHANNELS.values())]
 
@@ -135,7 +135,7 @@ def test_every_channel_is_among_the_set_ups():
         ("nobody", "NomadQuorumLost", "critical", {}, ("nobody",)),
     ],
 )
-def test_who_is_told(amtool, set_up, alert, severity, labels, names, tmp_path):
+def test_severity_team_and_cluster_choose_the_receivers(amtool, set_up, alert, severity, labels, names, tmp_path):
     """Severity, team and cluster decide, in the table and by amtool alike."""
     settings, _ = SET_UPS[set_up]
     config = tmp_path / "alertmanager.yml"
@@ -157,7 +157,7 @@ def test_a_page_never_waits_for_the_group_of_a_warning():
     assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
 
 
-def test_mute_times_hold_back_warnings_alone():
+def test_mute_times_hold_back_only_warnings():
     """A muted receiver has a route of its own for pages, unless it wants these muted too."""
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"]
 
@@ -183,7 +183,7 @@ def test_mute_times_are_written_as_alertmanager_reads_them():
     ][1]
 
 
-def test_a_receiver_of_another_alertmanager_is_in_no_whole_file():
+def test_an_existing_receiver_is_refused_in_a_whole_file():
     """A route to a receiver that is not there would be refused by Alertmanager."""
     settings = replace(NONE, receivers=(Receiver(name="a", channel=Existing(receiver="theirs")),))
 
@@ -191,7 +191,7 @@ def test_a_receiver_of_another_alertmanager_is_in_no_whole_file():
         alertmanager_config(settings)
 
 
-def test_every_cause_silences_its_consequences_in_its_own_region():
+def test_every_cause_inhibits_its_consequences_in_its_own_region():
     """A cause inhibits in each of its forms: as a rule's alert, or through the inhibitor of a running `serve`."""
     rules = alertmanager_config(NONE)["inhibit_rules"]
 
@@ -223,7 +223,7 @@ def test_every_page_has_the_short_interval():
     assert {"matchers": ['severity="critical"'], "group_interval": "13s"} == others
 
 
-def test_labels_that_alerts_lack_are_nowhere():
+def test_groups_and_inhibitions_use_only_the_labels_that_the_alerts_have():
     """Where targets have no region and call the cluster otherwise, groups and inhibitions do so too."""
     config = alertmanager_config(SET_UPS["other labels"][0])
 
@@ -233,7 +233,7 @@ def test_labels_that_alerts_lack_are_nowhere():
 
 
 @pytest.mark.parametrize("name", [*CHANNELS, *NEWER_CHANNELS])
-def test_secrets_stand_in_files(name):
+def test_secrets_are_read_from_files(name):
     """No channel gives Alertmanager a secret but by the path of its file."""
     settings, _ = SET_UPS[name]
     text = to_yaml(alertmanager_config(settings))
@@ -245,7 +245,7 @@ def test_secrets_stand_in_files(name):
             assert f"_file: {getattr(channel, each.name)}\n" in text
 
 
-def test_the_end_of_an_alert_is_told_unless_it_is_not_wanted():
+def test_resolved_alerts_are_sent_unless_that_is_turned_off():
     """Every channel says `send_resolved`, as its default differs between them."""
     for channel in [*CHANNELS.values(), *(newer for newer, _ in NEWER_CHANNELS.values())]:
         for is_wanted in (True, False):
@@ -258,7 +258,7 @@ def test_the_end_of_an_alert_is_told_unless_it_is_not_wanted():
 @pytest.mark.parametrize(
     ("team", "names"), [("a.b|c", "one,two"), ("x.y", "two"), ("xzy", "nobody"), ("axb|c", "nobody"), ("a.b", "nobody")]
 )
-def test_a_name_is_no_pattern(amtool, team, names, tmp_path):
+def test_a_name_is_matched_literally(amtool, team, names, tmp_path):
     """A team is matched by its whole name, whatever signs stand in it."""
     settings = replace(NONE, receivers=(hook("one", teams=("a.b|c",)), hook("two", teams=("a.b|c", "x.y"))))
     config = tmp_path / "alertmanager.yml"

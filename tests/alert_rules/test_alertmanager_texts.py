@@ -96,7 +96,7 @@ def test_the_title_says_what_and_where(text):
     assert "HEARTBEAT: Watchdog in demo" == text("title", notification(alert(labels=switch)))
 
 
-def test_the_plain_text_holds_all_that_is_needed(text):
+def test_the_plain_text_has_every_part_of_the_message(text):
     """What, where, since when, what to do, and the three links, each on its line."""
     expected = """\
 Nomad server server-1 is down.
@@ -145,7 +145,7 @@ def test_at_most_ten_servers_are_named(text, count, end):
         assert "server-11" not in text(name, data)
 
 
-def test_some_that_are_over_are_told_apart(text):
+def test_resolved_alerts_have_their_own_line_while_others_fire(text):
     """While others still fire, those that ended have a line of their own."""
     data = notification(alert(1), alert(2, "resolved"), alert(3))
 
@@ -167,7 +167,7 @@ def test_some_that_are_over_are_told_apart(text):
         ("html", "Look at &lt;journalctl&gt; &amp; its unit."),
     ],
 )
-def test_each_mark_up_has_its_own_signs_escaped(text, name, written):
+def test_each_markup_escapes_its_own_characters(text, name, written):
     """What a rule says arrives as it was meant, its first line only."""
     filled = text(name, notification(alert()))
 
@@ -176,7 +176,7 @@ def test_each_mark_up_has_its_own_signs_escaped(text, name, written):
 
 
 @pytest.mark.parametrize("name", ["text", "slack.text", "markdown", "telegram", "html"])
-def test_what_is_no_link_is_not_made_one(text, name):
+def test_only_a_url_becomes_a_link(text, name):
     """
     A runbook in a folder is named, and where nobody said one the command that prints it; only the web can be tapped.
     """
@@ -191,7 +191,7 @@ def test_what_is_no_link_is_not_made_one(text, name):
 
 
 @pytest.mark.parametrize("name", ["text", "slack.text", "markdown", "telegram", "html", "url", "dashboard"])
-def test_without_a_dashboard_prometheus_is_opened(text, name):
+def test_without_a_dashboard_the_link_opens_prometheus(text, name):
     """It gives its own address with every alert; the page there shows the alert and its expression."""
     bare = alert(dashboard="") | {"generatorURL": "https://example.com/prom/graph?g0.expr=up+%3D%3D+0&g0.tab=1"}
 
@@ -199,7 +199,7 @@ def test_without_a_dashboard_prometheus_is_opened(text, name):
 
 
 @pytest.mark.parametrize("name", ["text", "slack.text", "markdown", "telegram", "html", "title", "url", "firing"])
-def test_an_alert_without_texts_is_still_told(text, name):
+def test_an_alert_without_annotations_still_has_a_message(text, name):
     """A test alert has no runbook, no dashboard and no region: nothing fails, nothing is left hanging."""
     bare = alert(labels={"region": "", "instance": ""}, runbook_url="", dashboard="", description="")
 
@@ -231,7 +231,7 @@ def test_a_long_description_is_cut_before_telegram_cuts_the_message(text):
         ("none", "firing", "warning", "info", "P5"),
     ],
 )
-def test_severities_are_said_in_each_services_words(text, severity, status, color, pagerduty, priority):
+def test_each_service_gets_its_own_word_for_the_severity(text, severity, status, color, pagerduty, priority):
     """Slack has colours, PagerDuty four words, Opsgenie five priorities."""
     data = notification(alert(status=status, labels={"severity": severity}))
 
@@ -240,12 +240,12 @@ def test_severities_are_said_in_each_services_words(text, severity, status, colo
     assert priority == text("opsgenie.priority", data)
 
 
-def test_a_tag_is_no_longer_than_opsgenie_takes(text):
+def test_a_tag_fits_the_limit_of_opsgenie(text):
     """One of more than 50 characters would cost the whole alert."""
     assert "nomad,warning," + 50 * "c" == text("opsgenie.tags", notification(alert(labels={"cluster": 60 * "c"})))
 
 
-def test_labels_with_other_names_are_read_by_them(text):
+def test_messages_use_renamed_labels(text):
     """Where the cluster is called otherwise and there is no region, texts and the link to a silence follow."""
     settings = replace(NONE, label_names={"cluster": "nomad_cluster", "region": "", "instance": "node"})
     labels = {"cluster": "", "region": "", "instance": "", "nomad_cluster": "prod", "node": "server-9"}
@@ -257,7 +257,7 @@ def test_labels_with_other_names_are_read_by_them(text):
 
 
 @pytest.mark.parametrize("name", ["silence_url", "slack.text", "markdown", "telegram", "html", "text"])
-def test_the_link_to_a_silence_is_for_these_alerts_alone(text, name):
+def test_the_silence_link_matches_only_these_alerts(text, name):
     """
     It names every label that the alerts share, whatever signs their values have, so nobody else's alert has them all.
     """
@@ -279,7 +279,7 @@ def test_a_heartbeat_offers_no_silence(text, name):
 
 
 @pytest.mark.parametrize("name", ["text", "slack.text", "markdown", "telegram", "html"])
-def test_a_subject_that_fires_under_another_number_is_not_over(text, name):
+def test_a_subject_that_fires_in_another_incident_is_not_called_over(text, name):
     """Chat and e-mail get the end of one incident and the start of the next in one notification."""
     again = (alert(1, "resolved"), alert(1, labels={"incident": "2"}))
 

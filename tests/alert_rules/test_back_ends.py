@@ -178,6 +178,6 @@ def test_a_threshold_reads_only_scraped_series(name):
     assert rule.hold_seconds > max((seconds for _, _, seconds in ranges(pp.parse(rule.expr))), default=0)
 
 
-def test_a_hold_outlasts_three_scrapes():
+def test_each_for_outlasts_three_scrapes():
     """With scrapes every minute, one failed scrape would fill a hold of a minute."""
     assert 180 == rules("scrape_interval: 1m").alert("OutriderExporterDown").hold_seconds

@@ -45,7 +45,7 @@ def tier(trial):
 @pytest.mark.parametrize(
     "number", [pytest.param(number, id=trial.name, marks=tier(trial)) for number, trial in enumerate(TRIALS)]
 )
-def test_cases_are_as_they_say(number):
+def test_each_case_fires_and_is_silent_at_its_stated_times(number):
     """
     By the shipped rule files, cases fire and are silent when they say so, and nothing fires outside the named clusters.
 
@@ -92,7 +92,7 @@ def test_no_two_cases_have_one_name():
         ({"alert": "", "silent": (5.0,), "recorded": (recorded("up", 5.0, 1),)}, "recorded series alone"),
     ],
 )
-def test_a_case_that_says_nothing_sound_cannot_be_built(changes, problem):
+def test_a_case_without_a_consistent_assertion_is_refused(changes, problem):
     """A case without an assertion, or with two about one moment, is refused."""
     with pytest.raises(ValueError, match=problem):
         Case(**({"alert": "A", "name": "n", "series": {"up": "1"}} | changes))
@@ -157,7 +157,7 @@ def kinds(trial):
     [trial for trial in TRIALS if all(kinds(trial)) and not trial.parts[0].case.is_of_watchers],
     ids=lambda trial: trial.name,
 )
-def test_what_fires_stands_in_a_row_and_in_a_column_with_what_does_not(trial):
+def test_a_firing_case_has_silent_neighbours_in_its_cluster_and_in_its_region(trial):
     """
     Some case that fires has a silent one in another region of its cluster, and one in its region of another cluster.
     """
@@ -194,7 +194,7 @@ def test_no_cause_of_an_alert_fires_unless_a_case_says_so():
         ([firing(), firing(cluster="third")], "outside every place"),
     ],
 )
-def test_what_fires_is_held_against_what_should(samples, problem):
+def test_a_missing_or_extra_alert_fails_its_case(samples, problem):
     """A missing alert, another label, one too many, or one of no place is told."""
     trial = CaseTrial("two", (Part(DEAD), Part(FINE, Place("demo", "west"))))
 
@@ -203,7 +203,7 @@ def test_what_fires_is_held_against_what_should(samples, problem):
     assert problem is told if problem is None else problem in told
 
 
-def test_an_alert_in_its_silence_is_told():
+def test_an_alert_that_fires_at_a_silent_time_fails_its_case():
     """What fires when a case says that it is silent is wrong."""
     told = CaseTrial("dead", (Part(DEAD),)).failure([[firing()], [firing()], []], {})
 
@@ -211,7 +211,7 @@ def test_an_alert_in_its_silence_is_told():
 
 
 @pytest.mark.parametrize(("value", "problem"), [(0.0, None), (1.0, "is not 0")])
-def test_the_value_of_an_alert_is_held_against_what_it_should_be(value, problem):
+def test_a_wrong_value_of_an_alert_fails_its_case(value, problem):
     """The value that the description shows is part of a case."""
     trial = CaseTrial("dead", (Part(DEAD),))
 
@@ -232,7 +232,7 @@ def test_the_value_of_an_alert_is_held_against_what_it_should_be(value, problem)
         (None, [2.0], "is there"),
     ],
 )
-def test_a_recorded_series_is_held_against_what_it_should_be(wanted, samples, problem):
+def test_a_wrong_recorded_series_fails_its_case(wanted, samples, problem):
     """A recorded series has the value a case says, or is not there."""
     case = Case(name="n", series={"up": "1"}, recorded=(recorded("outrider:servers_up", 5.0, wanted),))
     place = {"cluster": "demo", "region": "global"}

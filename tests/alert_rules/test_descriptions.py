@@ -79,7 +79,7 @@ def description(promtool, folder, alert, series, places=()):
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("name", TEXTS)
-def test_a_description_says_what_is_known(name, tmp_path):
+def test_a_description_has_the_known_facts(name, tmp_path):
     """The facts come in order, with any words in place of "…". Versions of promtool take turns."""
     alert, series, facts = TEXTS[name]
 

@@ -35,7 +35,7 @@ def test_one_route_takes_our_alerts_of_our_clusters():
     assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
 
 
-def test_everything_of_ours_is_known_by_its_name():
+def test_every_merged_name_has_our_prefix():
     """Receivers, routes and mute times begin with our prefix and the cluster, inhibitions carry the mark."""
     for name in ("mute", "severities", "clusters"):
         settings, _ = SET_UPS[name]
@@ -54,14 +54,14 @@ def test_without_receivers_the_only_route_drops_the_inhibitors_of_serve():
     assert [{"receiver": f"outrider/demo/{NOBODY}", "matchers": [f'alertname="{INHIBITOR}"']}] == parts["routes"]
 
 
-def test_alerts_that_name_no_cluster_are_taken_by_their_name():
+def test_alerts_without_a_cluster_label_are_routed_by_name():
     """A matcher on a label that they lack would match none."""
     route, _ = fragment(replace(TWO, label_names={"cluster": ""}), ALERTS)["routes"]
 
     assert [USUAL] == route["matchers"][1:]
 
 
-def test_an_alert_that_may_name_no_cluster_is_taken_by_its_name():
+def test_an_alert_that_may_lack_the_cluster_label_is_routed_by_name():
     """What is about Prometheus itself has a route of its own, with the same receivers."""
     named, unnamed, _ = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
 
@@ -69,7 +69,7 @@ def test_an_alert_that_may_name_no_cluster_is_taken_by_its_name():
     assert [each["receiver"] for each in named["routes"]] == [each["receiver"] for each in unnamed["routes"]]
 
 
-def test_every_alert_of_nomad_surely_names_its_cluster():
+def test_every_alert_about_nomad_has_the_cluster_label():
     """Whose name may be in other packs too is told from theirs by the cluster, and so is the Watchdog."""
     unnamed = [rule.alert for rule in rule_set(NONE).alerts if "cluster" not in rule.surely_labelled]
 

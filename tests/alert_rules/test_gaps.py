@@ -47,7 +47,7 @@ def test_a_gap_causes_no_false_alert_and_delays_no_page(monkeypatch):
     assert [] == found, f"seed {seed}"
 
 
-def test_a_region_without_quorum_at_first_sight_only_pages(monkeypatch):
+def test_a_region_that_starts_without_a_quorum_pages_and_does_not_warn(monkeypatch):
     """The page gives a new Prometheus time for its first scrapes. In reverse order, warnings are evaluated before the page."""
     monkeypatch.setenv("OUTRIDER_GROUP_ORDER", "reversed")
     gaps = [gap for gap in all_gaps() if gap.name == "quorum lost for hours" and gap.away == 30]

@@ -29,7 +29,7 @@ def skipped(expr):
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=name_of)
-def test_an_expression_written_out_means_the_same(document):
+def test_an_expanded_expression_has_the_same_meaning(document):
     """What is parsed and written is parsed as the same again."""
     node = parse(document["expr"])
 
@@ -78,12 +78,12 @@ def test_an_expression_written_out_means_the_same(document):
         ),
     ],
 )
-def test_an_expression_is_made_wrong_in_every_place(expr, expected):
+def test_every_part_of_an_expression_gets_a_mutant(expr, expected):
     """Comparisons, thresholds, operands, labels, matchers, aggregations, windows and offsets are changed one by one."""
     assert expected == wrong_expressions(expr)
 
 
-def test_holds_and_labels_are_made_wrong():
+def test_durations_and_labels_get_mutants():
     """A hold is taken away, doubled and halved; a label gets another value, a severity a milder one."""
     document = {
         "alert": "A",
@@ -148,20 +148,20 @@ def test_holds_and_labels_are_made_wrong():
         ),
     ],
 )
-def test_a_change_without_consequence_is_left_out_for_its_reason(expr, reason, other):
+def test_an_equivalent_mutant_is_skipped_with_its_reason(expr, reason, other):
     """Each reason holds where it should, and not in the expression beside it."""
     assert reason in skipped(expr)
     assert reason not in skipped(other)
 
 
-def test_every_reason_is_shown():
+def test_every_reason_for_a_skip_has_an_example():
     """A reason without an example above would be one that nobody has judged."""
-    [mark] = test_a_change_without_consequence_is_left_out_for_its_reason.pytestmark
+    [mark] = test_an_equivalent_mutant_is_skipped_with_its_reason.pytestmark
 
     assert set(REASONS) == {reason for _, reason, _ in mark.args[1]}
 
 
-def test_a_hold_of_as_many_evaluations_is_left_out():
+def test_a_for_with_the_same_number_of_evaluations_is_no_mutant():
     """At an evaluation each 5 s, 5 s and 2.5 s are one, 10 s and 5 s are not."""
     texts = {
         mutant.text
@@ -173,7 +173,7 @@ def test_a_hold_of_as_many_evaluations_is_left_out():
     assert "for: 10s → 5s" in texts
 
 
-def test_what_is_always_one_is_found_by_what_records_it():
+def test_series_that_are_always_one_are_found_from_their_rules():
     """A series is 1 when it is there if its rule says so, through others."""
     graph = RuleGraph(
         [
@@ -215,7 +215,7 @@ GRAPH = RuleGraph(
 )
 
 
-def test_a_rule_rests_on_what_it_reads():
+def test_the_graph_finds_the_ancestors_and_descendants_of_a_rule():
     """Recorded series and alerts are followed, through rings as well."""
     assert {"a", "b", "X"} == GRAPH.ancestors({"X"})
     assert {"a", "b", "X", "Y", "Z"} == GRAPH.ancestors({"Z"})
@@ -223,7 +223,7 @@ def test_a_rule_rests_on_what_it_reads():
     assert {"up", "scrape_duration_seconds", "ALERTS"} == GRAPH.metrics("Y")
 
 
-def test_copies_read_one_another():
+def test_a_copied_rule_reads_the_other_copies():
     """A copy reads the copies of what was copied and the originals of the rest, whatever a matcher of alerts says."""
     names = {"b": "b_m1", "X": "X_m1"}
 

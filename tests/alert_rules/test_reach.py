@@ -59,7 +59,7 @@ def test_a_series_that_another_one_replaces_is_not_missed():
     assert set(ways) == set(silent(lambda name, role: name if name in ways else "")["NomadEvaluationsBlocked"])
 
 
-def test_what_the_settings_rule_out_has_no_reason():
+def test_an_alert_that_the_settings_rule_out_names_no_missing_series():
     """A single server cannot be one too few."""
     assert () == silent(lambda name, role: "", servers=1)["NomadQuorumAtRisk"]
 

@@ -62,7 +62,7 @@ HEAD = 'cluster: demo\nservers: [{name: a, address: "a:1"}]\n'
         ),
     ],
 )
-def test_what_makes_no_sense_cannot_be_built(build, key, problem):
+def test_an_invalid_receiver_is_refused(build, key, problem):
     """The error names the setting and says what is wrong with it."""
     with pytest.raises(ChannelError) as said:
         build()
@@ -84,7 +84,7 @@ def test_a_receiver_gets_pages_and_warnings_unless_it_says_otherwise():
     )
 
 
-def test_options_say_what_must_be_given_and_since_when():
+def test_options_state_whether_they_are_required_and_their_first_version():
     """Names of outrider.yaml, types and defaults come from the fields."""
     email = {each.key: each for each in options_of(Email)}
     telegram = {each.key: each for each in options_of(Telegram)}
@@ -100,7 +100,7 @@ def test_options_say_what_must_be_given_and_since_when():
 
 
 @pytest.mark.parametrize(("smarthost", "expected"), [("mail:587", True), ("mail:465", False), ("mail:1465", True)])
-def test_a_mail_server_that_begins_with_tls_is_not_asked_for_it(smarthost, expected):
+def test_a_mail_server_with_implicit_tls_gets_no_starttls(smarthost, expected):
     """On port 465 Alertmanager up to 0.30 would wait for STARTTLS inside of TLS and send nothing."""
     channel = Email(to="a@example.com", sender="b@example.com", smarthost=smarthost)
 

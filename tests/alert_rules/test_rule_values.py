@@ -49,14 +49,14 @@ def test_a_wrong_alert_cannot_be_built(changes, problem):
     assert problem in str(refused.value)
 
 
-def test_a_recording_rule_yields_what_its_entry_says():
+def test_a_recording_rule_yields_the_labels_of_its_catalogue_entry():
     """A recording rule whose labels differ from the catalogue is refused."""
     with pytest.raises(RuleError, match="the catalogue says"):
         RecordingRule(record=recorded.SERVERS_UP, expr="count(up)")
 
 
 @pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: rule.alert)
-def test_every_alert_says_what_an_operator_needs(rule):
+def test_every_alert_has_the_texts_that_an_operator_needs(rule):
     """An alert has a summary with its labels, a runbook page and a dashboard."""
     links = Links(runbook_base_url="https://runbooks.example", dashboard_url="https://grafana.example/d/x")
 
@@ -72,7 +72,7 @@ def test_every_alert_says_what_an_operator_needs(rule):
 @pytest.mark.parametrize(
     "rule", [rule for rule in ALERTS if rule.severity in PROMISE_SECONDS_MAX], ids=lambda r: r.alert
 )
-def test_every_alert_promises_to_be_in_time(rule):
+def test_every_alert_promises_a_time_within_its_budget(rule):
     """With the shipped times a page arrives within a minute, a warning within five."""
     # The page about a certificate comes a day before the fault.
     severity = Severity.WARNING if rule.alert == "NomadCertificateAlmostExpired" else rule.severity
@@ -80,7 +80,7 @@ def test_every_alert_promises_to_be_in_time(rule):
     assert rule.promised_seconds(SHIPPED.times) <= PROMISE_SECONDS_MAX[severity]
 
 
-def test_the_holds_are_the_same_at_the_intervals_of_the_proof():
+def test_each_for_is_the_same_at_the_intervals_of_the_proof():
     """What is proved with scrapes each second is held as long as what is shipped."""
     proof = Times(
         scrape_interval_seconds=1, evaluation_interval_seconds=1, group_wait_seconds=1, group_interval_seconds=2
@@ -99,7 +99,7 @@ def test_an_alert_and_its_causes_have_the_labels_that_must_be_equal(spec):
 
 @pytest.mark.parametrize("interval", [1.0, 5.0, 15.0])
 @pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.silenced_by], ids=lambda spec: spec.alert)
-def test_a_consequence_is_held_until_its_cause_can_have_come(spec, interval):
+def test_a_consequence_stays_pending_until_its_cause_can_fire(spec, interval):
     """A consequence is notified no sooner than its cause fires at the latest; what both wait for cancels out.
 
     test_fallbacks.py has the warnings of `serve`.
@@ -118,7 +118,7 @@ def test_a_consequence_is_held_until_its_cause_can_have_come(spec, interval):
         assert fires <= held + times.group_wait_seconds, cause.alert
 
 
-def test_every_cause_stands_before_what_it_silences():
+def test_every_cause_comes_before_the_alerts_that_it_inhibits():
     """An alert has to see whether its causes fire."""
     ordered = [spec.alert for spec in causes_first(SPECS)]
 
@@ -126,7 +126,7 @@ def test_every_cause_stands_before_what_it_silences():
     assert all(ordered.index(cause) < ordered.index(spec.alert) for spec in SPECS for cause in spec.silenced_by)
 
 
-def test_a_circle_of_silence_is_refused():
+def test_a_cycle_of_inhibitions_is_refused():
     """Two alerts that silence each other would both be lost."""
     one, two = SPECS[:2]
 

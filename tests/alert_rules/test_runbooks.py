@@ -93,7 +93,7 @@ def test_every_command_is_run_by_make_test():
     assert [] == [title for title, output in OUTPUTS.items() if "good" not in output.kinds and title not in quick]
 
 
-def test_a_sample_is_output_of_its_kind():
+def test_a_sample_matches_the_output_of_its_command():
     """A change of a check or its pattern needs a new recording, unless the sample still fits."""
     samples = json.loads(source(SAMPLES))
 

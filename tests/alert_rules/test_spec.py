@@ -51,7 +51,7 @@ def test_a_number_out_of_range_is_refused_with_its_range():
         chosen("NomadCommitSlow", numbers={"limit": 0.5})
 
 
-def test_an_alert_can_be_left_out_and_takes_its_silencing_with_it():
+def test_a_disabled_alert_loses_its_inhibitions_too():
     """What is not enabled has no rule, and nothing gives way to it."""
     rules = chosen("NomadQuorumAtRisk", enabled=False)
 
@@ -59,7 +59,7 @@ def test_an_alert_can_be_left_out_and_takes_its_silencing_with_it():
     assert "NomadQuorumAtRisk" not in rules.alert("NomadServerDown").expr
 
 
-def test_severity_hold_and_labels_are_an_operators_choice():
+def test_the_operator_can_set_severity_for_and_labels():
     """What is chosen stands in the rule, in the words that Prometheus wants."""
     rule = chosen("NomadCommitSlow", severity=Severity.CRITICAL, hold_seconds=300.0, labels={"team": "storage"}).alert(
         "NomadCommitSlow"
@@ -71,7 +71,7 @@ def test_severity_hold_and_labels_are_an_operators_choice():
     assert {"severity": "critical", "team": "storage"}.items() <= document["labels"].items()
 
 
-def test_a_hold_that_would_let_a_consequence_come_first_is_refused():
+def test_a_for_that_would_let_a_consequence_fire_first_is_refused():
     """The message names the cause and the least hold."""
     with pytest.raises(
         RuleError, match=r"NomadServerDown: `for` is 10s, but NomadQuorumAtRisk.* set `for` to 55s or more"
@@ -79,7 +79,7 @@ def test_a_hold_that_would_let_a_consequence_come_first_is_refused():
         chosen("NomadServerDown", hold_seconds=10.0)
 
 
-def test_slow_intervals_lengthen_the_holds_of_consequences():
+def test_slow_intervals_lengthen_the_for_of_consequences():
     """With scrapes every 15 s a cause takes longer to fire, and its consequences wait for it."""
     slow = Times(scrape_interval_seconds=15, evaluation_interval_seconds=15)
 
@@ -88,7 +88,7 @@ def test_slow_intervals_lengthen_the_holds_of_consequences():
     assert rules.alert("NomadFollowersSlow").hold_seconds > rule_set(SHIPPED).alert("NomadFollowersSlow").hold_seconds
 
 
-def test_windows_are_settings():
+def test_the_windows_follow_the_settings():
     """Means and counts look back as far as the settings say, and the texts say so."""
     windows = Windows(mean_seconds=120, recent_seconds=240, events_seconds=1200)
 
@@ -101,13 +101,13 @@ def test_windows_are_settings():
     assert "20m" in rules.alert("NomadLeaderFlapping").description
 
 
-def test_a_word_that_nobody_knows_is_refused():
+def test_an_unknown_placeholder_is_refused():
     """A misspelt number would reach Prometheus as it stands."""
     with pytest.raises(RuleError, match=r"X: \$limt is no number of it; there are limit"):
         substitute("a > $limt", {"limit": "1"}, "X")
 
 
-def test_the_defaults_are_settings_that_change_nothing():
+def test_writing_out_the_defaults_changes_nothing():
     """What `outrider alert defaults` prints can be pasted into outrider.yaml, and gives the rules there were."""
     servers = "".join(f'  - {{name: s{number}, address: "127.0.0.1:{number}"}}\n' for number in (1, 2, 3))
     plain = parse_settings(f"cluster: demo\nservers:\n{servers}")

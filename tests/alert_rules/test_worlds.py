@@ -29,7 +29,7 @@ def course(**spans):
         ({"NomadQuorumLost": (140.0, 350.0)}, "heard of NomadQuorumLost after -10 s"),
     ],
 )
-def test_what_is_heard_at_the_wrong_time_or_not_at_all_is_told(spans, problem):
+def test_a_missing_or_mistimed_notification_fails_its_case(spans, problem):
     """Another set of alerts, or a time outside the promise, is wrong."""
     said = wrong(told("NomadQuorumLost"), course(**spans))
 
@@ -37,7 +37,7 @@ def test_what_is_heard_at_the_wrong_time_or_not_at_all_is_told(spans, problem):
 
 
 @pytest.mark.parametrize(("end", "problem"), [(350.0, None), (290.0, "ends at 290 s, long before its cause")])
-def test_a_consequence_that_was_heard_must_not_end_long_before_its_cause(end, problem):
+def test_a_notified_consequence_must_not_end_long_before_its_cause(end, problem):
     """Alertmanager drops an inhibited end, and Prometheus repeats it for only 15 minutes."""
     case = told("NomadQuorumAtRisk", "NomadQuorumLost", NomadQuorumLost=100.0)
     spans = {"NomadQuorumAtRisk": (195.0, end), "NomadQuorumLost": (265.0, 1_200.0)}

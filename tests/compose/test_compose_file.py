@@ -28,7 +28,7 @@ each_service = pytest.mark.parametrize("service", SERVICES.values(), ids=SERVICE
 each_lasting_service = pytest.mark.parametrize("service", LASTING.values(), ids=LASTING.keys())
 
 
-def test_the_file_in_the_package_only_includes():
+def test_the_compose_file_of_the_package_only_includes_the_top_level_one():
     """podman-compose resolves every path against the first file, so the root file includes nothing."""
     assert {"include": ["../compose.yaml"]} == yaml.safe_load((COMPOSE / "compose.yaml").read_text(encoding="utf-8"))
     assert "include" not in DOCUMENT
@@ -41,7 +41,7 @@ def test_only_the_service_that_copies_the_files_reads_the_clone():
     assert {"files"} == readers == {name for name, each in SERVICES.items() if {"cap_add", "user"} & each.keys()}
 
 
-def test_the_whole_cluster_is_there():
+def test_the_compose_file_has_the_whole_cluster():
     """Three servers, two clients with jobs, what watches them, and who gets the notifications."""
     agents = {"server-1", "server-2", "server-3", "client-1", "client-2"}
 
@@ -75,7 +75,7 @@ def test_the_jobs_print_an_error_only_if_no_leader_comes(failures, code):
 
 
 @each_lasting_service
-def test_everything_is_published_on_loopback_alone(service):
+def test_every_port_is_published_only_on_loopback(service):
     """No port is reachable from another machine."""
     assert service["ports"]
     assert all(port.startswith("127.0.0.1:") for port in service["ports"])
@@ -108,7 +108,7 @@ def test_every_service_is_hardened(service):
 
 
 @each_lasting_service
-def test_every_service_says_when_it_is_well(service):
+def test_every_service_has_a_health_check(service):
     """Each service has a health check with a limit in time."""
     assert {"test", "interval", "timeout", "start_period"} <= set(service["healthcheck"])
 
@@ -165,7 +165,7 @@ def test_the_clients_load_their_file():
     assert ("server-1", "server-2", "server-3") == tuple(config.client.servers)
 
 
-def test_prometheus_asks_the_containers_there_are():
+def test_prometheus_scrapes_the_containers_of_the_compose_file():
     """Every agent of outrider.yaml is a service, and every agent among the services is scraped."""
     region = SETTINGS.description.regions[0]
 

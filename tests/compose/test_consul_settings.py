@@ -39,12 +39,12 @@ def consuls(tmp_path, text):
         (FOUND + "consul_checks: {enabled: false}", None),
     ],
 )
-def test_the_consul_of_a_region(tmp_path, text, expected):
+def test_a_region_can_have_its_own_consul(tmp_path, text, expected):
     """The section `consul_checks` names it, or else the discovery through Consul."""
     assert {("lab", "global"): expected} == consuls(tmp_path, LISTED + text)
 
 
-def test_the_nearest_section_counts(tmp_path):
+def test_the_most_specific_section_wins(tmp_path):
     """A region's section replaces its cluster's, which replaces the file's."""
     found = {place: consul and consul.server for place, consul in consuls(tmp_path, REGIONS).items()}
 

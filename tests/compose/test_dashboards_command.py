@@ -42,7 +42,7 @@ def run(tmp_path, grafana):
     return run
 
 
-def test_build_writes_both_forms_and_judges_them(run, tmp_path):
+def test_build_writes_and_lints_both_forms(run, tmp_path):
     """Fourteen files, each of which Grafana can read, and no finding."""
     result = run("build", "-o", str(tmp_path / "out"))
 
@@ -65,7 +65,7 @@ def test_build_fails_for_a_dashboard_with_a_finding(run, tmp_path, monkeypatch):
     assert "Error: outrider-fleet: wrong" in result.output
 
 
-def test_import_brings_all_into_a_folder_and_leaves_them_alone_the_second_time(run, grafana):
+def test_import_puts_all_dashboards_in_a_folder_and_a_second_run_changes_nothing(run, grafana):
     """The folder and seven dashboards are made once; a second run writes nothing; a changed one is written again."""
     first = run("import")
     written = list(grafana.writes)
@@ -136,7 +136,7 @@ def test_somebody_elses_dashboard_is_not_overwritten(run, grafana):
     assert [] == grafana.writes
 
 
-def test_what_was_saved_in_the_newer_form_is_brought_back(run, grafana):
+def test_our_dashboard_in_grafanas_newer_schema_is_overwritten(run, grafana):
     """Grafana 12 and 13 do not give it out by the older API: it is told as such, and written over where it is ours."""
     run("import")
     grafana.newer["outrider-raft"] = ["outrider"]
@@ -150,7 +150,7 @@ def test_what_was_saved_in_the_newer_form_is_brought_back(run, grafana):
     assert "0 of 9 dashboards differ\n" == run("diff").output
 
 
-def test_somebody_elses_dashboard_in_the_newer_form_is_not_overwritten(run, grafana):
+def test_a_foreign_dashboard_in_the_newer_schema_is_not_overwritten(run, grafana):
     """Without our tag nothing is written, whatever the form."""
     grafana.newer["outrider-raft"] = ["ships"]
 
@@ -188,7 +188,7 @@ def set_up_same_title(grafana):
     ],
     ids=["same title", "provisioned", "viewer", "saved meanwhile", "folder of the same name"],
 )
-def test_what_grafana_refuses_is_told_with_its_reason(run, grafana, set_up, says):
+def test_a_refusal_of_grafana_is_reported_with_its_reason(run, grafana, set_up, says):
     """One sentence with the address, what Grafana said and what to do; no traceback."""
     set_up(grafana)
 
@@ -204,7 +204,7 @@ def test_what_grafana_refuses_is_told_with_its_reason(run, grafana, set_up, says
     ("content", "says"),
     [("wrong", "401: Invalid API key; the token is wrong"), ("", "holds no token"), ("two words", "not a token")],
 )
-def test_a_token_that_is_none_is_told(run, tmp_path, content, says):
+def test_an_invalid_token_is_reported(run, tmp_path, content, says):
     """A wrong token, an empty file, and a file with something else in it."""
     (tmp_path / "other").write_text(content, encoding="utf-8")
 
@@ -214,7 +214,7 @@ def test_a_token_that_is_none_is_told(run, tmp_path, content, says):
 
 
 @pytest.mark.parametrize("command", ["import", "diff"])
-def test_a_grafana_that_is_not_there_is_told(run, command):
+def test_an_unreachable_grafana_is_reported(run, command):
     """No answer, or no file with a token."""
     away = run(command, url="http://127.0.0.1:9")
     without = run(command, holding="none")
@@ -223,7 +223,7 @@ def test_a_grafana_that_is_not_there_is_told(run, command):
     assert (1, True) == (without.exit_code, "the token cannot be read" in without.output), without.output
 
 
-def test_what_is_no_grafana_is_told(run, grafana):
+def test_an_address_that_is_no_grafana_is_reported(run, grafana):
     """An address without its beginning, and a server that knows nothing of dashboards."""
     bare = run("diff", url="grafana.example")
     grafana.is_something_else = True
@@ -233,7 +233,7 @@ def test_what_is_no_grafana_is_told(run, grafana):
     assert (1, True) == (other.exit_code, "does not answer like Grafana's API" in other.output), other.output
 
 
-def test_diff_says_what_differs_and_fails(run, grafana):
+def test_diff_lists_the_differences_and_fails(run, grafana):
     """Nothing after an import; then a changed title, a panel that is gone, and a dashboard that is not there."""
     run("import")
     same = run("diff")
@@ -252,7 +252,7 @@ def test_diff_says_what_differs_and_fails(run, grafana):
     assert "3 of 9 dashboards differ" in other.output
 
 
-def test_a_difference_is_told_with_its_place():
+def test_a_difference_is_reported_with_its_place():
     """Keys that one side lacks, values at any depth, and lists of other lengths."""
     there = {"a": {"b": [1, {"c": "x" * 100}]}, "only": 1}
     ours = {"a": {"b": [1, {"c": "y"}, 3]}, "new": 1}

@@ -58,7 +58,7 @@ def found(rule):
         ("{source_matchers: [severity=critical, outrider_merged_by!=x], target_matchers: [severity=warning]}", []),
     ],
 )  # fmt: skip
-def test_a_rule_is_named_when_it_can_silence_ours(rule, expected):
+def test_a_rule_is_named_if_it_can_inhibit_our_alerts(rule, expected):
     """
     It asks for equality in a label that ours lack, or for none; what tells alerts apart, or is ours, is left alone.
     """
@@ -90,7 +90,7 @@ def built(tmp_path, theirs):
 
 
 @pytest.mark.slow
-def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
+def test_the_build_names_the_rule_and_accepts_its_own_remedy(tmp_path):
     """File, line, alerts, reason and remedy; with the remedy in place there is nothing left to say."""
     said = built(tmp_path, THEIRS.format(more=""))
 

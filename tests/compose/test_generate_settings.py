@@ -19,7 +19,7 @@ servers:
 """
 
 
-def test_a_cluster_and_its_servers_are_enough():
+def test_the_cluster_and_its_servers_are_the_only_required_settings():
     """Everything else has the shipped values."""
     settings = parse_settings(MINIMAL)
 
@@ -50,7 +50,7 @@ def test_serve_is_the_exporter_of_a_region():
     assert () == other.exporters
 
 
-def test_several_regions_stand_in_a_list():
+def test_several_regions_can_be_listed():
     """Each region has its own servers and expected size."""
     text = """\
 cluster: demo
@@ -149,14 +149,14 @@ def test_a_mistake_is_named_by_place_value_and_remedy(text, error):
     assert "hunter2" not in str(said.value)
 
 
-def test_null_is_not_given():
+def test_null_counts_as_not_set():
     """Tools write null for what nobody set: a value, a group of fields, a list, an entry of one."""
     nulls = "region: null\nclients: ~\nlinks: null\nreceivers: [null]\nscrape: {timeout: null}\nrules: {NomadServerDown: null}\n"
 
     assert parse_settings(MINIMAL) == parse_settings(MINIMAL + nulls)
 
 
-def test_watchers_may_stand_behind_https_and_a_path():
+def test_the_monitoring_programs_may_have_https_and_a_path():
     """Prometheus finds Alertmanager there, scrapes both there, and Grafana asks there."""
     settings = parse_settings(
         MINIMAL
@@ -175,7 +175,7 @@ def test_watchers_may_stand_behind_https_and_a_path():
     assert "url: https://example.com:443/prom\n" in files["grafana/datasource.yml"]
 
 
-def test_pages_and_tickets_are_severities_too():
+def test_page_and_ticket_are_accepted_as_severities():
     """What others call critical and warning is read as that."""
     receiver = "receivers: [{name: a, severities: [page, ticket], webhook: {url: 'http://127.0.0.1/'}}]\n"
 
@@ -185,7 +185,7 @@ def test_pages_and_tickets_are_severities_too():
     assert Severity.CRITICAL is settings.choices["NomadServerDown"].severity
 
 
-def test_a_file_that_is_not_there_is_named(tmp_path):
+def test_a_missing_file_is_named(tmp_path):
     """The path and the remedy stand in the error."""
     with pytest.raises(
         SettingsError, match=r"o\.yaml: there is no such file; create the file, or give another file with -f"

@@ -12,7 +12,7 @@ from telemetry.jobs.owner import owner_of
 REGION = "cluster: production\nservers: [{name: s1, address: '10.0.0.1:4646'}]\n"
 
 
-def test_the_exporter_reads_what_holds_for_which_jobs(tmp_path):
+def test_serve_gets_the_defaults_for_each_pattern_of_jobs(tmp_path):
     """By namespace and a pattern of the name; other parts of the file are not looked at."""
     file = tmp_path / "outrider.yaml"
     file.write_text(
@@ -31,7 +31,7 @@ def test_the_exporter_reads_what_holds_for_which_jobs(tmp_path):
         ("jobs: [{teem: web}]", "did you mean 'team'"),
     ],
 )
-def test_a_default_that_cannot_be_is_refused(line, problem):
+def test_an_invalid_default_is_refused(line, problem):
     """With its line and what to write, by every command that reads the file."""
     with pytest.raises(SettingsError, match=problem):
         parse_settings(f"{REGION}{line}\n")

@@ -25,7 +25,7 @@ def run(tmp_path, monkeypatch):
         (["--scrape-interval", "soon"], "'soon' is not a duration"),
     ],
 )
-def test_options_that_cannot_be_are_refused(run, arguments, words):
+def test_invalid_options_are_refused(run, arguments, words):
     """A wrong option is said in one sentence with the remedy, and nothing is started."""
     result = run(up_command, *arguments)
 
@@ -42,7 +42,7 @@ def test_missing_programs_name_the_remedy(run, tmp_path):
     assert not (tmp_path / ".outrider/local/state.json").exists()
 
 
-def test_nothing_to_end_or_list_is_said(run, tmp_path):
+def test_down_and_ps_say_that_no_cluster_is_running(run, tmp_path):
     """Where no cluster was ever started, `down` and `ps` say so and leave no folder behind."""
     results = [run(down_command), run(ps_command)]
 
@@ -52,7 +52,7 @@ def test_nothing_to_end_or_list_is_said(run, tmp_path):
     assert not (tmp_path / ".outrider").exists()
 
 
-def test_down_says_that_the_next_start_begins_empty(run, monkeypatch):
+def test_down_says_that_the_next_start_has_no_data(run, monkeypatch):
     monkeypatch.setattr(LocalCluster, "stop", lambda _: ["server-1"])
 
     assert "stopped server-1\nThe next start begins with an empty cluster" in run(down_command).output

@@ -82,7 +82,7 @@ def test_a_server_is_silenced_by_its_address_too():
     assert [] == covered(plan, labels_of("NomadServerDown", "warning", instance="127x0.0.1:4656"))
 
 
-def test_of_three_servers_the_risk_still_comes():
+def test_the_silence_of_one_of_three_servers_leaves_the_risk_warning():
     """Two of three are just the quorum: the warning is announced, with the way to silence it too."""
     plan = plan_agent(parse_settings(THREE), "server-2", Where(), with_risk=False)
 
@@ -165,7 +165,7 @@ def test_the_loss_of_quorum_or_leader_is_never_silenced(subject, with_risk):
             assert [] == covered(plan, labels_of(alert, severity))
 
 
-def test_a_region_is_silenced_but_for_its_pages():
+def test_the_silence_of_a_region_leaves_out_its_pages():
     """
     Every warning of the region is covered, no page, no other region, and nothing about Prometheus and Alertmanager.
     """
@@ -195,7 +195,7 @@ def test_a_region_is_silenced_but_for_its_pages():
         (1, False, "Without server-2, region global has no quorum (0 of 1 servers needed)"),
     ],
 )
-def test_what_the_loss_of_one_server_means_depends_on_the_expected_size(expected, with_risk, said):
+def test_the_note_on_a_silenced_server_depends_on_the_expected_size(expected, with_risk, said):
     """Five have one to spare, four and three do not, two and one lose the quorum."""
     settings = parse_settings(THREE + f"expected_servers: {expected}\n")
 
@@ -217,7 +217,7 @@ def test_what_the_loss_of_one_server_means_depends_on_the_expected_size(expected
         (TWO_REGIONS, "only-eu", "us", False, "there is no server or client 'only-eu'; the known ones are a"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_silenced_is_refused(text, name, region, with_risk, error):
+def test_an_invalid_silence_is_refused(text, name, region, with_risk, error):
     """One sentence with the name and what is known."""
     with pytest.raises(MaintenanceError) as said:
         plan_agent(parse_settings(text), name, Where(region=region), with_risk=with_risk)
@@ -255,7 +255,7 @@ def test_a_name_in_two_clusters_is_silenced_in_the_one_that_is_named():
         plan_region(settings, "global", "ap")
 
 
-def test_labels_with_other_names_are_matched_by_them():
+def test_a_silence_matches_renamed_labels():
     """A silence speaks of the labels that alerts have, and of none that they lack."""
     settings = parse_settings(THREE)
     settings = replace(
@@ -344,7 +344,7 @@ def test_a_silence_says_that_prometheus_has_such_a_target(tmp_path):
     assert 1 == len(added)
 
 
-def test_a_silence_that_fits_nothing_says_so(tmp_path):
+def test_a_silence_that_matches_no_target_warns(tmp_path):
     """The alerts still come: the targets have other labels than the settings say."""
     result, _, _ = silence(tmp_path, "server-2", targets={})
 
@@ -367,7 +367,7 @@ def test_a_target_that_is_not_listed_is_silenced_by_its_instance(tmp_path):
     assert [] == not_added
 
 
-def test_a_name_that_nobody_knows_is_refused(tmp_path):
+def test_an_unknown_name_is_refused(tmp_path):
     """Neither the settings nor Prometheus have it."""
     result, _, added = silence(tmp_path, "worker-9", targets={})
 

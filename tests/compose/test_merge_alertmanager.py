@@ -114,7 +114,7 @@ def routed(amtool, config, labels):
 @pytest.mark.slow
 @pytest.mark.parametrize("theirs", [THEIRS, SMALLEST], ids=["large", "smallest"])
 @pytest.mark.parametrize("name", SET_UPS)
-def test_amtool_accepts_every_set_up_merged(amtool, theirs, name, tmp_path):
+def test_amtool_accepts_every_merged_set_up(amtool, theirs, name, tmp_path):
     """Whatever receivers we have, and however much the operator has, the result is a configuration."""
     settings, version = SET_UPS[name]
     if not takes(amtool, version):
@@ -126,7 +126,7 @@ def test_amtool_accepts_every_set_up_merged(amtool, theirs, name, tmp_path):
     assert 0 == said.returncode, said.stdout + said.stderr
 
 
-def test_their_alerts_go_where_they_went(amtool, tmp_path):
+def test_the_operators_alerts_keep_their_receivers(amtool, tmp_path):
     """Every alert that is not ours reaches the same receivers, in the same order, before and after."""
     (tmp_path / "before.yml").write_text(THEIRS)
     (tmp_path / "after.yml").write_text(merged(THEIRS))
@@ -138,7 +138,7 @@ def test_their_alerts_go_where_they_went(amtool, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["severities", "teams", "clusters", "mute"])
-def test_our_alerts_go_to_our_receivers_alone(amtool, name, tmp_path):
+def test_our_alerts_go_only_to_our_receivers(amtool, name, tmp_path):
     """
     Each alert reaches the receivers of the whole configuration, and none of theirs, not even one that catches all.
 
@@ -161,7 +161,7 @@ def test_our_alerts_go_to_our_receivers_alone(amtool, name, tmp_path):
     assert [f"outrider/demo/{each}" for each in expected] == found
 
 
-def test_theirs_is_untouched_and_in_order():
+def test_the_operators_settings_keep_their_values_and_order():
     """Taking ours out again leaves every value of theirs where it was, and its lines stay, comments too."""
     text = merged(THEIRS)
     back = merge(text, {}, prefix=prefix_of(OURS), mark=mark_of(OURS), file="merged.yml")
@@ -185,7 +185,7 @@ def test_merging_twice_gives_the_same_bytes():
 
 
 @pytest.mark.slow
-def test_two_clusters_stand_beside_each_other(amtool, tmp_path):
+def test_two_clusters_can_be_merged_into_one_file(amtool, tmp_path):
     """The parts of another cluster are not ours to replace."""
     other = replace(OURS, cluster="eu")
     both = merged(merged(THEIRS), other)
@@ -211,7 +211,7 @@ def test_alerts_about_prometheus_reach_the_receivers_of_every_settings_file(amto
     assert both == merged(merged(both), other)
 
 
-def test_without_the_label_of_a_cluster_nothing_passes_on_to_the_operator():
+def test_without_a_cluster_label_no_alert_of_ours_reaches_the_operators_routes():
     """All our routes then take alerts by name, and only what a later one of ours takes as well is passed on."""
     unlabelled = replace(OURS, label_names={"cluster": ""})
 
@@ -223,7 +223,7 @@ def test_without_the_label_of_a_cluster_nothing_passes_on_to_the_operator():
     assert [True] * count + [False] * count == ["continue" in route for route in two[: 2 * count]]
 
 
-def test_what_is_shared_by_an_anchor_stays_shared():
+def test_values_that_share_an_anchor_stay_shared():
     """An anchor of theirs survives, and a list that it names elsewhere does not get our entries."""
     theirs = """\
 route: {receiver: a, routes: &same [{receiver: a, matchers: [x="y"]}]}
@@ -238,7 +238,7 @@ x-routes: *same
     assert 1 < len(document["route"]["routes"])
 
 
-def test_our_alerts_can_go_to_a_receiver_of_theirs(amtool, tmp_path):
+def test_our_alerts_can_go_to_an_existing_receiver(amtool, tmp_path):
     """Pages reach the receiver that the operator has, by our route and with its grouping, warnings one of ours."""
     receivers = (
         Receiver(name="oncall", channel=Existing(receiver="pages"), severities=(Severity.CRITICAL,)),
@@ -255,7 +255,7 @@ def test_our_alerts_can_go_to_a_receiver_of_theirs(amtool, tmp_path):
     )
 
 
-def test_a_receiver_of_theirs_must_be_there():
+def test_an_existing_receiver_must_be_in_the_file():
     """One that is not there is named, with those that are."""
     with pytest.raises(SettingsError) as said:
         merged(merged(THEIRS), wanted=["oncall"])
@@ -266,7 +266,7 @@ def test_a_receiver_of_theirs_must_be_there():
 
 
 @pytest.mark.slow
-def test_with_a_receiver_of_theirs_there_is_no_whole_file(tmp_path):
+def test_an_existing_receiver_needs_a_merge(tmp_path):
     """The build writes the parts and says how to use them; merging then finds the receiver."""
     file, theirs, out = tmp_path / "outrider.yaml", tmp_path / "theirs.yml", tmp_path / "out"
     file.write_text(
@@ -302,7 +302,7 @@ def test_with_a_receiver_of_theirs_there_is_no_whole_file(tmp_path):
         ),
     ],
 )
-def test_what_cannot_be_merged_with_is_refused(text, error):
+def test_a_file_that_cannot_be_merged_is_refused(text, error):
     """One sentence says where and why."""
     with pytest.raises(SettingsError) as said:
         merged(text)
@@ -311,7 +311,7 @@ def test_what_cannot_be_merged_with_is_refused(text, error):
 
 
 @pytest.mark.slow
-def test_the_command_writes_the_merged_file_and_leaves_theirs_alone(tmp_path):
+def test_the_command_writes_the_merged_file_and_leaves_the_original_alone(tmp_path):
     """The result lies below the output folder, with the templates beside it."""
     file, theirs, out = tmp_path / "outrider.yaml", tmp_path / "theirs.yml", tmp_path / "out"
     file.write_text(

@@ -78,7 +78,7 @@ def test_a_full_disk_changes_nothing(command, size):
     assert done.output.endswith("cannot be written: File too large; no file was changed; free some space\n")
 
 
-def test_the_merged_file_is_as_closed_as_its_source():
+def test_the_merged_file_is_no_more_readable_than_its_source():
     """The other files keep the usual mode, and a note says what Alertmanager needs."""
     Path("outrider.yaml").write_text(SETTINGS)
     Path("theirs.yml").write_text(THEIRS)

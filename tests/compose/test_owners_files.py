@@ -65,7 +65,7 @@ def with_routes(routes):
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=pytest.mark.slow if n < 3 else pytest.mark.proof) for n in range(60)]
 )
-def test_their_alerts_keep_their_routes_in_any_tree(seed):
+def test_the_operators_alerts_keep_their_routes_in_any_tree(seed):
     """Also those with our names and our cluster. Our page still arrives, and the removal gives the tree back."""
     draw = random.Random(seed)
     text, after = with_routes(drawn_routes(draw, 3)), Path("after.yml")
@@ -99,7 +99,7 @@ def test_without_our_label_a_shared_name_stops_only_the_first_merge():
 
 
 @pytest.mark.parametrize("key", ["mute_time_intervals", "active_time_intervals"])
-def test_warnings_keep_to_their_hours_and_pages_do_not(key):
+def test_the_operators_time_intervals_hold_back_warnings_but_no_page(key):
     """Alertmanager takes the times from the last route of an alert alone."""
 
     def by_times(route):
@@ -126,7 +126,7 @@ def test_warnings_keep_to_their_hours_and_pages_do_not(key):
         "\ufeffglobal: {}\r\n# unix\nscrape_configs:\r\n- job_name: a\r\n",
     ],
 )
-def test_the_removal_gives_back_every_byte_and_keeps_a_later_edit(text):
+def test_the_removal_restores_every_byte_and_keeps_a_later_edit(text):
     """This needs no backup."""
     result = merged(text)
     FILE.write_bytes(f"{result.text}# later\n".encode())
@@ -143,7 +143,7 @@ def test_comments_outlive_a_rewritten_list():
     assert text == undo.removal(SETTINGS, PROMETHEUS, FILE).rest.text
 
 
-def test_their_templates_are_never_lost():
+def test_the_operators_templates_are_never_lost():
     """Neither a file that has the name of ours, nor their edit of ours."""
     Path("outrider.tmpl").write_text("mine")
     list(apply(merged(SMALL + "templates:\n- outrider.tmpl\n- a/outrider.tmpl\n"), []))

@@ -170,7 +170,7 @@ def test_a_resolved_alert_says_until_when(receiver):
     assert "until 2023-11-14 22:14:00 UTC" in receiver.page()
 
 
-def test_what_is_recorded_can_be_read_again(receiver, tmp_path):
+def test_recorded_notifications_can_be_read_again(receiver, tmp_path):
     """Each notification is a line with its time of arrival, on the disk before it is acknowledged."""
     receiver.take(body())
     receiver.take(body(alert("NomadNoLeader")))
@@ -229,7 +229,7 @@ def test_a_bad_body_is_refused_with_one_line(url, out, bad):
     assert "refused" in out.getvalue()
 
 
-def test_a_body_too_large_is_refused_unread(url):
+def test_an_oversized_body_is_refused_unread(url):
     """A body beyond the limit is refused by its announced length."""
     answer = requests.post(url, headers={"Content-Length": str(BODY_LIMIT_BYTES + 1)}, timeout=5)
 
@@ -243,7 +243,7 @@ def test_a_body_without_a_length_is_refused(url, out):
     assert "refused: a body without Content-Length" in out.getvalue()
 
 
-def test_a_body_of_the_largest_size_is_taken(url):
+def test_a_body_of_the_largest_size_is_accepted(url):
     assert 200 == requests.post(url, data=body().ljust(BODY_LIMIT_BYTES), timeout=30).status_code
 
 
@@ -275,7 +275,7 @@ def test_the_page_escapes_what_it_shows(url, receiver):
     assert "<script>" in text.text
 
 
-def test_health_and_unknown_paths(url):
+def test_the_health_path_answers_and_unknown_paths_do_not(url):
     """/healthz answers 200 and an unknown path 404."""
     assert [200, 404] == [requests.get(url + path, timeout=5).status_code for path in ("/healthz", "/nope")]
 
@@ -303,7 +303,7 @@ def test_the_runbook_of_each_alert_can_be_read(url):
 
 
 @pytest.mark.parametrize("address", ["9095", "localhost", "127.0.0.1:x", "127.0.0.1:70000"])
-def test_an_address_that_is_none_is_named(address):
+def test_an_invalid_address_is_named(address):
     """A listen address that cannot be is an error that shows a good one."""
     with pytest.raises(ValueError, match=r"127\.0\.0\.1:9095"):
         split_address(address)
@@ -314,7 +314,7 @@ def test_a_missing_record_is_empty(tmp_path):
     assert [] == read_records(tmp_path / "none.jsonl")
 
 
-def test_a_record_that_is_none_is_an_error(tmp_path):
+def test_an_invalid_record_is_an_error(tmp_path):
     """A finished line that is no record is not passed over."""
     (tmp_path / "record.jsonl").write_text('{"x": 1}\n', encoding="utf-8")
 

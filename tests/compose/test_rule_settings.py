@@ -16,7 +16,7 @@ servers:
 MINIMAL = "cluster: demo\n" + SERVERS
 
 
-def test_numbers_holds_and_severities_are_read_in_their_units():
+def test_thresholds_durations_and_severities_are_read_in_their_units():
     """Durations, milliseconds, shares and counts stand as a person writes them."""
     text = """\
 rules:
@@ -124,7 +124,7 @@ def test_several_clusters_share_one_prometheus():
     assert 'cluster=~"eu|us"' in files["rules/nomad.yml"]
 
 
-def test_a_pair_of_each_is_scraped_and_told_of():
+def test_pairs_of_prometheus_and_alertmanager_are_all_configured():
     """Both Prometheus servers are scraped, alerts go to both Alertmanagers, and the replica's label stays behind."""
     text = """\
 prometheus: ["10.0.0.1:9090", "10.0.0.2:9090"]
@@ -143,7 +143,7 @@ replica_label: replica
     )
 
 
-def test_the_rules_are_there_for_the_operator_too():
+def test_the_rules_are_also_written_as_a_prometheusrule():
     """A PrometheusRule holds the same groups, named and labelled as its Prometheus selects it."""
     text = "kubernetes: {name: nomad, namespace: monitoring, labels: {release: kube-prometheus}}\n"
 

@@ -75,7 +75,7 @@ def write(folder: Path, text: str, without: str = "") -> str:
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 @pytest.mark.parametrize("access", ACCESSES)
 @pytest.mark.parametrize("discovery", DISCOVERIES)
-def test_prometheus_takes_every_discovery_with_every_access(promtool, discovery, access, tmp_path):
+def test_prometheus_accepts_every_discovery_with_every_kind_of_access(promtool, discovery, access, tmp_path):
     """
     Promtool accepts the configuration, of one region and of several; one built without a discovery misses that alone.
     """
@@ -135,7 +135,7 @@ def test_a_build_needs_no_certificate_of_prometheus(promtool, tmp_path, monkeypa
 
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
-def test_a_header_of_ones_own_is_for_a_newer_prometheus(promtool, tmp_path):
+def test_a_custom_header_needs_a_newer_prometheus(promtool, tmp_path):
     """Prometheus 2.42 refuses the file and one from 2.55 on takes it, as `prometheus_version` has it."""
     said = promtool.run("check", "config", write(tmp_path, LISTED + HEADER))
 
@@ -143,7 +143,7 @@ def test_a_header_of_ones_own_is_for_a_newer_prometheus(promtool, tmp_path):
     assert is_new == (said.returncode == 0), said.stdout + said.stderr
 
 
-def test_what_is_found_gives_way_to_what_is_listed():
+def test_a_listed_server_is_not_scraped_again_as_a_discovered_one():
     """A listed server stays a target whatever Consul says, and is never scraped under a second name."""
     config = job(LISTED + DISCOVERIES["consul"], "nomad-server")
 
@@ -153,7 +153,7 @@ def test_what_is_found_gives_way_to_what_is_listed():
     assert [r";(?:10\.0\.0\.1:4646|10\.0\.0\.2:4646)", ";(?:server-1|server-2)"] == [rule["regex"] for rule in drops]
 
 
-def test_a_nomad_in_consul_is_asked_for_by_its_http_entry():
+def test_consul_is_asked_for_the_http_service_of_nomad():
     """A server is registered for http, rpc and serf; only http is scraped, whatever its health."""
     [consul] = job(LISTED + "discovery: consul\n", "nomad-server")["consul_sd_configs"]
     [clients] = job(LISTED + "discovery: consul\n", "nomad-client")["consul_sd_configs"]
@@ -175,7 +175,7 @@ def test_every_discovery_gives_the_same_labels():
         assert labels == {rule["target_label"] for rule in rules if "source_labels" in rule and "target_label" in rule}
 
 
-def test_regions_that_are_found_have_jobs_of_their_own_and_one_label_job():
+def test_discovered_regions_have_their_own_scrape_jobs_and_share_the_label_job():
     """A found target does not say its region, so each region is looked up apart; rules see one job."""
     configs = scrape_configs(parse_settings(two_regions("dns") + DISCOVERIES["dns"]).description)
 
@@ -185,7 +185,7 @@ def test_regions_that_are_found_have_jobs_of_their_own_and_one_label_job():
     assert "static_configs" not in servers[0]
 
 
-def test_a_region_may_be_found_in_its_own_way():
+def test_a_region_can_have_its_own_discovery():
     """The section of a region replaces that of the whole file."""
     text = TWO_REGIONS.replace("name: us,", "name: us, consul: {server: 'us:8500', datacenter: us},")
 
@@ -238,7 +238,7 @@ def test_the_exporter_has_a_plain_job_of_its_own():
     } == config
 
 
-def test_watchers_can_be_found_in_consul():
+def test_the_monitoring_programs_can_be_discovered_in_consul():
     """With a service of their own they are looked up; else they are where the settings say."""
     config = job(LISTED + DISCOVERIES["consul"], "prometheus")
 
@@ -246,7 +246,7 @@ def test_watchers_can_be_found_in_consul():
     assert "static_configs" in job(LISTED + DISCOVERIES["consul"], "alertmanager")
 
 
-def test_file_discovery_reads_what_is_found_beside_what_is_listed():
+def test_file_discovery_reads_discovered_and_listed_targets():
     """`outrider build` and `outrider discovery write` have files of their own, so neither empties the other's."""
     config = job(LISTED + DISCOVERIES["file"], "nomad-server")
 
@@ -254,7 +254,7 @@ def test_file_discovery_reads_what_is_found_beside_what_is_listed():
     assert [["targets/nomad-server.json"], ["targets/discovered/nomad-server.json"]] == files
 
 
-def test_limits_are_for_agents_whose_number_of_jobs_is_known():
+def test_scrape_limits_apply_only_if_the_number_of_jobs_is_set():
     """Without it a cluster that grows would look dead one day."""
     limits = {"sample_limit", "label_limit"}
 
@@ -318,7 +318,7 @@ def test_a_mistake_about_scraping_is_named_by_place_value_and_remedy(extra, erro
     assert "hunter2" not in str(said.value)
 
 
-def test_without_a_list_the_expected_size_is_asked_for():
+def test_without_a_list_of_servers_the_expected_size_is_required():
     """What is found cannot say how many there should be."""
     with pytest.raises(SettingsError, match=r"o\.yaml:1: expected_servers is missing; give the number of servers"):
         parse_settings("cluster: demo\ndiscovery: consul\n", "o.yaml")

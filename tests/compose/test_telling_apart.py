@@ -74,7 +74,7 @@ def test_an_agent_in_both_lists_is_one_target():
     assert [("nomad-server", "server-client", name) for name in ("n1", "n2", "n3")] == targets_of(BOTH)
 
 
-def test_a_client_that_is_no_server_stays_a_client():
+def test_a_client_that_is_no_server_keeps_its_role():
     """Beside agents that are both there may be clients alone."""
     text = BOTH + '  - {name: w1, address: "127.0.0.84:4646"}\n'
 
@@ -87,7 +87,7 @@ def test_one_name_for_two_addresses_is_refused():
         parse_settings(BOTH + '  - {name: n1, address: "127.0.0.84:4646"}\n')
 
 
-def test_rules_are_as_ever_where_no_agent_is_both():
+def test_the_rules_are_unchanged_if_no_agent_is_server_and_client():
     """The third value of the label `role` is asked for only where an agent has it."""
     files = {name: text for name, text in artefacts(parse_settings(APART)).items() if "runbooks/" not in name}
 
@@ -108,7 +108,7 @@ def test_an_agent_that_is_both_is_silenced_as_a_server():
     assert "NomadQuorumAtRisk still arrives while n1 is down" in plan.notes[0]
 
 
-def test_one_job_for_all_agents_is_told_apart_by_the_listed_servers():
+def test_one_scrape_job_for_all_agents_is_split_by_the_listed_servers():
     """
     `up` of a dead server must still be known as a server's, so its label `instance` decides: its name or its address.
     """
@@ -142,7 +142,7 @@ def test_build_says_that_servers_are_known_by_their_instance(text, many):
         ("""{servers: 'job="nomad"'}""", []),
     ],
 )
-def test_only_a_selector_that_takes_the_others_targets_is_narrowed(selectors, narrowed):
+def test_only_a_selector_that_also_matches_the_other_role_is_narrowed(selectors, narrowed):
     """What the operator's selectors tell apart stays as it was written."""
     written = yaml.safe_load(selectors)
 
@@ -154,14 +154,14 @@ def test_only_a_selector_that_takes_the_others_targets_is_narrowed(selectors, na
     ]
 
 
-def test_one_job_needs_no_names_where_every_agent_is_both():
+def test_one_scrape_job_needs_no_names_if_every_agent_has_both_roles():
     """Every target is a server and a client, so both selectors may take all of them."""
     found = selectors_of(BOTH + ONE_JOB)
 
     assert ['job="nomad"'] * 2 == [found["server"], found["client"]]
 
 
-def test_one_job_is_refused_where_servers_are_not_listed():
+def test_one_scrape_job_is_refused_unless_the_servers_are_listed():
     """Nothing tells servers from clients then; the error has the selectors to write."""
     text = (
         "cluster: c1\nexpected_servers: 3\ndiscovery: http\nselectors: {servers: 'job=\"n\"', clients: 'job=\"n\"'}\n"
@@ -174,7 +174,7 @@ def test_one_job_is_refused_where_servers_are_not_listed():
     assert """clients: 'job="n", instance!~"nomad-1|nomad-2|nomad-3"'""" in str(raised.value)
 
 
-def test_an_agent_that_is_both_gets_the_labels_by_which_clients_are_picked():
+def test_an_agent_with_both_roles_gets_the_labels_that_select_clients():
     """The scrape jobs of ours write them on top of those of servers."""
     selectors = """selectors: {servers: 'job="nomad", srv="yes"', clients: 'job="nomad", cl="yes"'}\n"""
     scrape = yaml.safe_load(artefacts(parse_settings(BOTH + selectors))["prometheus.yml"])["scrape_configs"][0]
@@ -188,7 +188,7 @@ def test_an_agent_that_is_both_gets_the_labels_by_which_clients_are_picked():
 
 
 @pytest.mark.slow
-def test_selectors_that_no_agent_can_meet_as_both_are_said():
+def test_selectors_that_exclude_an_agent_with_both_roles_get_a_comment():
     """One label cannot have two values; the comment has the selector to write, and with it there is none."""
     selectors = """selectors: {servers: 'job="n-server"', clients: 'job="n-client"'}\n"""
     mended = selectors.replace('job="n-client"', 'job=~"n-client|n-server"')
@@ -217,7 +217,7 @@ def test_selectors_that_no_agent_can_meet_as_both_are_said():
         (CLUSTERS, '{cluster: "", region: ""}', "labels.cluster is empty"),
     ],
 )
-def test_regions_that_no_label_tells_apart_are_refused(text, labels, said):
+def test_regions_without_a_distinguishing_label_are_refused(text, labels, said):
     """Their servers would count as those of one region, and all of one could die without a page."""
     with pytest.raises(SettingsError, match=said):
         parse_settings(f"{text}labels: {labels}\n")
@@ -226,7 +226,7 @@ def test_regions_that_no_label_tells_apart_are_refused(text, labels, said):
 @pytest.mark.parametrize(
     ("text", "labels"), [(REGIONS, '{cluster: ""}'), (CLUSTERS, '{region: ""}'), (APART, '{cluster: "", region: ""}')]
 )
-def test_one_label_that_tells_them_apart_is_enough(text, labels):
+def test_one_distinguishing_label_is_enough(text, labels):
     """A label that has one value everywhere may be lacking."""
     assert parse_settings(f"{text}labels: {labels}\n")
 
@@ -279,7 +279,7 @@ def world(labels, servers, clients):
 
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
-def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
+def test_with_one_scrape_job_a_lost_quorum_is_not_paged_as_lost_clients(tmp_path):
     """All agents are scraped by one job: nothing fires while all is well, and two dead servers are no lost clients."""
     series = world('env="c1", job="nomad"', {"b": 60, "a": None, "c": 60}, ("w1", "w2"))
 
@@ -288,7 +288,7 @@ def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
-def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
+def test_a_lost_agent_with_both_roles_is_one_notification(tmp_path):
     """
     With one of three the quorum is at risk, with two it is lost. Both inhibit NomadServerDown. That their clients are
     gone too is the same fault, so the lost quorum inhibits that alert as well.

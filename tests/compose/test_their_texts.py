@@ -52,7 +52,7 @@ def test_the_preview_shows_the_default_title_and_offers_the_step(tmp_path):
     assert "`outrider_texts: true`" in lines[-1]
 
 
-def test_the_step_gives_our_texts_and_keeps_theirs(tmp_path):
+def test_the_setting_adds_our_texts_and_keeps_the_operators(tmp_path):
     lines = list(preview(*merged(tmp_path, "outrider_texts: true"), tmp_path / "out"))
 
     assert f"  title: {OURS}" == lines[1]
@@ -64,7 +64,7 @@ def test_the_step_gives_our_texts_and_keeps_theirs(tmp_path):
 
 @pytest.mark.parametrize("amtool", AMTOOLS, ids=str)
 @pytest.mark.parametrize("name", ["DiskFull", "NomadJobDown"])
-def test_their_own_alerts_look_as_before(tmp_path, amtool, name):
+def test_the_operators_own_alerts_look_as_before(tmp_path, amtool, name):
     merged(tmp_path, "outrider_texts: true")
     labels = {"alertname": name}
     data = {"status": "firing", "alerts": [{"status": "firing", "labels": labels}], "groupLabels": labels}

@@ -69,7 +69,7 @@ def series(name, values, labels=PLACE):
     return {"series": f"{name}{{{labels}}}", "values": values}
 
 
-def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
+def test_leader_uptime_begins_with_the_election(answers):
     """By the minute since the last time; a day stands for all that is longer. The start of Prometheus is no election."""
     [expr] = exprs(CLUSTER_OVERVIEW, "Leader uptime")
     led = [
@@ -99,7 +99,7 @@ def test_how_long_a_leader_has_led_begins_when_it_took_the_lead(answers):
     assert "longer than recorded" == mapping["options"]["-1"]["text"]
 
 
-def test_no_elections_are_told_only_where_somebody_counts(answers):
+def test_zero_elections_are_shown_only_if_the_rules_are_loaded(answers):
     """0 where the rules are loaded, nothing without them, which is no healthy green."""
     [expr] = exprs(CLUSTER_OVERVIEW, "Recent elections")
     expected = series("outrider:servers_expected", "3 3")
@@ -126,7 +126,7 @@ def column(name):
 
 
 @pytest.mark.parametrize(("has_exporter", "wanted"), [(True, 3), (False, 2)])
-def test_what_a_job_is_to_have_is_known_without_the_exporter_too(answers, has_exporter, wanted):
+def test_the_wanted_count_is_known_without_the_exporter_too(answers, has_exporter, wanted):
     """
     Nomad's series lack an allocation that failed and is not placed again yet. A former leader does not speak for a job,
     and runs that are over have no row.
@@ -308,7 +308,7 @@ def test_a_failed_scrape_adds_no_restart(answers):
 
 
 @pytest.mark.parametrize(("status", "value"), [("running", 1), ("promotion", 2), ("failed", 3), ("", 0)])
-def test_a_deployment_without_news_is_complete(answers, status, value):
+def test_a_job_without_a_running_deployment_shows_it_as_complete(answers, status, value):
     """The exporter tells of those that are not; where there is no exporter nothing is said."""
     lasts = [
         series(
@@ -323,7 +323,7 @@ def test_a_deployment_without_news_is_complete(answers, status, value):
     answers(expr, [series("up", "1 1")], {"1m": []})
 
 
-def test_the_time_to_live_is_reckoned_with_the_operators_rate(answers):
+def test_the_heartbeat_ttl_uses_the_configured_rate(answers):
     """As the alert reckons it, whose limit is the line."""
     title = "Heartbeat TTL"
     choice = Choice(numbers={"rate": 100.0, "limit": 30.0})
@@ -384,7 +384,7 @@ def test_the_heartbeat_ttl_of_a_small_cluster_is_nomads_minimum(answers):
     answers(longest, heard, {"1m": [(f"{{{PLACE}}}", 20)], "2m": [(f"{{{PLACE}}}", 200)]})
 
 
-def test_a_server_without_a_vote_is_no_failure_to_spare(answers):
+def test_a_server_without_a_vote_adds_no_failure_tolerance(answers):
     """Three servers answer scrapes. Autopilot doubts one for a moment, and later for good; then two die."""
     [expr] = exprs(CLUSTER_OVERVIEW, "Failures tolerated")
     told = [
@@ -470,7 +470,7 @@ def test_followers_and_clients_have_names_or_short_ids(answers):
     answers(clients, told, {"1m": [('{name="c"}', 2), short]})
 
 
-def test_each_version_is_counted_once_and_gos_only_without_serve(answers):
+def test_each_version_is_counted_once_and_go_versions_only_without_serve(answers):
     [expr] = exprs(FLEET, "Server versions by region")
     of_go = [series("go_info", "1 1", f'{LEADS}, version="go1.26.1"')]
     of_serve = [

@@ -16,7 +16,7 @@ FEW = 12
 
 
 @pytest.mark.parametrize("name", sorted({*names(CLUSTER_OVERVIEW), *names(JOBS), *names(JOB)}))
-def test_a_family_of_the_history_has_the_labels_that_the_catalogue_says(name):
+def test_a_metric_of_the_history_has_the_labels_of_the_catalogue(name):
     """A recorded series has its own labels alone, an agent's its own and those of its target."""
     metric = KNOWN.find(name).metric
 
@@ -34,7 +34,7 @@ def test_a_family_of_the_history_has_the_labels_that_the_catalogue_says(name):
         assert {frozenset({*metric.labels, *TARGET})} == labels
 
 
-def test_every_target_is_scraped_for_six_hours_or_as_far_as_is_looked_back():
+def test_the_history_covers_the_look_back_of_each_query():
     """A day more for the time that a leader has led; the lookback of a selector for all others."""
     back = names(CLUSTER_OVERVIEW)
 

@@ -211,7 +211,7 @@ def test_no_panel_draws_a_line_for_each_of_many_clients(asking, board):
 
 
 @pytest.mark.parametrize("board", BOARDS, ids=lambda board: board.uid)
-def test_what_is_said_to_be_the_highest_is(asking, board):
+def test_a_panel_of_the_worst_clients_shows_exactly_those(asking, board):
     """
     Of each bounded line the clients are the last by their number or, where the least is the worst, the first; one that is
     gone by the end is as good as any other.
@@ -242,7 +242,7 @@ def test_what_is_said_to_be_the_highest_is(asking, board):
 
 @pytest.mark.parametrize("place", [(CLIENTS_WORK, "Client availability"), (TELEMETRY_HEALTH, "Target availability")],
                          ids=["clients", "targets"])  # fmt: skip
-def test_whoever_was_silent_is_among_the_bars(asking, place):
+def test_each_client_that_missed_scrapes_has_a_bar(asking, place):
     """Of many, those that were silent within the range have a bar with both states; the others answer throughout."""
     panel = panel_of(*place)
 
@@ -253,7 +253,7 @@ def test_whoever_was_silent_is_among_the_bars(asking, place):
     assert all({1} == states for name, states in bars.items() if name not in {BACK, GONE})
 
 
-def test_few_clients_have_a_bar_each(asking):
+def test_in_a_small_cluster_each_client_has_a_bar(asking):
     """In a small region all are drawn, and so is one of many that is chosen."""
     panel = panel_of(CLIENTS_WORK, "Client availability")
 
@@ -267,7 +267,7 @@ def test_few_clients_have_a_bar_each(asking):
 
 @pytest.mark.parametrize("place", [(CLUSTER_OVERVIEW, "Clients down"), (REVIEW, "Clients down")],
                          ids=["overview", "review"])  # fmt: skip
-def test_silent_clients_alone_have_a_bar(asking, place):
+def test_a_panel_of_silent_clients_has_bars_only_for_those(asking, place):
     """Where only silence is shown there is a bar for as long as it was."""
     panel = panel_of(*place)
 
@@ -306,7 +306,7 @@ def test_a_table_of_regions_has_no_row_without_a_name(asking):
 @pytest.mark.parametrize(
     ("cluster", "name", "value"), [("blue", "server-2", 1), ("red", "no leader", -1), ("x", "no data", -2)]
 )
-def test_one_name_says_who_leads_or_that_nobody_does(asking, cluster, name, value):
+def test_one_tile_names_the_leader_or_says_that_there_is_none(asking, cluster, name, value):
     """Where a stat shows names, an empty answer is an empty box."""
     panel = panel_of(CLUSTER_OVERVIEW, "Leader")
 
@@ -317,7 +317,7 @@ def test_one_name_says_who_leads_or_that_nobody_does(asking, cluster, name, valu
 
 @pytest.mark.parametrize(("board", "title"), [(FLEET, "Warning alerts"), (CLUSTER_OVERVIEW, "Alerts")])
 @pytest.mark.parametrize(("cluster", "values"), [("blue", [[1]]), ("red", [[0]]), ("unheard of", [])])
-def test_none_fires_only_where_rules_are_evaluated(asking, board, title, cluster, values):
+def test_zero_alerts_are_shown_only_if_the_rules_are_loaded(asking, board, title, cluster, values):
     """A Prometheus without the rules, or another one, is not a row of green zeros."""
     panel = panel_of(board, title)
 
@@ -336,7 +336,7 @@ def test_a_follower_has_one_line_whoever_leads(asking):
     assert {2, 4} == {round(value, 6) for value in values}
 
 
-def test_a_single_measurement_is_told_of(asking):
+def test_a_single_measurement_is_drawn(asking):
     """One job on an idle cluster has a time: its series is new, has no rate yet, and is gone before it has one."""
     panel = panel_of(RAFT_QUORUM, "Apply latency")
 
@@ -346,7 +346,7 @@ def test_a_single_measurement_is_told_of(asking):
     assert {3.5} == set(values)
 
 
-def test_one_snapshot_is_told_of(asking):
+def test_a_single_snapshot_is_drawn(asking):
     """Its series is born with it and does not grow: a rate of it would be nothing."""
     panel = panel_of(RAFT_QUORUM, "Snapshot duration")
 

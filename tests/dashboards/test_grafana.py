@@ -117,7 +117,7 @@ def test_grafana_can_show_every_panel(shown):
     assert [] == [(opened, title, panel["problems"]) for (opened, title), panel in shown.items() if panel["problems"]]
 
 
-def test_every_value_reads_as_something(shown):
+def test_no_value_is_empty_or_undefined(shown):
     """No text is empty, no number is undefined, and no date is in 1970."""
     unreadable = re.compile(r"\A\s*\Z|NaN|undefined|null|Inf|Invalid|1970-")
 
@@ -197,7 +197,7 @@ def test_a_job_with_too_few_allocations_is_missing_some(shown):
         (Opened("outrider-clients", OUTAGE), "Clients alive", ("1 of 2", "orange")),
     ],
 )
-def test_too_few_are_not_shown_in_a_calm_color(shown, opened, title, expected):
+def test_too_few_allocations_are_not_shown_in_a_calm_color(shown, opened, title, expected):
     """Servers and clients."""
     [row] = shown[opened, title]["rows"]
 

@@ -30,7 +30,7 @@ CLUSTER = SOUND["dashboards/outrider-cluster"]
 
 
 @pytest.mark.parametrize("settings", SETTINGS.values(), ids=SETTINGS.keys())
-def test_what_is_built_has_no_finding(settings):
+def test_the_built_dashboards_have_no_finding(settings):
     """Both forms of every dashboard, whatever labels and links an operator has."""
     files = dashboard_files(settings)
 
@@ -197,7 +197,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize(("change", "says"), BROKEN.values(), ids=BROKEN.keys())
-def test_what_is_broken_is_found(change, says):
+def test_each_broken_dashboard_has_its_finding(change, says):
     """Each way to break a sound dashboard brings the finding that names it, the dashboard and the remedy."""
     findings = breaking(change)
 

@@ -52,7 +52,7 @@ def test_every_query_is_valid(asked):
     assert {} == {each.place: each.errors for each in asked.values() if each.errors}
 
 
-def test_what_is_always_there_is_answered(asked):
+def test_queries_on_permanent_series_have_an_answer(asked):
     """Where the catalogue says that the series are there, a healthy cluster fills the panel with numbers."""
     sure = [each for each in asked.values() if each.is_sure]
 
@@ -68,7 +68,7 @@ def test_every_stat_shows_one_of_its_tiles(asked):
     assert set() == stats - answered
 
 
-def test_most_queries_say_more_than_zero(asked):
+def test_most_queries_return_more_than_zero(asked):
     """A value other than 0 comes from most of what answers: no query is true of an empty cluster only."""
     answered = [each for each in asked.values() if each.values]
 

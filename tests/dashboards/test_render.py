@@ -44,7 +44,7 @@ def panels(document: dict) -> list[dict]:
 
 
 @each_dashboard
-def test_the_schema_is_todays(document):
+def test_the_dashboards_have_the_current_schema(document):
     """A dashboard has the schema version, variables, time and identity that provisioning needs."""
     assert 39 <= document["schemaVersion"]
     chosen = [choice.name for choice in BY_UID[document["uid"]].choices]
@@ -79,7 +79,7 @@ def test_no_panel_overlaps_another(document):
 
 
 @each_dashboard
-def test_every_panel_says_what_it_shows(document):
+def test_every_panel_has_a_description(document):
     """Every panel has a title, a unit, a lowest threshold and the datasource of the variable."""
     for panel in panels(document):
         defaults = panel["fieldConfig"]["defaults"]
@@ -92,7 +92,7 @@ def test_every_panel_says_what_it_shows(document):
 
 
 @each_dashboard
-def test_every_query_is_of_the_chosen_cluster(document):
+def test_every_query_selects_the_chosen_cluster(document):
     """Several clusters share one Prometheus: no panel mixes them, but for those about Prometheus and Alertmanager."""
     for panel in panels(document):
         for target in panel["targets"]:
@@ -169,7 +169,7 @@ def test_one_click_shows_the_panel_of_the_alert(rule):
     assert (document["uid"], str(panel["id"])) == (annotations["__dashboardUid__"], annotations["__panelId__"])
 
 
-def test_a_dashboard_speaks_of_the_labels_there_are():
+def test_a_dashboard_uses_renamed_labels_and_drops_missing_ones():
     """Renamed labels are asked for by their names, and a choice of a label that targets lack falls away."""
     theirs = settings(cluster="eu", label_names={"cluster": "env", "region": "", "instance": "node"})
 
@@ -202,7 +202,7 @@ def test_gauges_of_the_leader_are_read_from_the_live_leader():
     assert [] == [each for each in asked if "and on (cluster, region, instance) outrider:leader{" not in each[1]]
 
 
-def test_every_dashboard_is_of_use():
+def test_every_dashboard_is_opened_by_an_alert():
     """An alert opens it."""
     assert {dashboard.uid for dashboard in DASHBOARDS} == {spec.dashboard.uid for spec in BY_NAME.values()}
 
@@ -236,7 +236,7 @@ def test_links_from_values_lead_to_dashboards_and_fill_their_variables():
         ("outrider-fleet", "outrider-cluster", ["datasource"]),
     ],
 )
-def test_another_dashboard_is_opened_with_what_means_the_same_there(uid, other, passed):
+def test_a_link_to_another_dashboard_keeps_the_shared_variables(uid, other, passed):
     """
     The data source, cluster and region; not an instance, nor all clusters where one has to be chosen. By hand there is
     no choice of a data source.
@@ -285,7 +285,7 @@ def test_the_form_for_import_by_hand_asks_for_the_data_source():
     assert "${datasource" not in json.dumps(document)
 
 
-def test_pages_stand_above_warnings():
+def test_pages_are_listed_above_warnings():
     """As the preview draws it, and Grafana sorts: whatever the alerts are called."""
     board = read_board("fleet", json.dumps(DOCUMENTS["dashboards/outrider-fleet.json"]))
     listed = next(panel for panel in board.panels if panel.title == "Firing alerts")
@@ -297,7 +297,7 @@ def test_pages_stand_above_warnings():
     assert ["NomadQuorumLost", "NomadClientDown", "NomadCommitSlow"] == re.findall(r"Nomad\w+", drawn)
 
 
-def test_limits_are_the_operators():
+def test_threshold_lines_follow_the_settings():
     """A threshold that outrider.yaml changes is the line that the dashboards draw."""
     changed = settings(
         choices={"NomadScrapeSlow": Choice(numbers={"share": 0.2})}, times=Times(scrape_interval_seconds=10.0)
@@ -312,7 +312,7 @@ def test_limits_are_the_operators():
     assert (2.5, 2.0) == (line(SHIPPED), line(changed))
 
 
-def test_lines_of_many_have_no_areas_below_them():
+def test_panels_with_many_lines_have_no_fill():
     """Areas are left to a line that stands alone and to those that are stacked: others would hide one another."""
     found = {
         panel["title"]: panel["fieldConfig"]["defaults"]["custom"]["fillOpacity"]

@@ -90,7 +90,7 @@ def certificates_of(cluster):
     return Certificates(cluster, until, SystemClock())
 
 
-def test_a_certificate_is_there_once_it_is_shown(cluster):
+def test_a_new_certificate_is_installed_and_shown_in_a_handshake(cluster):
     """The files are replaced, the agent is told by SIGHUP, and a handshake shows the new one."""
     certificates = certificates_of(cluster)
     before = certificates.shown(SERVER)
@@ -102,7 +102,7 @@ def test_a_certificate_is_there_once_it_is_shown(cluster):
     assert certificates.shown(SERVER) not in {before, b""}
 
 
-def test_what_is_short_is_given_back_once(cluster):
+def test_a_short_certificate_is_replaced_once_when_the_fault_ends(cluster):
     """A long one and SIGHUP again; then there is nothing left to heal."""
     certificates = certificates_of(cluster)
     certificates.give(SERVER, 43_200.0)
@@ -114,7 +114,7 @@ def test_what_is_short_is_given_back_once(cluster):
     assert cluster.seconds_left > CERTIFICATE_SECONDS - 60.0
 
 
-def test_an_agent_that_does_not_read_is_an_error_and_healed_all_the_same(cluster):
+def test_an_agent_that_does_not_reload_is_an_error_and_is_still_healed(cluster):
     """The message has its name and its log; the short certificate is not forgotten."""
     certificates = certificates_of(cluster)
     cluster.reads = False
@@ -127,7 +127,7 @@ def test_an_agent_that_does_not_read_is_an_error_and_healed_all_the_same(cluster
     assert cluster.seconds_left > CERTIFICATE_SECONDS - 60.0
 
 
-def test_nothing_is_shown_where_nobody_answers(tmp_path):
+def test_an_agent_that_does_not_answer_shows_no_certificate(tmp_path):
     """A server that is dead shows no certificate, which is no error."""
     gone = StandIn(tmp_path)
     gone.close()
@@ -169,7 +169,7 @@ def stage(tmp_path, monkeypatch):
     made.watching.close()
 
 
-def test_its_cluster_speaks_tls_and_no_other_does(stage, tmp_path):
+def test_only_the_set_up_with_tls_starts_a_tls_cluster(stage, tmp_path):
     """The setup decides; relays stand before the ports as they do without TLS."""
     plain = LocalStage(
         StageSettings(directory=tmp_path, ports=20_000, servers=3, clients=3, times=times_of(fast=True)),
@@ -183,7 +183,7 @@ def test_its_cluster_speaks_tls_and_no_other_does(stage, tmp_path):
     plain.watching.close()
 
 
-def test_all_are_renewed_one_after_the_other_the_leader_last(stage):
+def test_certificates_are_renewed_one_at_a_time_with_the_leader_last(stage):
     """Prometheus' own first; the next agent waits until all are well; nothing is left to heal."""
     action = find("certificates-renewed").action
 
@@ -207,7 +207,7 @@ def test_all_are_renewed_one_after_the_other_the_leader_last(stage):
         ("certificate-expires-today", {"server-2"}, CERTIFICATE_ALMOST_EXPIRED, 0.0),
     ],
 )
-def test_a_short_certificate_is_what_its_alert_is_about(stage, fault, hit, spec, worse):
+def test_each_short_certificate_is_within_the_threshold_of_its_alert(stage, fault, hit, spec, worse):
     """
     Of one server, within the alert's threshold and beyond that of a worse one by hours; healed by what was remembered.
     """

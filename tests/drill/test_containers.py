@@ -45,7 +45,7 @@ def test_the_services_are_those_of_compose_yaml():
     assert set(SERVERS) | set(CLIENTS) == {name for name in services if name.startswith(("server-", "client-"))}
 
 
-def test_the_core_faults_are_made_in_containers():
+def test_the_core_faults_can_be_injected_in_containers():
     """Kills, pauses and a pulled plug, each on the three servers there are."""
     core = {fault.name: fault for fault in FAULTS if fault.in_containers}
 
@@ -53,7 +53,7 @@ def test_the_core_faults_are_made_in_containers():
     assert all(len(SERVERS) in fault.sizes for fault in core.values())
 
 
-def test_a_fault_that_containers_do_not_know_is_refused(tmp_path):
+def test_a_fault_that_containers_do_not_support_is_refused(tmp_path):
     """The message lists those they know."""
     from click.testing import CliRunner
 

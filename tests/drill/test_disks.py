@@ -75,7 +75,7 @@ for line in sys.stdin:
 
 
 @pytest.mark.slow  # `make test` must not need a C compiler.
-def test_a_disk_is_slowed_filled_and_mended_under_a_process(tmp_path):
+def test_a_disk_is_slowed_filled_and_repaired_under_a_process(tmp_path):
     """One process that writes all the time, beside one whose disk nobody touches."""
     disks = Disks(tmp_path / "disks")
     disks.prepare()

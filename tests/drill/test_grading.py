@@ -103,7 +103,7 @@ def test_an_alert_that_the_build_lacks_is_not_missing():
     assert ("NomadHeartbeatsMissed",) == judged.lines[0].absent
 
 
-def test_a_deadline_is_the_promise_and_what_the_fault_needs():
+def test_a_deadline_is_the_promise_plus_the_onset_of_the_fault():
     """The slowest of the alternatives the build has decides; others are told apart."""
     names = ("NomadQuorumLost", "NomadNoLeader", "NoSuchAlert")
 
@@ -123,7 +123,7 @@ def test_a_slower_stack_moves_the_deadline_and_a_slower_product_does_not(monkeyp
     )
 
 
-def test_the_worst_verdict_is_what_did_not_arrive():
+def test_a_missing_alert_is_the_worst_verdict():
     """Missing is worse than unexpected, that than unresolved, that than late, and nothing at all is ok."""
     order = [Grade.OK, Grade.LIMIT, Grade.LATE, Grade.UNRESOLVED, Grade.UNEXPECTED, Grade.MISSING]
 

@@ -20,7 +20,7 @@ from tests.harness.ports import free_ports
 TEN_MINUTES = 600.0
 
 
-def test_jobs_are_every_fault_on_every_size_so_often():
+def test_each_fault_gets_a_job_for_each_size_and_repeat():
     """In the order of the table, and only on sizes that the fault knows and that are wanted."""
     faults = [find("kill-leader"), find("kill-minority")]
 
@@ -46,7 +46,7 @@ def test_the_longest_jobs_are_taken_first_and_each_once():
     assert sorted(job.key for job in jobs) == sorted(job.key for job in taken)
 
 
-def test_a_lane_goes_on_with_what_its_cluster_can_take():
+def test_a_lane_prefers_a_job_that_fits_its_cluster():
     """A job that suits comes before others, wherever it stands."""
     queue = Queue(jobs_of(FAULTS, (3, 5), 1))
 
@@ -55,7 +55,7 @@ def test_a_lane_goes_on_with_what_its_cluster_can_take():
     assert "region-lost" == job.fault.name
 
 
-def test_a_fault_that_cannot_be_made_has_a_note_and_no_verdict():
+def test_a_fault_that_cannot_be_injected_has_a_note_and_no_verdict():
     """It is skipped with its reason."""
     run = skipped(jobs_of([find("disk-slow")], (3,), 1)[0], 6, 1.0, "no compiler")
 
@@ -106,7 +106,7 @@ def test_a_pause_asks_until_an_answer_is_true():
     assert pause.until(late, 10.0) is None
 
 
-def test_targets_are_taken_out_by_their_instance():
+def test_targets_are_removed_by_their_instance():
     """Only the named ones go, and what has no such targets stays as it is."""
     config = {"job_name": "s", "static_configs": [{"labels": {"instance": name}} for name in ("a", "b")]}
 
@@ -135,7 +135,7 @@ def test_churn_is_replayed_by_its_seed():
     assert [first.draw(30.0 * each) for each in range(20)] == [second.draw(30.0 * each) for each in range(20)]
 
 
-def test_churn_keeps_within_what_is_no_event():
+def test_churn_restarts_an_agent_within_15_seconds():
     """With a start of a few seconds what is killed is back within 15 s."""
     assert AWAY_SECONDS[1] + 3.0 < 15.0
 
@@ -144,7 +144,7 @@ def test_churn_keeps_within_what_is_no_event():
     ("changed", "word"),
     [({}, "ok"), ({"alerts": 1}, "failed"), ({"watchdogs": 0}, "failed"), ({"was_stopped": True}, "stopped")],
 )
-def test_churn_is_ok_when_nothing_arrived_and_something_could_have(changed, word):
+def test_churn_passes_only_with_heartbeats_and_without_alerts(changed, word):
     """One alert fails it, and so does a chain that never gave a sign of life."""
     fine = {"deeds": {Deed.SCALE: 3}, "alerts": 0, "watchdogs": 4, "took_seconds": 90.0, "was_stopped": False}
 
@@ -155,7 +155,7 @@ def test_churn_is_ok_when_nothing_arrived_and_something_could_have(changed, word
     assert "seed 11" in told[1]
 
 
-def test_what_was_told_before_the_change_is_not_of_it():
+def test_churn_ignores_notifications_from_before_its_start():
     """A cluster whose start was told is judged by what comes after; what comes amid a deed is counted."""
     clock = ManualClock()
     observer = SimpleNamespace(notifications=2, watchdogs=5, traces=lambda: ())
@@ -193,7 +193,7 @@ def drill_of(make):
     return Drill(settings, said.append, Pause(clock), clock), said
 
 
-def test_a_cluster_that_cannot_be_had_ends_the_drill():
+def test_a_cluster_that_cannot_start_ends_the_drill():
     """After a second try the drill ends with the reason, and with a scoreboard of what was run."""
     tries = []
 
@@ -210,7 +210,7 @@ def test_a_cluster_that_cannot_be_had_ends_the_drill():
     assert ((), []) == (board.runs, said)
 
 
-def test_what_a_machine_cannot_do_is_skipped_and_the_rest_goes_on():
+def test_an_unsupported_fault_is_skipped_and_the_others_run():
     """Each such fault has a note and no verdict, and the drill comes to its end."""
 
     def make(job):

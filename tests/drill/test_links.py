@@ -94,7 +94,7 @@ def is_cut(relays: LinkRelays, sender: str, receiver: str) -> bool:
         return True
 
 
-def test_a_whole_link_carries_both_ways(relays):
+def test_an_intact_link_carries_both_directions(relays):
     """A server reaches its peer's real port through the relay of that ordered pair."""
     with connect(relays, "a", "b") as to_b, connect(relays, "b", "a") as to_a:
         answers = [ask(to_b), ask(to_a)]
@@ -114,7 +114,7 @@ def test_a_refusing_cut_breaks_old_and_new_connections(relays):
     assert is_cut(relays, "a", "b")
 
 
-def test_a_cut_is_of_one_direction(relays):
+def test_a_cut_affects_one_direction(relays):
     """Cutting a from b leaves the relay from b to a whole."""
     relays.cut("a", "b")
 
@@ -138,7 +138,7 @@ def test_healing_lets_new_connections_through(relays):
     assert [True, False] == [cut_before, is_cut(relays, "a", "b")]
 
 
-def test_a_black_hole_is_silent_and_goes_on_after_healing(relays):
+def test_a_black_hole_is_silent_and_delivers_after_healing(relays):
     """In a black hole a connection stays open without an answer, and the answer comes once the link is whole."""
     with connect(relays, "a", "b") as connection:
         ask(connection)
@@ -168,7 +168,7 @@ def test_a_connection_made_into_a_black_hole_is_answered_after_healing(relays):
         assert connection.recv(100) == b"b early\n"
 
 
-def test_who_gives_up_in_a_black_hole_leaves_nothing_behind(relays):
+def test_a_connection_that_is_closed_in_a_black_hole_is_dropped(relays):
     """A cut lasts for minutes, in which clients try a hundred times a second."""
     relays.cut_pairs(relays.routes, Cut.BLACKHOLE)
     for _ in range(50):

@@ -89,7 +89,7 @@ def test_faults_run_with_serve_by_default(arguments, said):
     assert said in CliRunner().invoke(drill_command, ["--list", *arguments.split()]).output
 
 
-def test_the_table_of_what_arrives_is_kept():
+def test_each_fault_expects_the_alerts_of_the_design():
     """
     The lines of the design: back soon is nothing, one of three a risk, one of five a server down, a majority one page.
 
@@ -118,14 +118,14 @@ def test_the_table_of_what_arrives_is_kept():
     assert ["NomadQuorumAtRisk", "NomadClusterShrunk"] == arrives["pruned-to-three", 5]
 
 
-def test_what_cannot_be_made_yet_says_what_it_needs(monkeypatch):
+def test_an_unavailable_fault_says_what_it_needs(monkeypatch):
     """It stands at the end of the list with its reason."""
     monkeypatch.setattr("tests.drill.command.LATER", (Later(name="two-versions", needs="an older agent"),))
 
     assert re.search(r"^two-versions +not yet: needs an older agent$", listing(FAULTS)[-1])
 
 
-def test_the_list_shows_every_fault_and_what_it_brings():
+def test_the_list_shows_every_fault_and_its_alerts():
     """One line a size, and the sentence below."""
     shown = "\n".join(listing(FAULTS))
 
@@ -142,7 +142,7 @@ def test_the_list_shows_every_fault_and_what_it_brings():
     ("who", "counts"),
     [(LEADER, (1, 1)), (MINORITY, (1, 2)), (MAJORITY, (2, 3)), (MAJORITY_WITH_LEADER, (2, 3)), (ALL_SERVERS, (3, 5))],
 )
-def test_servers_are_chosen_by_what_they_are(who, counts):
+def test_servers_are_chosen_by_their_role(who, counts):
     """As many as the share says, the leader among them exactly when it should be."""
     for size, count in zip(SIZES, counts, strict=True):
         servers = [f"server-{number}" for number in range(1, size + 1)]
@@ -153,7 +153,7 @@ def test_servers_are_chosen_by_what_they_are(who, counts):
         assert who.leader == ("server-2" in names)
 
 
-def test_all_servers_without_the_leader_cannot_be_had():
+def test_choosing_all_servers_without_the_leader_is_refused():
     """A share that would need the leader and must not have it is an error."""
     with pytest.raises(ValueError, match="cannot do without the leader"):
         Who(Share.ALL, leader=False).choose(["a", "b", "c"], "a", random.Random(1))

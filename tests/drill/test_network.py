@@ -107,7 +107,7 @@ def world():
     agents.close()
 
 
-def test_every_way_is_open_at_first(world):
+def test_every_connection_works_before_a_cut(world):
     """Peers, clients and Prometheus reach each server through the relays."""
     agents, network = world
     routes = network.routes
@@ -140,7 +140,7 @@ def test_one_client_is_cut_at_a_port_that_all_share(world, opens):
     assert "server-1" == agents.ask("client-1", opens, port)
 
 
-def test_many_callers_share_a_search(world, monkeypatch):
+def test_simultaneous_connections_share_one_search_for_their_callers(world, monkeypatch):
     """While something is cut each new connection's caller is looked for; a hundred at once cost a few searches."""
     _, network = world
     port = network.routes.rpc["server-1"]
@@ -193,7 +193,7 @@ def test_a_cut_one_way_leaves_the_other(world):
     assert "server-1" == agents.ask("server-2", "open", routes.rpc["server-1"])
 
 
-def test_scrapes_are_cut_alone(world):
+def test_scrapes_can_be_cut_alone(world):
     """Prometheus no longer reaches a server, while its peers and clients do."""
     agents, network = world
     routes = network.routes
@@ -219,7 +219,7 @@ def gossips(world):
         each.close()
 
 
-def test_packets_of_gossip_come_from_where_their_sender_is_reached(world, gossips):
+def test_a_gossip_packet_comes_from_the_relay_of_its_sender(world, gossips):
     """An answer to where a packet came from goes through a relay, too, and finds the sender."""
     _, network = world
     one, two = gossips

@@ -16,12 +16,12 @@ def program(folder, said):
     ("said", "version"),
     [("Nomad v1.11.3\nBuildDate 2026-03-11T12:31:11Z", "1.11.3"), ("Nomad v1.3.14 (fc19e70+CHANGES)", "1.3.14")],
 )
-def test_a_nomad_says_its_version(tmp_path, said, version):
+def test_the_version_of_a_nomad_is_read(tmp_path, said, version):
     """The first line has it, with or without the revision behind it."""
     assert version == version_of(program(tmp_path, said))
 
 
-def test_what_is_no_nomad_is_refused(tmp_path):
+def test_a_program_that_is_no_nomad_is_refused(tmp_path):
     """Another program, and a file that cannot be run, are named in the message."""
     with pytest.raises(Unable, match="is no Nomad"):
         version_of(program(tmp_path, "Consul v1.20.1"))
@@ -30,7 +30,7 @@ def test_what_is_no_nomad_is_refused(tmp_path):
         version_of(tmp_path / "text")
 
 
-def test_a_fault_is_skipped_where_it_cannot_be():
+def test_a_fault_is_skipped_on_a_nomad_that_cannot_have_it():
     """Versions are compared by their numbers; our own agent passes unless it lacks something."""
     with pytest.raises(Unable, match=r"before 1\.11\.3"):
         check_can("1.9.7", "1.11.3", "")

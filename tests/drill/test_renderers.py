@@ -40,7 +40,7 @@ class Balanced(HTMLParser):
         self.said += data
 
 
-def test_a_terminal_shows_it_in_120_columns():
+def test_the_terminal_output_fits_120_columns():
     """
     No line is wider, with the longest names there are either, and each fault begins one with its verdict and its name.
     """
@@ -57,7 +57,7 @@ def test_a_terminal_shows_it_in_120_columns():
         assert re.search(rf"^{run.verdict.value} +{run.fault} +{run.servers} ", shown, re.MULTILINE), run.fault
 
 
-def test_the_lines_of_a_fault_say_what_came():
+def test_the_lines_of_a_fault_list_its_notifications():
     """
     Expected and received stand side by side with the seconds of each step; what came beside it has a line of its own.
     """
@@ -98,7 +98,7 @@ def test_a_scoreboard_of_the_first_release_opens_whole():
     assert set(values_in(json.loads(file))) <= set(values_in(json.loads(to_json(from_json(file)))))
 
 
-def test_json_tells_everything():
+def test_json_has_every_field():
     """What is written is read back the same, with verdicts as words."""
     board = examples.board()
 
@@ -106,7 +106,7 @@ def test_json_tells_everything():
     assert "missing" == json.loads(to_json(board))["verdict"]
 
 
-def test_what_is_made_again_takes_the_place_of_what_it_was():
+def test_a_repeated_fault_replaces_its_earlier_runs():
     """Of a fault on one size all runs are replaced, the others stay where they are, and what is new comes last."""
     earlier = examples.board(
         [
@@ -127,7 +127,7 @@ def test_what_is_made_again_takes_the_place_of_what_it_was():
     assert (Grade.LATE, 2, 2 * 754.0) == (both.verdict, both.drills, both.took_seconds)
 
 
-def test_runs_are_added_to_those_there_are():
+def test_added_runs_are_numbered_after_the_earlier_ones():
     """Runs of the same fault on the same size and agents are numbered on, and all of them stay."""
     earlier = examples.board([examples.run("a", Grade.OK), examples.run("a", Grade.LATE, number=2)])
     later = examples.board([examples.run("a", Grade.OK), examples.run("a", Grade.OK, servers=5)])
@@ -151,7 +151,7 @@ def test_runs_on_a_real_nomad_stand_beside_ours():
     assert () == spreads(both.runs)
 
 
-def test_drills_that_were_made_differently_are_not_joined():
+def test_drills_with_different_settings_are_not_joined():
     """A scoreboard of other intervals says which, and nothing is mixed."""
     board = examples.board()
     other = msgspec.structs.replace(board, via="compose")
@@ -188,7 +188,7 @@ def test_every_field_of_the_json_is_described():
     assert set(fields(Scoreboard)) == described
 
 
-def test_the_page_needs_nothing_else():
+def test_the_web_page_is_self_contained():
     """
     It is well formed, loads and links nothing from elsewhere, runs no script, and its links lead to its own parts.
     """
@@ -217,7 +217,7 @@ def test_the_page_shows_every_run_with_its_verdict():
     assert "<gcc>" not in page
 
 
-def test_a_time_line_is_in_proportion():
+def test_a_time_line_is_drawn_to_scale():
     """
     An alert that fires at 80 s and ends at 230 s of a fault of 260 s has its bar there, and its marks where they belong.
     """
@@ -285,7 +285,7 @@ def test_quantiles_are_values_that_were_seen():
     assert 7.0 == quantile([7.0], 0.5)
 
 
-def test_what_was_skipped_is_no_failure():
+def test_a_skipped_fault_is_no_failure():
     """The verdict on the whole is the worst of those that were tried."""
     ran = examples.runs()
 

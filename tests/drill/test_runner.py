@@ -148,7 +148,7 @@ def run(made, *alerts):
 PAGE = Played(LOST, pending=4.0, firing=10.0, told=15.0, over=90.0, told_over=130.0)
 
 
-def test_a_fault_is_healed_once_all_has_arrived_and_ends_when_all_is_over():
+def test_a_fault_is_healed_after_its_alerts_arrive_and_ends_when_they_resolve():
     """Watchers anew, health, injection, the page, healing, and quiet; the times of each are kept."""
     ran, stage = run(fault(one(LOST)), PAGE)
 
@@ -174,7 +174,7 @@ def test_a_known_limit_is_never_ok_and_excuses_only_what_it_predicts(alert, verd
     assert (verdict, verdict is Grade.LIMIT) == (ran.verdict, ran.note == "limit 10 of the promises: servers look dead")
 
 
-def test_what_does_not_arrive_is_waited_for_beyond_its_promise():
+def test_a_missing_alert_is_awaited_beyond_its_promise():
     """The fault stays for a quarter longer than promised and twenty seconds more, and then it is missing."""
     ran, _ = run(fault(one(LOST)))
 
@@ -208,7 +208,7 @@ def test_a_side_effect_needs_new_lines_in_the_log_of_a_real_nomad(tmp_path, monk
     assert verdict is run(made.for_agents(is_nomad=is_nomad), PAGE)[0].verdict
 
 
-def test_what_comes_with_the_end_of_a_silent_fault_is_unexpected():
+def test_an_alert_at_the_end_of_a_silent_fault_is_unexpected():
     """After healing there is time for a scrape, an evaluation and a notification."""
     echo = Played("NomadServerDown", pending=41.0, firing=41.0, told=44.0, over=60.0, told_over=65.0)
 
@@ -226,7 +226,7 @@ def test_alerts_that_never_end_are_unresolved():
     assert ran.quiet_at is None
 
 
-def test_a_fault_that_cannot_be_made_is_undone_and_skipped():
+def test_a_fault_that_cannot_be_injected_is_undone_and_skipped():
     """What was half done is taken back, and the note says why."""
     ran, stage = run(fault(one(LOST), error=Unable("no compiler")))
 
@@ -234,14 +234,14 @@ def test_a_fault_that_cannot_be_made_is_undone_and_skipped():
     assert "restore" == stage.done[-1]
 
 
-def test_a_stage_that_breaks_is_judged_by_what_was_seen():
+def test_an_error_during_a_fault_becomes_its_note():
     """An error amid a fault is its note, and the stage counts as one that is not quiet."""
     ran, _ = run(fault(one(LOST), error=LocalError("server-1 does not run")))
 
     assert (Grade.MISSING, "server-1 does not run", None) == (ran.verdict, ran.note, ran.quiet_at)
 
 
-def test_a_stage_that_is_not_quiet_to_begin_with_is_refused():
+def test_a_stage_that_starts_with_alerts_is_refused():
     """Alerts on a cluster to which nothing was done are no fault of the fault."""
     clock = ManualClock()
     stage = PlayedStage(Played("NomadServerDown", pending=0.0, firing=0.0), clock=clock)
@@ -251,7 +251,7 @@ def test_a_stage_that_is_not_quiet_to_begin_with_is_refused():
         FaultRunner(stage, clock).run(fault(one(LOST)), 1, random.Random(1))
 
 
-def test_the_watchers_are_renewed_once_the_servers_have_forgotten_the_fault_before():
+def test_the_monitoring_restarts_once_the_servers_have_forgotten_the_last_fault():
     """A counter of a server lives for 60 s: to a Prometheus without data it would be an event of now."""
     clock = ManualClock()
     stage = PlayedStage(clock=clock)
@@ -267,7 +267,7 @@ def test_the_watchers_are_renewed_once_the_servers_have_forgotten_the_fault_befo
     assert moments["restore"][0] + 75.0 == pytest.approx(moments["renew_watchers"][1], abs=STEP_SECONDS)
 
 
-def test_the_phase_is_drawn_by_the_generator():
+def test_the_seed_decides_the_phase_of_a_fault():
     """Another seed injects at another moment of the scrapes, the same seed at the same."""
     moments = []
     for seed in (1, 1, 2):
@@ -278,7 +278,7 @@ def test_the_phase_is_drawn_by_the_generator():
     assert moments[0] == moments[1] != moments[2]
 
 
-def test_a_fault_that_brings_nothing_is_quiet_from_its_end_on():
+def test_a_fault_without_alerts_ends_when_it_is_healed():
     """However long it was quiet before, the fault ends when it is healed."""
     ran, _ = run(fault(lasts=30.0))
 

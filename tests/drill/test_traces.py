@@ -80,7 +80,7 @@ def test_an_alert_of_two_subjects_is_over_when_both_are():
     assert 60.0 == traces.traces()[0].resolved_at
 
 
-def test_what_comes_back_after_its_end_is_news():
+def test_an_alert_that_returns_after_its_end_is_news():
     """An alert that starts anew within a fault is a second notification."""
     traces = begun()
     traces.received(told(1_010.0, alert("A")))
@@ -93,7 +93,7 @@ def test_what_comes_back_after_its_end_is_news():
     assert found.resolved_at is None
 
 
-def test_a_new_fault_knows_nothing_of_the_last():
+def test_a_new_fault_ignores_the_alerts_of_the_last_one():
     """Beginning forgets what was seen, and an end that belongs to the fault before is not its own."""
     traces = begun()
     traces.received(told(1_010.0, alert("A")))
@@ -103,7 +103,7 @@ def test_a_new_fault_knows_nothing_of_the_last():
     assert () == traces.traces()
 
 
-def test_what_notifies_nobody_is_left_out():
+def test_an_alert_that_notifies_nobody_is_left_out():
     """Watchdog and alerts that merely inform are not followed."""
     traces = begun()
     traces.polled(
@@ -114,7 +114,7 @@ def test_what_notifies_nobody_is_left_out():
     assert () == traces.traces()
 
 
-def test_a_record_is_read_on_from_where_it_ended(tmp_path):
+def test_reading_a_record_continues_where_it_stopped(tmp_path):
     """Each whole line comes once; one that is being written comes when it is whole; no file is no line."""
     path = tmp_path / "record"
     tail = RecordTail(path)

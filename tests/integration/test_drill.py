@@ -60,7 +60,7 @@ def processes_below(folder):
     return found
 
 
-def test_a_drill_tells_what_arrived_and_when(tmp_path, prometheus_tools):
+def test_a_drill_reports_each_notification_with_its_time(tmp_path, prometheus_tools):
     """
     A killed client brings its warning in time and its end: exit code 0, the scoreboard in every form, and nothing left running.
     """
@@ -134,7 +134,7 @@ def stage(tmp_path_factory):
         yield stage
 
 
-def test_clients_of_a_drill_are_drained_and_given_back(stage):
+def test_clients_of_a_drill_are_drained_and_restored(stage):
     """A drain that cannot end lasts until it is healed; one of churn ends by itself, and neither is told to anybody."""
     before = stage.observer.notifications
     action = find("drained-too-long").action
@@ -163,7 +163,7 @@ def about_certificates(stage):
     return {alert.labels["alertname"] for alert in alerts or () if "Certificate" in alert.labels["alertname"]}
 
 
-def test_certificates_of_a_drill_are_seen_to_end_and_renewed(stage):
+def test_certificates_of_a_drill_warn_of_their_expiry_and_are_renewed(stage):
     """
     A short one makes its alert pending; healed, it is over. All are renewed without a word, and everybody still works.
     """

@@ -61,7 +61,7 @@ def _of(samples, metric):
     return {dict(labels)["server"]: value for (name, labels), value in samples.items() if name == metric.name}
 
 
-def test_it_says_what_the_agents_say_and_a_paused_one_costs_only_its_own(agents, scrape):
+def test_the_exporter_has_the_values_of_each_agent_and_a_paused_one_loses_only_its_own(agents, scrape):
     """Both have a leader and the agents' own values; one that is paused says nothing but that it is not reached."""
     wait_until(lambda: 2 == len(_of(scrape(), outrider.RAFT_TERM)), 60, "both are read")
     # The lists are those of one server: the first, unless only the second had answered when they were read. For some

@@ -152,7 +152,7 @@ def test_the_risk_is_silenced_too_when_asked_for(single):
     assert "active" == single.states()["NomadQuorumLost", ""]
 
 
-def test_a_region_is_silenced_but_for_pages(single):
+def test_the_silence_of_a_region_leaves_out_its_pages(single):
     """Warnings of the region are suppressed by the silence, a page is not."""
     done = single.outrider("silence", "--region", "global", "--for", "2h")
     single.fire("NomadServerDown", instance="server-1")

@@ -113,7 +113,7 @@ def test_a_summary_has_five_lines_a_series_and_a_histogram_three_beside_its_buck
     assert 5 * 15 == lines(outrider.EVALUATION_DURATION_SECONDS, size)
 
 
-def test_only_foreign_and_open_labels_are_not_predicted():
+def test_the_labels_of_every_metric_of_nomad_have_a_predictable_count():
     """No metric of Nomad's has labels whose number nobody can tell."""
     assert [] == [metric.name for metric in CATALOGUE if metric.name.startswith("nomad_") and per(metric) is Per.OTHER]
     assert all(label in {"parent_id", "periodic_id", "dispatch_id"} for label in OPTIONAL_LABELS)
@@ -126,7 +126,7 @@ def test_jobs_are_what_makes_a_scrape_grow():
     assert 37_000 == many - few
 
 
-def test_a_cluster_that_cannot_be_is_refused():
+def test_an_impossible_cluster_size_is_refused():
     """There is a server at least, and nothing is less than none."""
     with pytest.raises(ValueError, match="0 servers"):
         ClusterSize(servers=0)

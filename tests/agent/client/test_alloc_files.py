@@ -33,7 +33,7 @@ def refusal(call, *args):
     return refused.value.status, str(refused.value)
 
 
-def test_directories_and_files(directory):
+def test_a_directory_is_listed_and_a_file_is_read_in_parts(directory):
     """Paths begin at the allocation's directory; a file is read in parts."""
     (directory.local("web") / "x").write_bytes(b"0123456789")
     files = files_of(directory)
@@ -44,7 +44,7 @@ def test_directories_and_files(directory):
     assert b"" == files.read("/web/local/x", 10)
 
 
-def test_a_task_cannot_break_a_list(directory, monkeypatch):
+def test_odd_names_are_shown_and_too_many_entries_are_refused(directory, monkeypatch):
     """A name that is not UTF-8 is shown, and too many entries are refused."""
     (directory.local("web") / os.fsdecode(b"a\xff")).touch()
     monkeypatch.setattr("agent.client.alloc_files.ENTRIES_MAX", 2)
@@ -53,7 +53,7 @@ def test_a_task_cannot_break_a_list(directory, monkeypatch):
     assert "more than 2 entries" in refusal(files_of(directory).list, "web")[1]
 
 
-def test_lists_are_timed(directory):
+def test_only_a_listing_records_its_duration(directory):
     """One observation for each list, be it that it is refused, and none for other looks."""
     clock = ManualClock(10.0)
     registry = Registry(clock)
@@ -70,7 +70,7 @@ def test_lists_are_timed(directory):
 @pytest.mark.parametrize(
     "path", ["..", "/../other", "web/local/link", "web/local/link/passwd", "../none", "web/local/link/none"]
 )
-def test_nothing_outside_is_read(directory, path):
+def test_no_path_leaves_the_allocation_directory(directory, path):
     """Neither a path nor a link that a task made leads out of the allocation, or shows what exists there."""
     (directory.root.parent / "other").write_text("secret")
     (directory.local("web") / "link").symlink_to("/etc")
@@ -80,7 +80,7 @@ def test_nothing_outside_is_read(directory, path):
         assert refusal(call, path) == (400, "Path escapes the alloc directory")
 
 
-def test_what_is_no_file_of_the_task_is_refused(directory):
+def test_secrets_pipes_and_missing_logs_are_refused(directory):
     """
     Secrets stay with the task, also by way of a link; a pipe would hold the reader up for ever; others are not there.
     """
@@ -99,7 +99,7 @@ def test_what_is_no_file_of_the_task_is_refused(directory):
     ]
 
 
-def test_logs_go_on_over_rotated_files(directory):
+def test_logs_continue_across_rotated_files(directory):
     """The output is read from the oldest file that is kept to the newest, and through a rotation, without a loss."""
     log = RotatedLog(str(directory.log("web", "stdout")), 9, 3)
     output = files_of(directory).logs("web", "stdout")

@@ -36,7 +36,7 @@ async def pid_in(path):
     return int(path.read_text())
 
 
-async def test_a_client_registers_and_heartbeats_at_the_ttl_it_is_given(tmp_path):
+async def test_a_client_registers_and_sends_heartbeats_within_its_ttl(tmp_path):
     """A client registers, is ready at once, and then renews within each time to live."""
     leader = Leader(ttl_seconds=0.6)
     async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
@@ -222,7 +222,7 @@ async def test_a_killed_agent_finds_its_task_again_and_learns_how_it_ended(tmp_p
     assert not alive(pid)
 
 
-async def test_a_task_that_ended_while_no_agent_watched_is_told_with_its_code(tmp_path):
+async def test_a_task_that_ends_between_two_agents_keeps_its_exit_code(tmp_path):
     """The exit code of a task that ends between two agents is not lost."""
     leader = Leader()
     async with serving(leader) as address:

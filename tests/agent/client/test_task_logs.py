@@ -42,7 +42,7 @@ def test_a_writer_continues_the_files_of_an_earlier_run(tmp_path):
     assert [b"abcd", b"ef"] == kept(tmp_path)
 
 
-def test_a_removed_log_is_made_again(tmp_path):
+def test_a_removed_log_is_created_again(tmp_path):
     """An operator who frees space does not end the logging."""
     log = RotatedLog(str(tmp_path / "t.stdout.0"), 100, 2)
     log.write(b"one")

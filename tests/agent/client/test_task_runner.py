@@ -83,7 +83,7 @@ def test_a_batch_task_runs_once_and_completes():
     assert "Exit Code: 0" == stage.life.info.events[-1].display_message
 
 
-def test_a_kill_for_lack_of_memory_is_counted_beside_the_restart():
+def test_an_oom_kill_is_counted_as_well_as_the_restart():
     """Nomad counts both."""
     stage = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(137, oom_killed=True)))
 
@@ -109,7 +109,7 @@ def test_a_failing_task_waits_restarts_and_then_fails():
     assert "2023-11-14T22:13:20.000000Z" == stage.life.info.finished_at
 
 
-def test_a_running_task_is_asked_then_made_to_end():
+def test_a_kill_sends_the_signal_of_the_task_and_then_sigkill():
     """A kill sends the task's signal, after the timeout SIGKILL, and the end is no failure."""
     stage = Stage().post(Begin(), Started(HANDLE), Kill())
     assert (Signal(HANDLE, "SIGINT"), Wake(5.0)) == stage.effects
@@ -181,7 +181,7 @@ RESUMED = {
 
 
 @pytest.mark.parametrize("name", RESUMED)
-def test_a_new_agent_takes_up_what_it_finds(name):
+def test_a_new_agent_resumes_a_task_from_its_stored_phase(name):
     """By what the last one had noted, and by the process that the driver finds or not."""
     events, found, phase, effects = RESUMED[name]
 
@@ -203,14 +203,14 @@ def test_only_the_newest_events_are_kept():
     assert "Restarting" == stage.types[-1]
 
 
-def test_a_restart_goes_on_in_a_new_agent():
+def test_a_restart_continues_in_a_new_agent():
     """An agent that is replaced while the task ends starts the task again."""
     stopping = Stage(SERVICE).post(Begin(), Started(HANDLE), Restart()).life
 
     assert Phase.WAITING is Stage(life=stopping).resume(HANDLE).post(Exited(ExitResult())).life.phase
 
 
-def test_a_restart_that_was_waited_for_keeps_its_time():
+def test_a_new_agent_waits_only_for_the_rest_of_a_restart_delay():
     """The rest of a delay, not the whole, is waited for by the next agent."""
     waiting = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(1))).life
     stage = Stage(life=waiting)
@@ -240,7 +240,7 @@ EVENTS = st.sampled_from(
 
 
 @given(st.lists(EVENTS, max_size=30), st.sampled_from([SERVICE, BATCH]), st.integers(0, 1000))
-def test_what_holds_for_every_order_of_events(events, rules, seed):
+def test_the_invariants_of_a_task_hold_for_every_order_of_events(events, rules, seed):
     """In every order: the dead stay dead, a killed task is not started again, who runs has a handle and is awaited."""
     life, rng, awaited = TaskLife(), random.Random(seed), 0
     for number, event in enumerate(events):
@@ -257,7 +257,7 @@ def test_what_holds_for_every_order_of_events(events, rules, seed):
         assert len(life.info.events) <= TASK_EVENTS_MAX
 
 
-def test_a_restart_that_was_asked_for():
+def test_a_requested_restart_does_not_count_against_the_policy():
     """The task ends and starts again at once, which does not count against its restart policy."""
     stage = Stage(BATCH).post(Begin(), Started(HANDLE), Restart())
     assert (Signal(HANDLE, "SIGTERM"), Wake(5.0)) == stage.effects
@@ -283,7 +283,7 @@ def test_the_exporter_counts_a_restart_as_a_failure_only_if_it_is_one(asked, fai
     assert failures == sum(bool(fault.counted_at) for fault in diagnose(allocation))
 
 
-def test_the_suite_reads_an_end_that_nobody_saw_as_unknown():
+def test_the_suite_reads_an_unseen_exit_as_unknown():
     stage = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(known=False)))
     state = msgspec.json.decode(msgspec.json.encode(stage.life.info), type=job_bodies.TaskState)
     allocation = job_bodies.Allocation(

@@ -97,7 +97,7 @@ async def test_tasks_share_the_watches_of_one_token():
         await until(lambda: [["theirs", 2]] == answers(other))
 
 
-async def test_changes_arrive_with_more_keys_than_connections():
+async def test_keys_beyond_the_limit_of_blocking_queries_are_polled():
     """The keys without a blocking query are polled, and tasks that come and go add no connections."""
     async with fake_consul() as consul:
         api = consul.api("ours")

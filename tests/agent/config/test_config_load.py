@@ -60,7 +60,7 @@ def test_dev_mode_is_server_and_client_on_loopback():
     assert "127.0.0.1:4648" == config.advertise.serf
 
 
-def test_a_server_of_years_starts_with_one_warning():
+def test_a_typical_production_file_loads_with_one_warning():
     """
     A typical production file of Nomad loads; what has no effect yet is one warning with file and line of each key.
     """
@@ -157,7 +157,7 @@ def test_an_empty_value_does_not_override(tmp_path):
     ) == tuple(warning.replace(f"{tmp_path}/", "") for warning in loaded.warnings)
 
 
-def test_a_plugin_block_counts_as_a_whole(tmp_path):
+def test_a_later_plugin_block_replaces_the_earlier_one(tmp_path):
     """A later block for raw_exec replaces the earlier one: what it leaves out is off again."""
     on = CLIENT + 'plugin "raw_exec" { config { enabled = true } }\n'
 
@@ -200,7 +200,7 @@ def test_options_enable_and_forbid_raw_exec(tmp_path, options, enabled):
         ),
     ],
 )
-def test_what_does_less_than_it_seems_is_a_warning(tmp_path, text, warning):
+def test_a_setting_with_less_effect_than_expected_gets_a_warning(tmp_path, text, warning):
     """The agent starts, and its banner says what an option, a number of servers or a setting will not bring."""
     (said,) = load_text(tmp_path, text).warnings
 
@@ -238,14 +238,14 @@ def test_the_flag_retry_join_replaces_the_list_of_the_file(tmp_path, join):
     ],
     ids=["empty values are defaults", "bounds are inclusive", "relays before rpc and raft"],
 )
-def test_values_at_the_edge_are_taken(tmp_path, text, read, wanted):
+def test_values_at_their_limits_are_accepted(tmp_path, text, read, wanted):
     """
     No schedulers named are all of them and a multiplier of 0 is 1, as in Nomad; what is advertised need not be bound.
     """
     assert wanted == read(load_text(tmp_path, text).config)
 
 
-def test_more_servers_than_expected_tells_how_a_server_knows_itself(tmp_path):
+def test_the_error_about_too_many_servers_says_how_to_name_this_one(tmp_path):
     """
     Where the list of a server alone names it in a way it cannot see, the message helps; of several, gossip sees who is who.
     """
@@ -279,7 +279,7 @@ def test_directories_are_read_in_the_order_of_names(tmp_path):
     assert ("b", "a") == (loaded.config.region, loaded.config.datacenter)
 
 
-def test_the_environment_stands_between_files_and_flags(tmp_path):
+def test_the_environment_overrides_files_and_flags_override_both(tmp_path):
     """OUTRIDER_AGENT_<FLAG> overrides files and is overridden by flags; lists are separated by commas."""
     environ = {
         "OUTRIDER_AGENT_REGION": "env",
@@ -464,7 +464,7 @@ def test_all_problems_of_all_files_are_reported_at_once(tmp_path):
         ({"OUTRIDER_AGENT_META": "a"}, 'the variable OUTRIDER_AGENT_META: "a": write key=value, key=value.'),
     ],
 )
-def test_a_wrong_variable_names_itself(tmp_path, environ, message):
+def test_the_error_about_an_environment_variable_names_it(tmp_path, environ, message):
     """What the environment gets wrong is said of the variable, not of a file."""
     assert message == error_of(tmp_path, LONE_SERVER, environ=environ)
 
@@ -544,7 +544,7 @@ def test_this_host_knows_its_name_and_addresses():
     assert "127.0.0.1" in [address for _, address in host.interface_addresses()]
 
 
-def test_null_is_not_given(tmp_path):
+def test_null_counts_as_not_set(tmp_path):
     """
     Tools write null for what nobody set: a value, a block, an entry of a list or a map. Its name must still be a key.
     """

@@ -39,7 +39,7 @@ def answers_of(links, port, *frames):
     return found
 
 
-def test_two_servers_find_and_hear_each_other(linked):
+def test_two_servers_connect_and_exchange_messages(linked):
     """Each learns who the other is from the connection it dialled, and messages arrive in order."""
     a_port, b_port = free_port(), free_port()
     a, a_ear = linked("a", a_port, [b_port])
@@ -65,7 +65,7 @@ def test_two_servers_find_and_hear_each_other(linked):
         ({}, "not a configured peer"),
     ],
 )
-def test_a_hello_that_does_not_fit_is_refused(linked, changed, reason):
+def test_a_mismatched_hello_is_refused(linked, changed, reason):
     """Another region or version, this server's own id and a stranger hear who is here and why not, and get no further."""
     port = free_port()
     links, ear = linked("a", port, [1] if changed else [])
@@ -156,7 +156,7 @@ def test_an_address_in_use_is_a_configuration_error(linked):
         linked("b", port, [])
 
 
-def test_no_host_keeps_the_others_out(linked, monkeypatch):
+def test_idle_connections_of_one_host_do_not_lock_out_other_hosts(linked, monkeypatch):
     """Of connections that say nothing those of the host with most of them give way: to another host, and to a peer."""
     monkeypatch.setattr(transport, "INCOMING_MAX", 4)
     ports = [free_port(), free_port()]
@@ -175,7 +175,7 @@ def test_no_host_keeps_the_others_out(linked, monkeypatch):
         one.close()
 
 
-def test_peers_give_way_to_nobody(linked, monkeypatch):
+def test_a_new_connection_never_displaces_a_known_peer(linked, monkeypatch):
     """When all connections are of servers that are known, a new one is closed."""
     monkeypatch.setattr(transport, "INCOMING_MAX", 1)
     ports = [free_port(), free_port()]

@@ -39,7 +39,7 @@ def counts(plan):
     return {name: count for name, count in plan.annotations["DesiredTGUpdates"]["g"].items() if count}
 
 
-async def test_a_plan_says_what_would_be_done_and_does_nothing(start_server):
+async def test_a_plan_shows_the_changes_and_applies_none(start_server):
     """The same job changes nothing, a larger count creates, another command replaces; the state stays as it is."""
     async with start_server() as server:
         await placed(server, job(count=2))
@@ -111,7 +111,7 @@ def live(server):
     return sum(not alloc.terminal for alloc in server.replicated.state.allocs_by_job("default", "web"))
 
 
-async def test_a_job_is_looked_at_again(start_server):
+async def test_a_requested_evaluation_completes(start_server):
     """An evaluation that was asked for ends as any other does."""
     async with start_server() as server:
         await placed(server, job())
@@ -126,7 +126,7 @@ def ended(server, eval_id):
     return found if found is not None and found.terminal else None
 
 
-async def test_an_allocation_is_placed_anew(start_server):
+async def test_a_stopped_allocation_is_replaced(start_server):
     """A stopped allocation makes room for another one of its name."""
     async with start_server() as server:
         await placed(server, job())
@@ -142,7 +142,7 @@ async def test_an_allocation_is_placed_anew(start_server):
     assert [old.id] == [alloc.previous_allocation for alloc in allocs if alloc.id != old.id]
 
 
-async def test_what_has_no_effect_is_told(start_server):
+async def test_a_setting_without_effect_gets_a_warning(start_server):
     """Registering, validating and planning a job say what of it does nothing here, and refuse what its tasks need."""
     async with start_server() as server:
         group = msgspec.structs.replace(job().task_groups[0], services=[{"Name": "x"}])

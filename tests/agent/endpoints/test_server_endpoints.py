@@ -129,7 +129,7 @@ async def test_a_system_job_reaches_a_node_that_becomes_eligible(start_server):
         assert (0, 1) == (len(before), len(after))
 
 
-async def test_a_client_is_told_of_its_own_work_alone(start_server):
+async def test_a_client_gets_only_its_own_allocations(start_server):
     """Another client's allocation does not answer its query; one of its own does, and its own report of it does not."""
     async with start_server() as server:
         for name in ("1", "2"):
@@ -208,7 +208,7 @@ def _unsure(server, answers):
     return given
 
 
-async def test_a_read_is_answered_only_once_the_lead_is_confirmed(start_server):
+async def test_a_read_is_answered_only_after_leadership_is_confirmed(start_server):
     """
     Where it is not, a read ends as without a leader, after another try; a stale one and a write need no confirmation.
     """
@@ -225,7 +225,7 @@ async def test_a_read_is_answered_only_once_the_lead_is_confirmed(start_server):
         assert ([], 2, 0) == (second.nodes, tries, len(given) - asked)
 
 
-async def test_a_wait_for_what_is_absent_takes_its_whole_time(start_server):
+async def test_a_blocking_query_for_a_missing_object_waits_its_full_time(start_server):
     """Who waits for a deployment, of which there never is one, waits as long as was asked, whatever else changes."""
     async with start_server() as server:
         waiting = asyncio.create_task(
@@ -258,7 +258,7 @@ async def test_a_blocking_query_without_news_is_confirmed_again(start_server):
     assert 0.95 <= seconds < 1.9  # the whole time twice would be 2 s
 
 
-async def test_work_that_comes_back_is_timed(start_server):
+async def test_a_nack_of_an_evaluation_is_timed(start_server):
     """A worker's refusal is measured as Nomad measures it, also one that came too late."""
     async with start_server() as server:
         with pytest.raises(RequestRefused):
@@ -268,7 +268,7 @@ async def test_work_that_comes_back_is_timed(start_server):
     assert "\nnomad_nomad_eval_nack_count 1\n" in found
 
 
-async def test_what_there_is_can_be_counted_listed_and_found(start_server):
+async def test_objects_can_be_counted_listed_and_searched(start_server):
     """Versions, scale, counts, names and prefixes follow what is registered."""
     async with start_server() as server:
         pooled = msgspec.structs.replace(node("1"), node_pool="gpu")
@@ -314,7 +314,7 @@ async def test_what_there_is_can_be_counted_listed_and_found(start_server):
     assert found["other"].job is None
 
 
-async def test_a_search_names_twenty_and_says_that_there_are_more(start_server):
+async def test_a_search_returns_twenty_matches_and_reports_truncation(start_server):
     """Of each context by itself."""
     async with start_server() as server:
         for number in range(21):
@@ -347,7 +347,7 @@ async def test_the_settings_of_autopilot_go_through_the_log(start_server):
     assert first.index == after.modify_index > index > 0
 
 
-async def test_a_server_alone_is_its_whole_group(start_server):
+async def test_a_single_server_is_leader_and_voter(start_server):
     """It leads and votes."""
     async with start_server() as server:
         found = (await call(server, m.OPERATOR_RAFT_CONFIGURATION, m.Request())).servers

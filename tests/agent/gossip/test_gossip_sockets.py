@@ -86,7 +86,7 @@ async def staged():
             await gossip.stop()
 
 
-async def test_members_that_are_said_to_be_elsewhere_find_each_other_again():
+async def test_members_with_wrong_addresses_find_each_other_again():
     """
     One packet to each makes all look for the others where nobody is; the addresses that an operator wrote are still right.
     """
@@ -171,7 +171,7 @@ async def test_without_encryption_there_is_no_keyring():
             await a.keyring("list")
 
 
-async def test_a_join_is_given_up_after_as_many_tries_as_allowed():
+async def test_a_join_stops_after_the_allowed_attempts():
     """With retry_max the caller hears why."""
     async with staged() as stage:
         with socket.socket() as free:
@@ -184,7 +184,7 @@ async def test_a_join_is_given_up_after_as_many_tries_as_allowed():
         assert address in reason
 
 
-async def test_a_name_is_joined_and_one_that_does_not_exist_is_told():
+async def test_a_join_resolves_a_name_and_reports_an_unknown_one():
     """Names are resolved when they are joined; what cannot be resolved is an error beside the others."""
     async with staged() as stage:
         a = await stage.start("a")
@@ -194,7 +194,7 @@ async def test_a_name_is_joined_and_one_that_does_not_exist_is_told():
         assert any("no.such.host.invalid" in error for error in errors)
 
 
-async def test_a_port_that_is_not_that_of_gossip_is_told_with_the_right_one():
+async def test_a_join_to_the_wrong_port_names_the_gossip_port():
     """Nobody listens, or an HTTP API does: an operator has mistaken the port, and reads which it is."""
     async with staged() as stage:
         a = await stage.start("a")
@@ -214,7 +214,7 @@ async def test_a_port_that_is_not_that_of_gossip_is_told_with_the_right_one():
         assert spoken[0].endswith(where)
 
 
-async def test_what_strangers_send_does_no_harm():
+async def test_garbage_from_strangers_does_not_disturb_gossip():
     """Random packets, huge lengths, slow and many connections leave two servers gossiping."""
     async with staged() as stage:
         a = await stage.start("a", encrypt=key_text(KEY))
@@ -242,7 +242,7 @@ async def test_what_strangers_send_does_no_harm():
         assert not [change for _, change in stage.changes if getattr(change, "event", None) is Event.FAILED]
 
 
-async def test_any_port_is_one_that_is_free_for_udp_too(monkeypatch):
+async def test_port_0_picks_a_port_that_is_free_for_udp_too(monkeypatch):
     """For port 0, the system chooses a free TCP port, whose UDP port may belong to another process."""
     start_server = asyncio.start_server
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
@@ -261,7 +261,7 @@ async def test_any_port_is_one_that_is_free_for_udp_too(monkeypatch):
             assert taken.getsockname()[1] != a.address.port
 
 
-async def test_an_address_that_is_taken_is_told_with_the_remedy():
+async def test_the_error_about_an_address_in_use_has_the_remedy():
     """A second process on the port is refused with the key to change."""
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))

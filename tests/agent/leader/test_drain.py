@@ -107,7 +107,7 @@ def test_nothing_is_due_while_nothing_drains():
 @pytest.mark.parametrize(
     ("migrate", "moved"), [(None, 1), ({"MaxParallel": 0}, 1), (MIGRATE, 2), ({"MaxParallel": 9}, 4)]
 )
-def test_a_service_gives_up_as_many_as_its_migrate_block_lets(migrate, moved):
+def test_a_drain_moves_as_many_allocations_as_the_migrate_block_allows(migrate, moved):
     """The next one goes when the replacement runs, not when it is placed."""
     made = only_on_n0(job(count=4, migrate=migrate))
     made.drain()
@@ -124,7 +124,7 @@ def test_a_service_gives_up_as_many_as_its_migrate_block_lets(migrate, moved):
     assert set() == set(first) & set(second)
 
 
-def test_a_group_that_is_short_waits():
+def test_a_drain_waits_while_a_replacement_is_missing():
     """While a replacement is missing nothing more may go; this is what the deadline is for."""
     made = world(job(count=2), nodes=1)
     made.drain(deadline_seconds=60)
@@ -140,7 +140,7 @@ def test_a_group_that_is_short_waits():
 
 
 @pytest.mark.parametrize("kind", [JobType.BATCH, JobType.SYSBATCH])
-def test_batch_work_is_let_finish_until_the_deadline(kind):
+def test_batch_work_may_finish_until_the_deadline(kind):
     """Without a deadline it holds the drain as long as it runs."""
     made = world(job(count=1, kind=kind), nodes=1)
     made.drain()
@@ -156,7 +156,7 @@ def test_batch_work_is_let_finish_until_the_deadline(kind):
     assert [made.node().id] == list(made.step().complete)
 
 
-def test_batch_work_that_ends_ends_the_drain():
+def test_the_drain_ends_when_its_batch_work_finishes():
     """Nothing was moved, and the node is free."""
     made = world(job(count=1, kind=JobType.BATCH), nodes=2)
     (alloc,) = made.allocs()
@@ -170,7 +170,7 @@ def test_batch_work_that_ends_ends_the_drain():
     assert ((), [alloc.node_id]) == (after.migrate, list(after.complete))
 
 
-def test_force_and_what_does_not_run_go_at_once():
+def test_a_forced_drain_and_pending_allocations_move_at_once():
     """Services, batch work and system jobs alike; a task that never starts would hold the drain for ever."""
     work, everywhere = job("work", count=1, kind=JobType.BATCH), job("all", kind=JobType.SYSTEM)
     made = world(job("web", count=3), work, everywhere, nodes=1)
@@ -183,7 +183,7 @@ def test_force_and_what_does_not_run_go_at_once():
     assert ["web.app[0]", "web.app[1]"] == idle.due()
 
 
-def test_system_jobs_go_last():
+def test_system_jobs_are_drained_last():
     """Only when nothing else may run there any more; then the drain ends when they have."""
     made = only_on_n0(job("web", count=1), job("all", count=1, kind=JobType.SYSTEM))
     made.drain()
@@ -213,7 +213,7 @@ def test_ignored_system_jobs_stay():
     assert ["all.app[0]"] == made.there()
 
 
-def test_a_node_that_dies_has_drained():
+def test_the_drain_of_a_dead_node_is_complete():
     """Its allocations are lost, as on any node, and replaced; the drain has nothing left."""
     made = only_on_n0(job(count=2))
     made.drain()
@@ -225,7 +225,7 @@ def test_a_node_that_dies_has_drained():
 
 
 @pytest.mark.parametrize(("deadline", "due"), [(0, 1), (-1, 2)])
-def test_two_nodes_that_drain_share_the_room_of_a_group(deadline, due):
+def test_two_draining_nodes_share_max_parallel(deadline, due):
     """
     `max_parallel` is the group's; what the deadline of one client takes counts, and so does what is marked already.
     """
@@ -240,7 +240,7 @@ def test_two_nodes_that_drain_share_the_room_of_a_group(deadline, due):
     assert [] == made.due()
 
 
-def test_the_next_deadline_is_the_earliest_ahead():
+def test_the_next_deadline_is_the_earliest_future_one():
     """One that has passed or was never set wakes nobody."""
     made = world(*(job(f"job{number}", count=4) for number in range(3)), nodes=4)
     for name, seconds in (("n0", 90), ("n1", 60), ("n2", 10), ("n3", 0)):
@@ -252,7 +252,7 @@ def test_the_next_deadline_is_the_earliest_ahead():
     assert began + 60 * SECOND == made.step().next_deadline_ns
 
 
-def test_a_long_list_is_marked_in_parts():
+def test_a_long_list_of_migrations_is_written_in_batches():
     """One command does not hold thousands of allocations."""
     made = Draining(nodes=1)
     made.register(job(count=MIGRATIONS_AT_ONCE + 20, cpu=1))
@@ -271,7 +271,7 @@ def test_a_long_list_is_marked_in_parts():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_any_drain_that_can_end_does(seed):
+def test_every_random_drain_with_room_elsewhere_completes(seed):
     """
     Random jobs on random nodes: with room elsewhere each drain ends, nothing is lost, and no group falls below its share.
     """
@@ -305,7 +305,7 @@ def test_any_drain_that_can_end_does(seed):
     assert counts == {name: len(made.live(name)) for name in counts}, seed
 
 
-def test_a_migration_makes_one_evaluation_a_job():
+def test_a_migration_creates_one_evaluation_for_each_job():
     """With the job's own type and priority, as Nomad's drain makes them."""
     made = world(job("web", count=2), nodes=1)
     important = msgspec.structs.replace(job("top", count=1), priority=80)

@@ -56,7 +56,7 @@ def written(server, kind):
     return [command for command in server.proposed if isinstance(command, kind)]
 
 
-async def test_a_drain_is_carried_to_its_end():
+async def test_a_drain_runs_to_completion():
     """What runs is marked together with an evaluation of its job; when it has ended the drain is complete."""
     async with leading(before=work) as server:
         drain(server)
@@ -72,7 +72,7 @@ async def test_a_drain_is_carried_to_its_end():
     assert "complete" == server.state.node("n1").last_drain.status
 
 
-async def test_a_deadline_is_kept_without_any_change():
+async def test_a_deadline_takes_effect_without_any_state_change():
     """The loop wakes by itself; before the deadline batch work is let finish."""
 
     def before(server):

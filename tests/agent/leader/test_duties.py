@@ -142,7 +142,7 @@ async def test_a_new_cluster_gets_the_settings_of_autopilot_from_its_first_leade
     assert (0 if there else 1) == written
 
 
-def test_a_leader_that_cannot_write_its_settings_leads_not():
+def test_a_leader_that_cannot_write_its_settings_steps_down():
     """The lead was lost meanwhile: nothing is taken up, and the next leader writes its own."""
     server = Server()
     server.broken = NotLeader()
@@ -153,7 +153,7 @@ def test_a_leader_that_cannot_write_its_settings_leads_not():
     assert server.duties.established is False
 
 
-async def test_everything_is_taken_up_from_the_state():
+async def test_a_new_leader_restores_evaluations_and_heartbeats_from_the_state():
     """Evaluations that wait and clients that are not down are known at once, clients with the time of a fail-over."""
 
     def before(server):
@@ -166,7 +166,7 @@ async def test_everything_is_taken_up_from_the_state():
 
 
 @pytest.mark.parametrize("how", ["deposed", "restored"])
-async def test_nothing_of_the_former_state_is_handed_out(how):
+async def test_a_former_leader_drops_its_evaluations_plans_and_timers(how):
     """
     After the lead is lost, and after a restore, evaluations, plans and deadlines are gone at once; callers are told so.
     """
@@ -186,7 +186,7 @@ async def test_nothing_of_the_former_state_is_handed_out(how):
     assert (0, 0, False) == found
 
 
-async def test_a_client_that_is_silent_goes_down(caplog):
+async def test_a_client_without_heartbeats_goes_down(caplog):
     """After the fail-over time, with an event that says why; what could not be written is tried again a while later."""
     async with leading(Server.node) as server:
         server.clock.advance(29)
@@ -201,7 +201,7 @@ async def test_a_client_that_is_silent_goes_down(caplog):
         assert "Node heartbeat missed" == server.state.node("n1").events[-1].message
 
 
-async def test_a_plan_under_way_is_told_that_its_outcome_is_unknown(monkeypatch):
+async def test_a_plan_has_an_unknown_outcome_if_leadership_is_lost_during_its_write(monkeypatch):
     """A worker must not wait for ever because its leader was deposed in the middle of a write."""
     async with leading() as server:
         reached = asyncio.Event()
@@ -218,7 +218,7 @@ async def test_a_plan_under_way_is_told_that_its_outcome_is_unknown(monkeypatch)
             await asyncio.wait_for(waiting, 2)
 
 
-async def test_a_plan_of_a_newer_state_waits_for_it():
+async def test_a_plan_waits_until_the_leader_has_applied_its_index():
     """
     What its scheduler knew the leader knows before it judges, and the wait is measured; it does not wait for ever.
     """
@@ -251,7 +251,7 @@ async def test_a_bug_in_planning_fails_one_plan_and_not_the_next(monkeypatch):
     assert isinstance(found, PlanResult)
 
 
-async def test_an_evaluation_that_nobody_finishes_is_given_up():
+async def test_an_unfinished_evaluation_is_given_up():
     """Once that is written it has failed, one that tries again later follows it, and its job is free for others."""
     async with leading(Server.job) as server:
         broker = server.duties.broker

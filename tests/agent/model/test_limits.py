@@ -34,7 +34,7 @@ job "x" {{
 
 
 @pytest.mark.parametrize("name", ["job-web", "job-once", "job-failing", "job-unplaceable"])
-def test_what_a_nomad_fills_in_is_no_wish(name):
+def test_the_defaults_of_a_real_nomad_cause_no_warning(name):
     """The jobs recorded from a real Nomad, with all its defaults in them, get no word."""
     found = msgspec.convert(json.loads((RECORDED / f"{name}.json").read_text(encoding="utf-8")), Job)
 
@@ -50,7 +50,7 @@ def test_what_a_nomad_fills_in_is_no_wish(name):
         ("of_task", 'resources {\n device "nvidia/gpu" {}\n }', "devices"),
     ],
 )
-def test_refused(place, text, wanted):
+def test_an_unsupported_setting_that_tasks_need_is_refused(place, text, wanted):
     """A job whose tasks would be wrong without something is refused with one sentence that names it."""
     found = refusal(job(**{place: text}))
 
@@ -67,7 +67,7 @@ def test_refused(place, text, wanted):
         ("of_group", "ephemeral_disk {\n migrate = true\n }", "ephemeral_disk.migrate acts as sticky"),
     ],
 )
-def test_told(place, text, wanted):
+def test_a_setting_without_effect_gets_a_warning(place, text, wanted):
     """A job that runs without something is told what has no effect, as Nomad lists warnings."""
     found = job(**{place: text})
 

@@ -111,7 +111,7 @@ def test_any_data_opens_with_types_and_is_written_back_unchanged(seed):
         ("volumes", ["a"], {}),
     ],
 )
-def test_a_block_that_does_not_fit_has_its_defaults_and_keeps_its_data(field, data, typed):
+def test_an_invalid_block_reads_as_its_defaults_and_keeps_its_data(field, data, typed):
     """An empty block is none, and a list or map that is something else is empty."""
     group = TaskGroup(**{field: data})
 

@@ -152,7 +152,7 @@ async def test_a_bug_at_the_server_is_logged_with_the_method(caplog, trunks):
 
 
 @pytest.mark.parametrize(("listens", "seconds"), [(False, 30.0), (True, 0.3)])
-async def test_a_call_that_nobody_takes_is_unreachable(listens, seconds):
+async def test_a_call_without_a_listener_is_unreachable(listens, seconds):
     """
     A refused connection raises long before the deadline; a peer that accepts and says nothing, as a stopped one, by it.
     """
@@ -225,7 +225,7 @@ def test_the_wait_of_a_blocking_query_extends_the_deadline():
     assert EVAL_DEQUEUE.request is EvalDequeueRequest
 
 
-def test_addresses_are_written_as_people_do():
+def test_ipv6_addresses_have_brackets():
     """IPv6 addresses wear brackets, in what is listened on and in what a peer is called."""
     assert "[::1]:4647" == join_host_port("::1", 4647)
     assert "127.0.0.1:4647" == join_host_port("127.0.0.1", 4647)

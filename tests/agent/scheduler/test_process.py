@@ -153,7 +153,7 @@ def test_what_cannot_be_placed_blocks_as_on_a_real_nomad():
     assert "running" == world.state.job("default", "web").status
 
 
-def test_a_blocked_evaluation_goes_on_waiting_under_its_own_id():
+def test_a_blocked_evaluation_keeps_its_id_while_it_waits():
     """Tried again without success it stays blocked; with room it completes and places all."""
     world = World()
     blocked = world.register(job(count=3, cpu=4000)).evals[0]
@@ -179,7 +179,7 @@ FILTERED = {
 
 
 @pytest.mark.parametrize("why", FILTERED)
-def test_nodes_are_counted_by_what_filtered_them(why):
+def test_filtered_nodes_are_counted_by_their_reason(why):
     """What is not placed says why, also by the class of the nodes."""
     fields, constraints, count, looked_at, filtered = FILTERED[why]
     world = World(**{"attributes": {"kernel.name": "linux"}, "node_class": "c", **fields})
@@ -192,7 +192,7 @@ def test_nodes_are_counted_by_what_filtered_them(why):
     assert (filtered, {"c": 2} if filtered else None) == (metric.constraint_filtered, metric.class_filtered)
 
 
-def test_a_lower_count_stops_the_highest_numbers_and_a_stopped_job_all():
+def test_a_lower_count_stops_the_highest_indexes_and_a_stop_ends_all():
     """From four to two, the numbers 2 and 3 are stopped; nothing of a stopped job lives on, and nothing is queued."""
     world = World()
     world.register(job(count=4))
@@ -313,7 +313,7 @@ def test_a_finished_batch_allocation_is_not_run_again():
     assert ([], 4, 1) == (world.live(), len(world.allocs()), len(last.evals))
 
 
-def test_a_change_that_tasks_do_not_feel_is_made_in_place():
+def test_a_change_that_does_not_affect_the_tasks_is_made_in_place():
     """
     Running allocations get the new version and keep their ids; one for which there is no place stops nothing before.
     """
@@ -329,7 +329,7 @@ def test_a_change_that_tasks_do_not_feel_is_made_in_place():
     assert "blocked" in {evaluation.status for evaluation in outcome.evals}
 
 
-def test_a_new_command_replaces_one_after_the_other():
+def test_a_new_command_replaces_the_allocations_one_at_a_time():
     """With max_parallel 1 the first is replaced at once, the second when the first runs and some time has passed."""
     world = World()
     world.register(job())
@@ -381,7 +381,7 @@ def test_a_stored_system_job_with_an_unusable_pattern_keeps_its_allocations():
     assert ["n0", "n1"] == sorted(alloc.node_id for alloc in world.live("agent"))
 
 
-def test_a_failed_system_allocation_waits_for_a_reason():
+def test_a_failed_system_allocation_is_replaced_only_after_a_node_update():
     """That it failed is no reason to place it again; a change of the nodes is."""
     world = World(nodes=1)
     world.register(job("agent", count=1, kind=JobType.SYSTEM))
@@ -400,7 +400,7 @@ def test_a_failed_system_allocation_waits_for_a_reason():
         ("_core", [], 'no scheduler for evaluations of type "_core"'),
     ],
 )
-def test_what_cannot_be_judged_fails_with_a_sentence(kind, constraints, description):
+def test_an_evaluation_that_cannot_be_processed_fails_with_a_reason(kind, constraints, description):
     """An evaluation that this scheduler cannot process fails and places nothing."""
     world = World()
     world.commit(RegisterJob, job=job(constraints=constraints))
@@ -411,7 +411,7 @@ def test_what_cannot_be_judged_fails_with_a_sentence(kind, constraints, descript
     assert outcome.plan.empty
 
 
-def test_the_last_attempt_says_what_to_write_when_it_is_refused():
+def test_a_refused_last_attempt_fails_and_leaves_a_blocked_evaluation():
     """Then the evaluation fails, and a blocked one waits for more room."""
     world = World()
     world.commit(RegisterJob, job=job())
@@ -423,7 +423,7 @@ def test_the_last_attempt_says_what_to_write_when_it_is_refused():
     assert ("failed", blocked.id) == (failed.status, failed.blocked_eval)
 
 
-def test_two_of_one_name_become_one():
+def test_the_newer_of_two_allocations_with_one_name_is_stopped():
     """Should two live allocations ever have one name, the older stays and the other is stopped."""
     world = World()
     world.register(job(count=2))
@@ -436,7 +436,7 @@ def test_two_of_one_name_become_one():
     assert "twin" not in {alloc.id for alloc in world.live()}
 
 
-def test_two_lost_of_one_name_are_replaced_by_one():
+def test_two_lost_allocations_with_one_name_are_replaced_under_different_names():
     """Two allocations of one name that are lost together leave one name to fill; the other place gets a free one."""
     world = World()
     world.register(job(count=2))

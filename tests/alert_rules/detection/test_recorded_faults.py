@@ -40,7 +40,7 @@ STALE = "stale: run python -m tests.alert_rules.detection.recordings on the fold
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("interval", ["5s", pytest.param("1s", marks=pytest.mark.proof)])
 @pytest.mark.parametrize("name", EXPECTED)
-def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval):
+def test_a_recorded_fault_is_notified_in_time_and_nothing_else_is(tmp_path, name, interval):
     """What a receiver hears of a real fault is what it should, within the promise."""
     times, promtool = INTERVALS[interval], PROMTOOLS[0 if interval == "5s" else -1]
     recording = load(name).with_health()
@@ -53,7 +53,7 @@ def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval
     assert 0 <= notified[alert] - recording.fault <= RULES.alert(alert).promised_seconds(times) + STEP_SECONDS
 
 
-def test_every_recording_says_what_is_expected_of_it():
+def test_every_recording_has_an_expected_result():
     """A recording that nobody judges proves nothing."""
     assert recordings.known() == sorted(EXPECTED)
 
@@ -65,7 +65,7 @@ def test_a_recording_has_the_series_that_rules_use(name):
 
 
 @pytest.mark.parametrize("name", EXPECTED)
-def test_a_recording_shows_each_agent_in_health(name):
+def test_a_recording_shows_each_agent_while_it_is_healthy(name):
     """Before its fault every agent answers, so that the rules see health first."""
     recording = load(name)
 
@@ -89,7 +89,7 @@ def test_a_recording_shows_each_agent_in_health(name):
         ("iii-kill-client", ["sent SIGKILL to c2", "started c2"]),
     ],
 )
-def test_what_was_done_is_seen_in_the_scrapes(name, actions):
+def test_each_recorded_action_is_visible_in_the_scrapes(name, actions):
     """An agent that was killed answers no more within two seconds, and again within ten after it was started."""
     recording = load(name)
 
@@ -101,7 +101,7 @@ def test_what_was_done_is_seen_in_the_scrapes(name, actions):
         assert ups[int(time) - 1] != value
 
 
-def test_what_is_left_of_the_fault_before_is_taken_out():
+def test_counters_of_an_earlier_fault_are_removed():
     """An event that was before the recording is none of it: its count is there at first and gone before the fault."""
     flaps = [1.0, 1.0, None, None, 1.0, 2.0]
     recording = recordings.Recording(
@@ -175,7 +175,7 @@ def test_an_archive_is_read_as_its_folder(folder, wanting):
     assert list(read_folder(folder)) == list(read_folder(archives))
 
 
-def test_a_recording_alone_is_a_folder_of_recordings(folder, wanting):
+def test_the_folder_of_one_recording_is_accepted_as_a_collection(folder, wanting):
     """The folder of one recording may be named itself."""
     assert list(read_folder(folder)) == list(read_folder(folder / "fault"))
 
@@ -188,7 +188,7 @@ def test_a_folder_without_recordings_is_refused(tmp_path):
         recordings_in(tmp_path / "absent")
 
 
-def test_a_file_says_first_that_it_is_generated(folder, wanting):
+def test_a_generated_file_says_so_in_its_first_line(folder, wanting):
     """What is written is read again as it was, and its first line says what made it."""
     [(_, content)] = read_folder(folder)
 
@@ -198,7 +198,7 @@ def test_a_file_says_first_that_it_is_generated(folder, wanting):
     assert content["series"] == json.loads(text)["series"]
 
 
-def test_labels_of_the_target_go_before_labels_of_nomad(folder, wanting):
+def test_target_labels_override_the_labels_of_nomad(folder, wanting):
     """A label that the target has as well is exported_ in Prometheus."""
     [recording] = recordings_in(folder)
 
@@ -210,7 +210,7 @@ def test_labels_of_the_target_go_before_labels_of_nomad(folder, wanting):
     ) in names
 
 
-def test_moments_are_as_long_ago_as_they_were(folder, wanting):
+def test_timestamps_keep_their_age_in_a_replay(folder, wanting):
     """A process that was started 100 s before the recording was so before its replay, whenever that is."""
     [recording] = recordings_in(folder)
     name = "process_start_time_seconds"
@@ -222,7 +222,7 @@ def test_moments_are_as_long_ago_as_they_were(folder, wanting):
     assert moved.series["s1"] == recording.series["s1"]
 
 
-def test_health_is_put_before_a_recording():
+def test_a_recording_can_be_extended_with_a_healthy_start():
     """Counters go on growing as they did, gauges go through what they were, and what was absent stays so."""
     recording = recordings.Recording(
         name="n",

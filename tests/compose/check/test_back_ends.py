@@ -104,7 +104,7 @@ def on_mimir(stack, folder):
 @pytest.mark.parametrize(
     ("kind", "backend"), [(Kind.PROMETHEUS, "{remote_write: true}"), (Kind.VICTORIAMETRICS, "victoriametrics")]
 )
-def test_series_that_arrive_are_enough(stack, tmp_path, kind, backend):
+def test_a_back_end_with_all_series_has_no_finding(stack, tmp_path, kind, backend):
     """The list of targets is empty, and VictoriaMetrics answers time() with a vector that is 30 s old."""
     done = watched(stack, tmp_path, kind, f"backend: {backend}", NEEDS_NO_FLAG).check()
 

@@ -98,7 +98,7 @@ def world(tmp_path):
         yield lambda **wrong: World(stack, tmp_path, **wrong)
 
 
-def test_a_healthy_cluster_has_nothing_to_say(world):
+def test_a_healthy_cluster_has_no_finding(world):
     """One line that counts, and exit code 0."""
     done = world().check()
 
@@ -121,7 +121,7 @@ def scrape(authority, server_name):
     ]
 
 
-def test_agents_that_speak_tls_are_asked_as_the_settings_say(world, tmp_path):
+def test_agents_are_asked_with_the_tls_settings(world, tmp_path):
     """Over https, with its certificate, and each under the name of its role and region; nothing is exported before."""
     authority = Authority(tmp_path / "tls")
 
@@ -131,7 +131,7 @@ def test_agents_that_speak_tls_are_asked_as_the_settings_say(world, tmp_path):
     assert done.stdout.endswith(" things on 5 agents: no problems found\n")
 
 
-def test_an_agent_with_another_name_is_not_believed(world, tmp_path):
+def test_an_agent_with_another_certificate_name_is_refused(world, tmp_path):
     """A certificate of the right authority for somebody else is an error that says so."""
     authority = Authority(tmp_path / "tls")
 
@@ -143,7 +143,7 @@ def test_an_agent_with_another_name_is_not_believed(world, tmp_path):
     assert "is not valid for 'server.global.nomad'" in refused[0]
 
 
-def test_what_an_operator_gives_comes_before_the_settings(world, tmp_path, monkeypatch):
+def test_the_environment_overrides_the_settings(world, tmp_path, monkeypatch):
     """An authority in NOMAD_CACERT is trusted instead of that in the file."""
     authority, other = Authority(tmp_path / "tls"), Authority(tmp_path / "tls", "other")
     made = world(authority=authority, more=scrape(authority, "{role}.{region}.nomad"))
@@ -155,7 +155,7 @@ def test_what_an_operator_gives_comes_before_the_settings(world, tmp_path, monke
     assert "failed to verify certificate" in done.output
 
 
-def test_agents_that_prometheus_found_are_looked_at_too(world):
+def test_agents_that_prometheus_has_discovered_are_checked_too(world):
     """With a discovery the settings list some of them, and say how many servers there should be."""
     made = world(listed=("s1",), more=["expected_servers: 3", "discovery: http"])
 
@@ -179,7 +179,7 @@ def test_the_catalogue_is_compared_with_the_agents_of_the_settings(world, tmp_pa
     assert "the options after `catalogue`" in unread.output
 
 
-def test_with_nobody_listed_and_nobody_found_it_says_whom_to_name(world):
+def test_without_any_agent_the_error_names_the_option_address(world):
     """Not this machine's port 4646, which nobody spoke of."""
     everybody = ("s1", "s2", "s3", "c1", "c2")
     made = world(listed=(), left_out=everybody, more=["expected_servers: 3", "discovery: consul"])
@@ -191,7 +191,7 @@ def test_with_nobody_listed_and_nobody_found_it_says_whom_to_name(world):
     assert Says("lists no agent", "--address") == done.output
 
 
-def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
+def test_an_agent_that_needs_tls_is_not_called_down(world, tmp_path):
     """Whoever asks in plain http reads how to ask instead."""
     done = world(authority=Authority(tmp_path / "tls")).check()
 
@@ -199,7 +199,7 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
     assert (1, 1) == (done.output.count("`scheme`, `ca_file`"), done.output.count("and 1 more; `--json`"))
 
 
-def test_serve_in_the_settings_is_no_agent(world):
+def test_serve_is_not_checked_as_an_agent(world):
     """It has no API of an agent and is not asked. That Prometheus does not scrape it is an error."""
     done = world(more=['serve: {address: "127.0.0.1:1"}']).check()
 
@@ -208,7 +208,7 @@ def test_serve_in_the_settings_is_no_agent(world):
     assert done.stdout.endswith(" things on 5 agents: 1 error\n")
 
 
-def test_two_things_set_wrong_are_two_findings_with_their_places(world):
+def test_two_wrong_settings_are_two_findings_with_their_places(world):
     """Errors and warnings say agent and field, or the target, and the exit code is 1."""
     body = json.loads(agent_paths("client")["/v1/agent/self"].body)
     body["config"]["Telemetry"]["DisableHostname"] = False
@@ -252,7 +252,7 @@ def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
     assert "on 3 agents: no problems found" in both.output
 
 
-def test_a_prometheus_that_is_none_is_one_error(world):
+def test_an_address_that_is_no_prometheus_is_one_error(world):
     """An address that answers something else is said with its address."""
     made = world()
 
@@ -262,7 +262,7 @@ def test_a_prometheus_that_is_none_is_one_error(world):
     assert f"ERROR    {made.urls['s1']}: {made.urls['s1']} answered 404 but not with Prometheus's API" in done.output
 
 
-def test_what_cannot_be_looked_at_is_exit_code_2(tmp_path):
+def test_unreadable_settings_or_agents_give_exit_code_2(tmp_path):
     """Nobody who answers, and settings that cannot be read."""
     missing = CliRunner().invoke(check_group, ["-f", str(tmp_path / "no.yaml")])
     with serving({}) as url:
@@ -288,7 +288,7 @@ def test_members_of_other_regions_are_left_out():
     assert () == region.errors
 
 
-def test_what_is_refused_is_kept_as_a_reason():
+def test_a_denied_request_is_kept_as_an_error_with_its_remedy():
     """A token that may not read the operator's API leaves autopilot out, and says so."""
     with serving(agent_paths("leader") | {"/v1/operator/autopilot/health": Answer("Permission denied", 403)}) as url:
         region = ask_region("global", url, ApiSettings())
@@ -302,7 +302,7 @@ def test_what_is_refused_is_kept_as_a_reason():
     ) == region.errors
 
 
-def test_without_a_leader_nothing_is_asked_that_a_nomad_holds():
+def test_without_a_leader_only_stale_reads_are_sent():
     """It holds every question but a stale one for five seconds, autopilot's always, and then has no answer."""
     nomad = FakeNomad("s1", leader="")
     try:

@@ -56,7 +56,7 @@ GAPS = {
 }  # fmt: skip
 
 
-def test_an_exporter_that_sees_everything():
+def test_an_exporter_that_sees_everything_has_no_finding():
     """Series that exist only in trouble are not missed."""
     facts = world(SEEN, series(SOURCE_DENIED, 0, source="nodes"), series(workload.CHECKS_ROUND_SECONDS, 10))
 
@@ -82,7 +82,7 @@ def test_state_that_is_not_saved_is_a_warning():
 
 
 @pytest.mark.parametrize("case", GAPS)
-def test_what_it_cannot_see(case):
+def test_each_gap_of_an_exporter_is_one_finding_with_its_remedy(case):
     """One finding names the exporter, the gap and the remedy. The page about jobs has it too, that about quorum not."""
     samples, weight, seen, remedy, verdict = GAPS[case]
     facts = world(*samples)
@@ -123,7 +123,7 @@ def test_one_exporter_that_sees_is_enough_for_alerts():
         ({"exporter_views_error": "403"}, "failed: 403"),
     ],
 )
-def test_an_exporter_that_says_nothing(changes, seen):
+def test_an_exporter_without_series_is_one_error(changes, seen):
     """It is down, it is not scraped, or Prometheus refuses the query: each is one error."""
     facts = world(**changes)
 
@@ -155,7 +155,7 @@ def test_rules_of_the_relay_are_an_error(changes, seen):
 
 
 @pytest.mark.parametrize(("wanted", "used"), [(0.0, 0.0), (0.0, None), (None, 0.0), (30.0, 40.0)])
-def test_a_serve_with_other_thresholds(wanted, used):
+def test_a_serve_with_other_thresholds_is_reported(wanted, used):
     """A value can be missing on either side, or differ."""
     settings = [] if used is None else [series(ALERT_SETTING, used, alert="NomadJobSidecarDown", setting="for")]
     facts = world(JUDGES, *settings)

@@ -63,7 +63,7 @@ def test_a_remedy_with_a_build_also_fits_a_merged_installation():
     assert {True} == {"`build --apply`" in each.remedy for each in findings if "`outrider build`" in each.remedy}
 
 
-def test_what_would_cost_pages_unnoticed_is_reported():
+def test_a_setting_that_could_lose_pages_unnoticed_is_reported():
     """A revoked webhook, a missing switch, another version, and the monitoring's own certificate."""
     target = ScrapeTarget(url="u", pool="p", labels={"role": "exporter"}, health="up", error="", interval_seconds=5)
     info = Result({"__name__": "outrider_exporter_info", "version": "0.1"}, ((0, 1),))

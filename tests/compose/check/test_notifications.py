@@ -49,7 +49,7 @@ def test_unreadable_silences_are_reported():
     assert {"cannot read the silences and alerts"} == set(seen(facts_with(None), "silences"))
 
 
-def test_their_alert_in_our_routes_is_named():
+def test_a_foreign_alert_in_our_routes_is_named():
     facts = facts_with([], *({"labels": {"alertname": name}} for name in ("NomadJobDown", "Disk")))
 
     assert {"Outrider's routes take your own alerts: NomadJobDown"} == set(seen(facts, "your-alerts"))

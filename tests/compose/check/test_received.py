@@ -68,7 +68,7 @@ def test_a_selector_of_clients_that_matches_nothing_is_an_error_where_there_are_
     assert Says("no alert about clients", JOBS, "role", "`client`, `server`") == seen
 
 
-def test_clients_that_nobody_looks_up_are_found_by_starting_what_does(facts):
+def test_clients_without_a_discovery_get_the_advice_to_start_serve(facts):
     """Where Prometheus asks `outrider discovery serve` for the clients and finds none, it does not run."""
     targets = tuple(each for each in facts.prometheus[0].targets if each.labels.get("role") == "server")
     lost = replace(with_prometheus(facts, targets=targets), has_http_discovery=True)
@@ -104,7 +104,7 @@ def test_a_label_that_targets_lack_is_an_error_for_its_job(facts):
     ] == [(check, place, seen) for check, _, place, seen in found(bare)]  # fmt: skip
 
 
-def test_targets_that_name_another_cluster_are_told_by_their_label(facts):
+def test_targets_of_another_cluster_are_named_by_their_label(facts):
     """They are known by their addresses: that they are scraped, and that selectors match them, is not in doubt."""
     targets = facts.prometheus[0].targets
     other = with_prometheus(
@@ -133,7 +133,7 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
     assert [] == found(quiet)
 
 
-def test_relabelling_is_told_before_its_first_event(facts):
+def test_a_dropped_series_is_reported_before_its_first_event(facts):
     """Also a series that comes with its first event is known to be dropped; clients' jobs owe none of a server."""
     events = {"source_labels": ["__name__"], "regex": "nomad_nomad_plan_node_.*", "action": "drop"}
     dropped = with_prometheus(facts, relabelling=dict.fromkeys(("nomad-server", "nomad-client"), rules_in([events])))
@@ -149,7 +149,7 @@ def test_relabelling_is_told_before_its_first_event(facts):
     ] == found(dropped)
 
 
-def test_a_series_with_the_labels_of_nobody_is_told_with_them(facts):
+def test_a_series_with_unknown_target_labels_is_reported_with_them(facts):
     """As honor_labels leaves them."""
     labels = {"cluster": "demo", "region": "global", "instance": "elsewhere"}
     name = "nomad_raft_appliedIndex"

@@ -20,6 +20,6 @@ NAME = ["__name__"]
     ],
     ids=["none", "dropped", "whole names alone", "not kept", "renamed", "by another label", "a pattern of Go's alone"],
 )
-def test_a_name_is_followed_as_far_as_the_name_decides(configs, after):
+def test_only_relabelling_by_name_changes_the_predicted_name(configs, after):
     """What looks at other labels is taken to change nothing."""
     assert after == name_after("nomad_up", rules_in(configs))

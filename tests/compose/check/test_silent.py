@@ -81,7 +81,7 @@ def test_one_new_server_is_enough():
     assert [] == list(silent_alerts(facts))
 
 
-def test_only_a_federation_hears_of_the_alerts_between_regions():
+def test_alerts_between_regions_are_listed_only_for_a_federation():
     """No Nomad has a metric for the replication of ACLs."""
     facts = with_body(
         running("1.11.3", has_exporter=True), "s1", lambda body: body["stats"]["nomad"].update(known_regions="2")

@@ -21,7 +21,7 @@ def seen(facts, check):
     ("matcher", "expected"),
     [('rack="7"', ["NomadClientDown", "NomadClientFlapping"]), ('instance="c1"', []), ('rack="8"', [])],
 )
-def test_a_route_on_a_label_that_the_alert_lacks(matcher, expected):
+def test_a_route_on_a_label_that_the_alert_lacks_is_reported(matcher, expected):
     routing = Routing(
         "0.28.0", {"receiver": "all", "routes": [{"receiver": "racks", "matchers": [matcher]}]}, ("all", "racks")
     )
@@ -32,13 +32,13 @@ def test_a_route_on_a_label_that_the_alert_lacks(matcher, expected):
     assert expected == [each.partition(" does not reach racks")[0] for each in found]
 
 
-def test_two_processes_that_cannot_reach_each_other():
+def test_two_processes_that_cannot_reach_each_other_are_reported():
     facts = world(SEEN, series(PEER_UNREACHABLE, 0, peer="x1:4650"), series(PEER_UNREACHABLE, peer="x2:4650"))
 
     assert ["`serve` cannot reach its peer at x2:4650"] == seen(facts, "exporter-sees")
 
 
-def test_servers_without_a_zone():
+def test_servers_without_a_zone_are_reported():
     facts = healthy()
     for name in ("c1", "c2"):
         facts = with_body(facts, name, lambda body, zone=name: body["config"].update(Datacenter=zone))

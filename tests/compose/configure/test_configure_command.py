@@ -125,7 +125,7 @@ def test_an_agent_that_is_server_and_client_is_listed_as_both(tmp_path):
     assert [("s2", where)] == [(agent.name, agent.address) for agent in region.servers_and_clients]
 
 
-def test_it_asks_the_same_again_without_options(nomad, tmp_path):
+def test_a_second_run_without_options_asks_the_same_nomad(nomad, tmp_path):
     """The file remembers whom to ask, and no secret."""
     url = nomad()
     configure(tmp_path, "--nomad", url, "--token", "s3cret")
@@ -188,7 +188,7 @@ def test_a_bad_answer_gets_one_sentence(answer, said, tmp_path):
     assert not (tmp_path / "outrider.yaml").exists()
 
 
-def test_an_unknown_authority_is_named_by_its_remedy(nomad, tmp_path):
+def test_the_error_about_an_unknown_authority_has_the_remedy(nomad, tmp_path):
     """The reason is TLS's, the remedy an option."""
     server = Authority(tmp_path / "tls").certificate("server")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -209,14 +209,14 @@ def test_a_file_written_by_hand_stays(nomad, tmp_path):
     assert "cluster: mine\n" == (tmp_path / "outrider.yaml").read_text()
 
 
-def test_an_old_nomad_is_told_of(nomad, tmp_path):
+def test_an_old_nomad_gets_a_note(nomad, tmp_path):
     """The file is written, and the note says what to do."""
     done = configure(tmp_path, "--nomad", nomad(Version={"Version": "1.2.6"}))
 
     assert "runs Nomad 1.2.6, but Outrider's alerts were tested only on 1.3 and later; upgrade Nomad" in done.output
 
 
-def test_our_own_agent_is_no_old_nomad(tmp_path):
+def test_our_own_agent_is_not_taken_for_an_old_nomad(tmp_path):
     """Its version is not compared with those of Nomad."""
     paths = {}
     with serving(paths) as url:

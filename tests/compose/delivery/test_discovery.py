@@ -79,7 +79,7 @@ def test_the_alertmanager_of_a_replica_that_is_down_is_kept(tmp_path):
         assert [ONE] == discovery.urls
 
 
-def test_the_listed_ones_count_until_prometheus_has_named_any(tmp_path):
+def test_the_listed_alertmanagers_apply_until_prometheus_has_named_any(tmp_path):
     (tmp_path / FILE_NAME).write_text("damaged")
     with ruler(DOWN) as prometheus:
         assert [LISTED] == started(tmp_path, settings(prometheus)).urls == alertmanager_urls(settings(prometheus))
@@ -112,5 +112,5 @@ def test_the_stored_list_of_version_1_opens(tmp_path):
         ("http://10.0.0.1:9093", "http://prom:9090", "http://10.0.0.1:9093"),
     ],
 )
-def test_the_localhost_of_prometheus_is_its_host(alertmanager, prometheus, url):
+def test_localhost_in_the_list_means_the_host_of_prometheus(alertmanager, prometheus, url):
     assert url == seen_from_outside(alertmanager, prometheus)

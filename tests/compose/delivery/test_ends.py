@@ -71,7 +71,7 @@ def test_an_outage_that_is_silenced_from_its_start_sends_nothing(world, restarts
     assert ["b/"] == world.wait(400).got()
 
 
-def test_a_long_silence_does_not_keep_the_outages_that_nobody_has_heard_of():
+def test_a_long_silence_does_not_keep_outages_that_were_never_notified():
     world = World().wait(10)
     world.alertmanager.silence("a")
 

@@ -47,7 +47,7 @@ def differences(*rules, more=""):
         (f"alert_relabel_configs: [{RENAMES_PAGES}]", {"region": "eu", "site": "a", "replica": "r"}),
     ],
 )
-def test_the_labels_that_prometheus_adds_to_every_alert(alerting, added):
+def test_the_labels_that_prometheus_adds_to_every_alert_are_found(alerting, added):
     assert added == sending(alerting).added_labels
 
 

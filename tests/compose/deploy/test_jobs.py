@@ -69,7 +69,7 @@ def test_grafanas_image_keeps_its_own_folders():
     assert ["GF_PATHS_PROVISIONING"] == [name for name in env if name.startswith("GF_PATHS")]
 
 
-def test_serve_alone_carries_no_receiver():
+def test_a_job_with_only_serve_has_no_receiver():
     """Its variable needs only the TLS files."""
     _, tasks = tasks_of(SETTINGS, JOBS[1])
 

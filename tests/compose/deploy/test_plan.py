@@ -176,7 +176,7 @@ def test_the_dead_mans_switch_gets_only_the_heartbeat():
         ("", "1.5.0", "needs 1.6 or newer"),
     ],
 )
-def test_what_cannot_work_is_refused(more, version, said):
+def test_an_impossible_deployment_is_refused(more, version, said):
     """The error names the cause."""
     with pytest.raises(DeployError, match=said):
         planned(FakeNomad(node("c1", version)), PLAIN + more)

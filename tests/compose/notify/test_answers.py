@@ -78,7 +78,7 @@ def test_a_silenced_job_sends_nothing_and_another_job_pages(world):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_what_is_still_broken_at_the_end_of_a_silence_pages_then(world, restarts):
+def test_a_fault_that_outlasts_its_silence_pages_then(world, restarts):
     silence_job(world, "db")
     world.down("db").wait(100)
     if restarts:
@@ -106,7 +106,7 @@ def test_a_sent_page_rings_again_when_its_silence_ends(world):
     assert "The silence has ended." in " ".join(world.phone.got[-1].lines)
 
 
-def test_a_job_s_silence_covers_the_outages_that_it_causes(world):
+def test_the_silence_of_a_job_covers_the_outages_that_it_causes(world):
     silence_job(world, "db")
 
     assert [] == world.down("db", "api", "shop", cause=DB).wait(600, step=5).phone.got

@@ -205,7 +205,7 @@ def test_an_end_without_a_recovery_does_not_read_as_one(ending):
     assert end.lines[0].startswith("This is no recovery.")
 
 
-def test_since_is_when_the_outage_began():
+def test_the_time_in_a_message_is_the_start_of_the_outage():
     world = World()
     brief = Brief(since=world.now - 600)
 

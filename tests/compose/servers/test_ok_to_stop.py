@@ -42,7 +42,7 @@ def three(**third):
 
 
 @pytest.mark.parametrize("trouble", TROUBLES)
-def test_a_server_in_trouble_does_not_count_but_may_be_stopped(trouble):
+def test_an_unhealthy_server_does_not_count_but_may_be_stopped(trouble):
     with three(**TROUBLES[trouble]) as region:
         code, text = region.run("ok-to-stop", "s2")
 
@@ -66,7 +66,7 @@ def test_yes_means_that_a_majority_of_the_voters_keeps_working(seed):
     assert (0 if 2 * len(working) > len(voters) else 1) == code, text
 
 
-def test_a_datacenter_is_all_its_agents():
+def test_a_datacenter_stands_for_all_its_agents():
     with three() as region:
         assert [1, 0] == [region.run("ok-to-stop", "--datacenter", each)[0] for each in ("dc1", "dc2")]
         code, text = region.run("ok-to-stop", "--datacenter", "x")
@@ -74,7 +74,7 @@ def test_a_datacenter_is_all_its_agents():
         assert text.startswith("Error: no agent is in datacenter 'x' in region global; the datacenters are dc1, dc2\n")
 
 
-def test_a_server_has_several_names_and_a_wrong_one_is_no_yes():
+def test_any_name_of_a_server_works_and_an_unknown_one_is_no_yes():
     with three() as region:
         third = region.servers[2]
 
@@ -91,7 +91,7 @@ def test_without_a_leader_even_a_dead_server_gets_a_no():
     assert (1, f"No: the region has no leader, and these servers are down: s1, s3. {asked}") == (code, text)
 
 
-def test_it_cannot_tell_what_it_cannot_read():
+def test_unreadable_evidence_gives_cannot_tell():
     with three(denies=True) as region:
         assert 2 == region.run("ok-to-stop", "s2")[0]
         assert 0 == region.run("ok-to-stop", "s3")[0]
@@ -101,7 +101,7 @@ def test_it_cannot_tell_what_it_cannot_read():
         assert (2, True) == (code, "--address URL" in text)
 
 
-def test_it_waits_for_a_yes():
+def test_the_command_can_wait_for_a_yes():
     with three(index=1) as region:
         timer = threading.Timer(0.5, setattr, (region.servers[2], "index", 100))
         timer.start()
@@ -181,7 +181,7 @@ def test_a_majority_that_cannot_be_read_may_have_a_leader(error):
         ("", "nomad-2", False),
     ],
 )
-def test_names_of_an_inventory(word, hosts, is_match):
+def test_the_names_of_an_inventory_are_understood(word, hosts, is_match):
     assert is_match == can_mean(word, AgentNames(tuple(hosts.split())))
 
 

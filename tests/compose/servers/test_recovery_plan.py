@@ -96,7 +96,7 @@ def test_servers_on_new_addresses_need_no_lost_one():
         (({}, DEAD, DEAD), (*LOST, "--lost", "127.0.0.1"), "names several servers"),
     ],
 )
-def test_it_refuses_and_says_what_helps(changes, words, reason):
+def test_an_unsafe_plan_is_refused_with_a_remedy(changes, words, reason):
     with outage(*changes) as region:
         code, text = region.run(*words)
 
@@ -122,7 +122,7 @@ def test_a_survivor_that_knows_no_token_is_given_by_its_id():
     assert [(first.raft_id, first.address, False)] == written()
 
 
-def test_it_overwrites_no_file():
+def test_the_plan_overwrites_no_file():
     with outage({}, DEAD, DEAD) as region:
         assert [0, 0] == [region.run(*LOST)[0] for _ in range(2)]
         FILE.write_text("mine")
@@ -130,7 +130,7 @@ def test_it_overwrites_no_file():
         assert (1, "mine") == (region.run(*LOST)[0], FILE.read_text())
 
 
-def test_it_needs_a_survivor():
+def test_the_plan_needs_a_surviving_server():
     with outage(DEAD, DEAD, DEAD) as region:
         assert 2 == region.run(*LOST, through=region.servers[0].url)[0]
 
@@ -157,7 +157,7 @@ def test_removed_servers_must_not_outvote_the_newest_log():
 
 
 @pytest.mark.parametrize("changes", [({}, DEAD, {"error": 504}), ({}, DEAD, {"error": 401}), ({"error": 500},)])
-def test_it_cannot_tell_about_servers_that_it_cannot_read(changes):
+def test_an_unreadable_server_gives_cannot_tell(changes):
     with outage(*changes) as region, pytest.raises(CannotTell):
         planned(region)
 

@@ -83,7 +83,7 @@ def test_a_stop_is_blamed_on_a_revert_or_on_a_person(submitted, words):
     assert words in why([replace(version(2, submitted), Stop=True), version(1, 100), OLD]).cause
 
 
-def test_a_restart_that_somebody_asked_for_is_no_failure():
+def test_a_requested_restart_is_no_failure():
     """The task exits with a signal then, too."""
     asked = [event("Restart Signaled", 9, "User requested"), event("Terminated", 9, Signal=9), event("Restarting", 9)]
 

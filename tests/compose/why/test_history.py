@@ -303,7 +303,7 @@ def test_a_disk_that_hangs_delays_no_scrape(serving, monkeypatch):
             caller.join()
 
 
-def test_what_failed_while_serve_was_down_comes_from_the_lists(serving):
+def test_failures_during_a_stop_of_serve_are_read_from_the_lists(serving):
     """Allocations that just run are not kept."""
     running = allocation(90, [event("Started", 89)], "running")
     serving.nomad.events, serving.nomad.lists["/v1/allocations"] = [], msgspec.to_builtins([running, FAILED])

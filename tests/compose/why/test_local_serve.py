@@ -64,7 +64,7 @@ def test_report_and_why_read_the_local_serve(local):
 
 
 @pytest.mark.parametrize("fields", [{"user_id": 61_184}, {"inode": "1"}], ids=["another user", "a tunnel"])
-def test_a_socket_that_is_not_our_serves_gets_no_token(local, monkeypatch, fields):
+def test_a_socket_of_another_program_gets_no_token(local, monkeypatch, fields):
     change_sockets(monkeypatch, **fields)
 
     assert f"add `--history {local.url}`" in run(report_command, local.nomad.url).stderr

@@ -134,7 +134,7 @@ def test_a_failing_check_is_read_from_the_client(nomad, why):
     assert 'Check "c" of service "s" fails: HTTP status 404.' == json.loads(why("chk", "--json").output)["cause"]
 
 
-def test_what_the_token_may_not_read_is_said(nomad, other, why):
+def test_a_denied_read_is_named(nomad, other, why):
     """Without the right to read the job, nothing is shown and the token goes nowhere else."""
     show(nomad, "bad")
     nomad.answers[logs_of("bad")] = 500, b"Permission denied"
@@ -387,7 +387,7 @@ def test_a_token_for_some_namespaces_gets_a_note(nomad, why):
     assert "your token does not have `list-jobs` in all of them" in why().output
 
 
-def test_a_cluster_that_cannot_be_read_is_not_called_well(nomad, why):
+def test_a_cluster_that_cannot_be_read_is_not_called_healthy(nomad, why):
     """The token may read neither the clients nor the jobs."""
     nomad.answers |= dict.fromkeys(("/v1/nodes", "/v1/jobs", "/v1/agent/members"), DENIED)
 

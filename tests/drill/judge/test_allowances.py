@@ -75,7 +75,7 @@ def test_only_its_own_incident_lets_a_page_wait_for_a_silence_that_begins_later(
 @pytest.mark.parametrize(
     ("paged", "ended", "expected"), [(450, 1_300, []), (451, 1_300, [Breach.MISSED]), (450, 1_301, [Breach.NO_END])]
 )
-def test_the_interval_of_a_users_route_comes_on_top(paged, ended, expected):
+def test_the_interval_of_a_users_route_extends_a_deadline(paged, ended, expected):
     assert expected == breaches([job((100, 900), interval=300)], [page(paged), end(ended)])
 
 
@@ -119,7 +119,7 @@ def test_an_unanswered_message_is_sent_again_after_a_pause(at, expected):
 
 
 @pytest.mark.parametrize(("at", "expected"), [(190, []), (191, [Breach.MISSED])])
-def test_blind_time_comes_on_top(at, expected):
+def test_blind_time_extends_a_deadline(at, expected):
     assert expected == breaches([job((100, 200), blind=(110, 150))], [page(at), end(240)])
 
 

@@ -162,7 +162,7 @@ def test_many_lost_clients_page_within_20_seconds():
         pytest.param(lost("a", "b") + ready("c", since=60), id="one is replaced"),
     ],
 )
-def test_clients_that_do_not_count(listings):
+def test_clients_that_do_not_count_as_lost_must_not_page(listings):
     """Silence is right, and a page is false."""
     assert [] == broken(listings=listings, watched=30)
     assert [FALSE] == broken(paged(MANY, 115, 200), listings=listings, watched=30)

@@ -202,7 +202,7 @@ def test_a_page_must_end():
     assert [Breach.NO_END] == broken(OUTAGE, [page(142)])
 
 
-def test_blind_time_comes_on_top():
+def test_blind_time_extends_a_deadline():
     """40 s without the exporter, and 15 s after it, move the deadline by 55 s."""
     lives, dead = [life(0, 100, crashed=True)], [act(Kind.EXPORTER_KILLED, 110, 150)]
 

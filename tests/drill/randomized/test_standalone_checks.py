@@ -36,7 +36,7 @@ GOOD = Record(
         ({"heartbeats": (5, 115)}, ["wrong delivery"]),
     ],
 )
-def test_violations(changes, expected):
+def test_each_violation_is_found(changes, expected):
     record = replace(GOOD, **changes)
 
     assert expected == [found.kind.value for found in findings(record, Sight(record))]

@@ -44,7 +44,7 @@ def connect(server):
         api.close()
 
 
-def test_answer_with_headers(server, connect):
+def test_a_read_returns_the_body_and_its_freshness_headers(server, connect):
     """A read gives the body and what the headers say of its freshness; pages are read until no token comes."""
     headers = {"X-Nomad-Index": "556", "X-Nomad-Knownleader": "false", "X-Nomad-Lastcontact": "11450"}
     server.answers["/v1/jobs"] = (200, {**headers, "X-Nomad-Nexttoken": "default.once"}, b'[{"ID": "web"}]')
@@ -79,7 +79,7 @@ def test_the_login_for_a_proxy_travels_beside_the_token(server, login, sent):
     assert "ops" not in repr(settings)
 
 
-def test_settings_travel(server, connect):
+def test_region_namespace_and_token_go_with_every_request(server, connect):
     """Region, namespace and token go with every request, and the token only in its header; no text shows it."""
     server.answers["/v1/jobs"] = (200, {}, b"[]")
 
@@ -103,7 +103,7 @@ def test_settings_travel(server, connect):
     ],
     ids=["an error", "a redirect", "a page", "a connection that is closed"],
 )
-def test_what_is_no_answer_says_so(server, connect, answer, failure, said):
+def test_each_kind_of_failed_answer_has_its_own_error(server, connect, answer, failure, said):
     """
     Refusals carry status and body, in the words of Nomad's client; a page and a closed connection are told apart from them.
     """
@@ -116,7 +116,7 @@ def test_what_is_no_answer_says_so(server, connect, answer, failure, said):
         assert (answer[0], answer[2].decode()) == (caught.value.status, caught.value.body)
 
 
-def test_accepted_status(server, connect):
+def test_an_accepted_status_returns_its_body(server, connect):
     """A status that the caller accepts is a success with a body."""
     server.answers["/v1/operator/autopilot/health"] = (429, {}, b'{"Healthy": false}')
 
@@ -125,7 +125,7 @@ def test_accepted_status(server, connect):
     assert (429, {"Healthy": False}) == (answer.status, answer.value)
 
 
-def test_nobody_listens():
+def test_a_closed_port_is_unreachable():
     """A refused connection is told in the words of Nomad's client."""
     port = free_port()
 
@@ -138,7 +138,7 @@ def test_nobody_listens():
     )
 
 
-def test_silence_times_out():
+def test_a_silent_server_times_out():
     """A server that accepts and says nothing is given up after the timeout."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         settings = ApiSettings(address=f"http://127.0.0.1:{silent.getsockname()[1]}", timeout_seconds=0.05)
@@ -207,13 +207,13 @@ def test_writes_send_json(server, connect):
         ({"client_cert": "a.pem"}, "set both or neither"),
     ],
 )
-def test_settings_that_contradict(settings, message):
+def test_contradictory_settings_are_refused(settings, message):
     """Settings that cannot work are refused when they are made."""
     with pytest.raises(ValueError, match=message):
         ApiSettings(**settings)
 
 
-def test_environment():
+def test_options_override_the_environment():
     """Nomad's variables are read, and what is set beside them wins."""
     settings = ApiSettings.from_environment({"NOMAD_ADDR": "https://a:1", "NOMAD_SKIP_VERIFY": "true"})
 

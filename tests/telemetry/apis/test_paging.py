@@ -89,7 +89,7 @@ def test_every_item_comes_once(server, api, kind):
         assert set() == set(keys(server.items)) - set(found), f"seed {seed}"
 
 
-def test_a_page_that_starts_too_late(server, api):
+def test_a_page_that_skips_items_loses_none(server, api):
     """Once prod.web is removed, its token skips prod-eu and leads to a job of the same name; nothing is lost."""
     jobs = [("prod", "api"), ("prod", "web"), ("prod-eu", "web"), ("staging", "web")]
     items = [{"Namespace": namespace, "ID": job} for namespace, job in jobs]
@@ -99,7 +99,7 @@ def test_a_page_that_starts_too_late(server, api):
 
 
 @pytest.mark.parametrize("kind", ORDERS)
-def test_sound_pages_need_no_whole_list(server, api, kind):
+def test_consistent_pages_need_no_read_of_the_whole_list(server, api, kind):
     """While tokens sort as the list does, every request asks for one page."""
     items = [{"Namespace": "prod", "ID": str(uuid.UUID(int=n)), "CreateIndex": 10 + n} for n in range(5)]
     server.fill(items, ORDERS[kind])
@@ -108,7 +108,7 @@ def test_sound_pages_need_no_whole_list(server, api, kind):
     assert [True] * 3 == ["per_page=2" in path for path in server.seen]
 
 
-def test_an_answer_that_is_no_list():
+def test_an_answer_that_is_no_list_is_an_error():
     """An object in place of a list is an error, not a list of its keys."""
     with closing(FakeNomad("s1")) as server, NomadApi(ApiSettings(address=server.url)) as api:
         server.answers["/v1/jobs"] = (200, b'{"ID": "web"}')

@@ -31,7 +31,7 @@ def texts(comparison):
     return [f"{found.change.subject}: {found.change.text}" for found in comparison.take()[0]]
 
 
-def test_the_agents_of_the_first_look_have_not_joined():
+def test_the_agents_of_the_first_read_do_not_count_as_joined():
     comparison = Comparison({})
     comparison.clients([client("a")], 10)
     comparison.servers({"s1": "1.10.0", "s2": "1.10.0"}, 10)

@@ -28,7 +28,7 @@ def has_page(world):
 
 @pytest.mark.parametrize("delivery", [Delivery.DIRECT, Delivery.NOTIFY])
 @pytest.mark.parametrize("provider", ["", "nomad"], ids=["without checks", "with checks"])
-def test_it_pages_if_serve_cannot_reach_the_client_either(delivery, provider):
+def test_a_job_on_a_disconnected_client_pages_if_serve_cannot_reach_it_either(delivery, provider):
     with living(1, delivery) as world:
         client = on_edge(world, provider=provider)
 
@@ -51,7 +51,7 @@ def test_it_pages_if_serve_cannot_reach_the_client_either(delivery, provider):
         assert of_job(world)[-1].startswith("RESOLVED")
 
 
-def test_it_does_not_page_until_the_client_has_not_answered_for_30_s():
+def test_the_page_waits_until_the_client_has_not_answered_for_30_s():
     with living(1, Delivery.NOTIFY) as world:
         client = on_edge(world)
         world.region.cut_client(client)
@@ -77,7 +77,7 @@ def test_a_client_that_answers_again_but_stays_disconnected_does_not_end_the_pag
         assert has_page(world)
 
 
-def test_it_pages_before_nomad_notices_a_client_that_died_with_the_leader():
+def test_the_page_comes_before_nomad_notices_a_client_that_died_with_the_leader():
     with living(1, Delivery.NOTIFY) as world:
         client = on_edge(world)
 

@@ -156,7 +156,7 @@ def test_a_loopback_address_is_tried_here_and_on_the_host_of_the_agent():
         ({"CONSUL_HTTP_ADDR": "c:8500", "CONSUL_CACERT": "/ca.pem"}, "http://c:8500"),
     ],
 )
-def test_the_variables_of_consuls_cli(environment, url):
+def test_the_variables_of_consuls_cli_give_its_address(environment, url):
     assert [url] == [each.url for each in candidates(ConsulSearch(environment), []).consuls]
 
 

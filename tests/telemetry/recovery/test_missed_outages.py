@@ -278,7 +278,7 @@ def test_one_restart_of_a_task_gets_no_message(world):
     assert [] == titles(world)
 
 
-def test_what_a_person_did_gets_no_message(world):
+def test_a_stop_a_scaling_or_an_update_gets_no_message(world):
     stopped, scaled, updated, failed = serving(world, "stopped", "scaled", "updated", "failed", restarts=0)
     world.first.stop()
     failed.live()[0].crash()

@@ -42,7 +42,7 @@ def rules(**numbers):
         *((job, None) for job in ("web", "export-1", "k8s-backup", "pg16-dump", "feed-cafe", "12345", "")),
     ],
 )
-def test_the_pattern_of_a_name(job, pattern):
+def test_a_generated_name_gives_its_pattern(job, pattern):
     assert pattern == pattern_of(job)
 
 
@@ -143,7 +143,7 @@ def test_a_nightly_family_reports_each_failure():
     assert ["backup-*"] * 3 == cluster.reported
 
 
-def test_the_owner_sets_the_streak():
+def test_job_meta_sets_the_length_of_a_streak():
     cluster = Batches(rules(stray=0))
     cluster.runs("sssFF", Meta={"outrider_streak": "2"})
 

@@ -153,7 +153,7 @@ def test_the_error_of_a_real_trace_is_chosen(line, tail):
         ("listen: address already in use port 8080 hunter\n", "listen: address already in use"),
     ],
 )
-def test_logs_without_a_trace(tail, line):
+def test_a_log_without_a_trace_gives_its_error_line(tail, line):
     assert line == stderr_line(tail)
 
 
