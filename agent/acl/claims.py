@@ -164,5 +164,5 @@ def _text(value: Any) -> str:
 
 
 def _seconds(duration: str | int, default: float) -> float:
-    """As in Nomad, 0 is the default and a negative value is none."""
+    """As in Nomad, 0 selects the default, and a negative value means 0 seconds."""
     return max(0.0, parse_duration_nanoseconds(duration or 0) / 1e9 or default)

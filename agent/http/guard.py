@@ -65,7 +65,7 @@ class Door:
         self._handshakes: set[asyncio.Task[None]] = set()
 
     def __call__(self) -> asyncio.Protocol:
-        """Return the protocol for one connection; what asyncio calls at each accept."""
+        """Return the protocol for one connection. asyncio calls this at each accept."""
         return GuardedConnection(self)
 
     @property

@@ -347,7 +347,7 @@ class Placer:
         return self._obstacles[key]
 
     def _chosen(self, search: _Search, options: list[Option]) -> Found:
-        # Of equal nodes the first wins: sorting is stable, and the order of the nodes is random.
+        # The first of equal nodes wins. Sorting is stable, and the order of the nodes is random.
         ranked = sorted(options, key=itemgetter(0), reverse=True)
         metric = AllocMetric(
             nodes_evaluated=search.evaluated,

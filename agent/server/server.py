@@ -121,7 +121,7 @@ class Connections(Remote, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Outside:
-    """What connects a server to the outside: network and randomness. A simulation passes its own."""
+    """The network and the randomness of a server. A simulation passes its own."""
 
     remote: Connections
     listen: Callable[[Dispatcher], Listener]

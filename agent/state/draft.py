@@ -226,7 +226,7 @@ class Draft:
             owners=self._owners.finish(), upgraded=self.upgraded,
         ), changes  # fmt: skip
 
-    # --- below: what keeps indexes and counters in step
+    # --- The code below keeps the indexes and counters up to date.
 
     def _count_child(self, old: Job | None, new: Job | None) -> None:
         """Move a job between the counts of its parent; one that was removed, or has lost its parent, counts as dead."""

@@ -39,7 +39,7 @@ class VaultError(OutriderError):
 
 
 class Auth(msgspec.Struct, frozen=True):
-    """A token, and for how many seconds it is valid; 0 is for ever."""
+    """A token, and for how many seconds it is valid. With 0 it never expires."""
 
     client_token: str = ""
     accessor: str = ""

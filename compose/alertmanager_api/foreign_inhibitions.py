@@ -36,7 +36,7 @@ class Finding:
 
     @property
     def effect(self) -> str:
-        """What the rule can do and why, as the predicate of a sentence."""
+        """The rule's possible effect and its reason, worded as the predicate of a sentence."""
         first, *others = self.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if self.label:

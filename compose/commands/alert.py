@@ -145,7 +145,7 @@ def _test_alertmanager(
     rules = replace(settings.rules, cluster=cluster or settings.cluster)
     alertmanagers = alertmanagers_for(alertmanager, settings)
     clock = SystemClock()
-    # With a number of its own, a second test is no repeat of the first.
+    # A second test has another number, so Alertmanager does not take it for a repeat.
     further = {INCIDENT: f"{clock.wall():.0f}"} | given_labels(labels)
     further = settings.external_alert_labels | labels_of_test(rules, severity, further)
     confirmation = Confirmation([] if no_wait else alertmanagers.singly())

@@ -35,7 +35,7 @@ from telemetry.jobs.owner import Default, Owner, owner_of
 from telemetry.scrape.duration import format_duration
 
 SOURCES_MAX = 10
-"""Of the sources with settings, and again of those without."""
+"""The limit applies to the sources with settings, and again to those without."""
 OCCASIONS_MIN = 3
 """One or two outages are no pattern."""
 OCCASIONS_PER_DAY_MIN = 0.5

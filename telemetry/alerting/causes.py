@@ -49,7 +49,7 @@ class CauseDefinition:
     names_job: bool = False
     """Whether its name is that of a job."""
     state_of_clients: str = ""
-    """Set if its name lists clients: what follows "Client c1 is"."""
+    """Set if its name lists clients. These words follow "Client c1 is"."""
     same_as: str = ""
     """The `Cause.key` of causes that look the same at first, and so share an incident with this one."""
     states_time: bool = False

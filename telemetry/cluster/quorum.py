@@ -33,7 +33,7 @@ class Server:
     is_behind: bool = False
     """Whether it lacks log entries that were committed at an earlier read."""
     is_unheard: bool = False
-    """Whether it times out, and nothing shows that the leader still hears from it."""
+    """Whether it times out, and nothing shows that the leader still has contact with it."""
     is_removed: bool = False
     """Whether Raft does not list it. `quorum_of` sets this."""
     peer_addresses: tuple[str, ...] = ()

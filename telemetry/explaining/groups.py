@@ -33,7 +33,7 @@ class GroupReport:
     working: int
     state: GroupState = GroupState.STARTING
     reason: Reason = Reason.NO_RECORD
-    """That of the present interval of its timeline."""
+    """The reason of the present interval of its timeline."""
     fault: Fault | None = None
     is_current: bool = False
     since: float = 0.0

@@ -58,6 +58,6 @@ def _unless_pending(passes: dict[str, bool | None]) -> dict[str, bool | None] | 
 
 
 def _failures_seen_by_serve(group: Group, allocation: str) -> dict[str, bool]:
-    """They stand in for a missing result, because one read cannot tell a lost instance from one in another Consul."""
+    """They replace a missing result, because one read cannot tell a lost instance from one in another Consul."""
     failures = group.observed.checks.saved_failures
     return {instance.service: False for instance in failures if instance.allocation == allocation}

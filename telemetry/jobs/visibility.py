@@ -99,7 +99,7 @@ class Visibility:
         self._was_cut_off |= reason in _CUT_OFF
 
     def note_term(self, term: int) -> None:
-        """Record the Raft term of a leader. That of a candidate which is cut off can rise for ever."""
+        """Record the Raft term of a leader. The term of a candidate that is cut off keeps rising."""
         self._term = max(self._term, term)
 
     def note_missed_election(self) -> None:

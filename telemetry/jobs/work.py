@@ -32,7 +32,7 @@ class Work(NamedTuple):
 
 UNKNOWN_WORK = Work()
 SAME_WORK = Work("same")
-"""That of each run of a periodic job, and of a job that is submitted again."""
+"""The work of each run of a periodic job, and of a job that is submitted again."""
 
 
 def dispatched_work(job: Job) -> Work:

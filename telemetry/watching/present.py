@@ -256,7 +256,7 @@ class Present:
         groups = self._groups(record.job)
         health = health_of(groups.get(record.subject[-1]), self.now) if groups else self._of_absent(record)
         if record.ended_at and (health is None or isinstance(health, Good)):
-            return Good(record.ended_at)  # What a person has done after the recovery does not undo it.
+            return Good(record.ended_at)  # A deliberate change after the recovery does not undo the recovery.
         return health or UNKNOWN
 
     def _of_absent(self, record: AlertRecord) -> Good:

@@ -22,7 +22,7 @@ from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_CLIENTS, JOB_EX
 from tests.alert_rules.nomad_series import CLUSTER, REGION
 
 _JOBS = {"server": JOB_SERVERS, "client": JOB_CLIENTS, "exporter": JOB_EXPORTERS}
-# What watches has no region.
+# The monitoring programs have no region.
 _NEIGHBOURS = (JOB_PROMETHEUS, JOB_ALERTMANAGER)
 _OWN_SERIES = ("prometheus_", "alertmanager_")
 _OF_WATCHERS = frozenset(spec.alert for spec in monitoring.ALERTS)
@@ -30,7 +30,7 @@ _OF_WATCHERS = frozenset(spec.alert for spec in monitoring.ALERTS)
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a case stands; what watches is in no cluster, and is told apart by how its instances' names end."""
+    """The place of a case. The monitoring programs are in no cluster, and differ by the suffix of their instance."""
 
     cluster: str = CLUSTER
     region: str = REGION
@@ -136,7 +136,7 @@ class Case:
 
     @property
     def subjects(self) -> frozenset[str]:
-        """The alert, and the recorded series of which something is said."""
+        """The alert, and the recorded series that the case asserts."""
         return frozenset({self.alert, *(each.name for each in self.recorded)} - {""})
 
     @property
@@ -153,12 +153,12 @@ class Case:
 
     @property
     def moments(self) -> tuple[float, ...]:
-        """The times at which something is said of the alert, in order."""
+        """The times at which the case asserts the alert's state, in order."""
         return tuple(sorted({each.at for each in self.fires} | set(self.silent)))
 
     @property
     def end(self) -> float:
-        """The last time at which something is said."""
+        """The time of the last assertion."""
         return max((*self.moments, *(each.at for each in self.recorded)))
 
     @property

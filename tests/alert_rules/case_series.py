@@ -1,4 +1,4 @@
-"""Series that many cases share: who leads, who answers, and what stays as it is."""
+"""Series that many cases share: the leader, the answering servers, and constant values."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""What Prometheus may miss of a world, and which alerts must and may fire afterwards."""
+"""The gaps in Prometheus's view of a world, and which alerts must and may fire afterwards."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

@@ -59,7 +59,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What the reasons know of all rules: how often they are evaluated, and which series are 1 when they are there."""
+    """The facts about all rules that the reasons need: the evaluation interval, and the series that are always 1."""
 
     evaluation_seconds: float
     ones: frozenset[str]
@@ -168,12 +168,12 @@ def _one_in_a_group(change: Change, facts: Facts) -> bool:
 
 
 def _never_negative(change: Change, facts: Facts) -> bool:
-    """What is never below 0 is at most 0 only when it is 0, and always at least 0."""
+    """A value that is never negative is at most 0 only when it is 0, and is always at least 0."""
     return _compares_with(change, 0.0, {"==": "<=", "!=": ">"}) and not _may_be_negative(change.node)
 
 
 def _zero_or_one(change: Change, facts: Facts) -> bool:
-    """What is 0 or 1 is at least 1 only when it is 1, and other than 0 only when it is 1."""
+    """A value that is 0 or 1 is at least 1, or other than 0, only when it is 1."""
     node = change.node
     if isinstance(node, Number) and isinstance(change.parent, Binary) and change.parent.operator in COMPARISONS:
         # With the other of the two numbers it is what the turned comparison says already.

@@ -78,7 +78,7 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
 
 @pytest.mark.parametrize("name", NEWER_CHANNELS)
 def test_an_older_amtool_refuses_newer_receivers(amtool, name, tmp_path):
-    """The version that a channel is said to need is no smaller than what Alertmanager itself needs."""
+    """The stated minimum version of a channel is not older than the one that Alertmanager needs."""
     settings, version = SET_UPS[name]
     if takes(amtool, version):
         pytest.skip(f"this amtool has {name}")
@@ -92,7 +92,7 @@ def test_an_older_amtool_refuses_newer_receivers(amtool, name, tmp_path):
 
 @pytest.mark.parametrize("kind", FIRST_WITH)
 def test_each_kind_of_receiver_works_from_its_stated_version_on(amtool, kind, tmp_path):
-    """Amtool knows a list of raw settings exactly when its version is said to have it."""
+    """Amtool accepts a list of raw settings exactly from its stated version on."""
     config = {"route": {"receiver": "a"}, "receivers": [{"name": "a", kind: []}]}
     (tmp_path / "alertmanager.yml").write_text(to_yaml(config))
 
@@ -224,7 +224,7 @@ def test_every_page_has_the_short_interval():
 
 
 def test_groups_and_inhibitions_use_only_the_labels_that_the_alerts_have():
-    """Where targets have no region and call the cluster otherwise, groups and inhibitions do so too."""
+    """If targets have no region and another label for the cluster, groups and inhibitions use the same labels."""
     config = alertmanager_config(SET_UPS["other labels"][0])
 
     assert ["alertname", "nomad_cluster", "incident"] == config["route"]["group_by"]
@@ -259,7 +259,7 @@ def test_resolved_alerts_are_sent_unless_that_is_turned_off():
     ("team", "names"), [("a.b|c", "one,two"), ("x.y", "two"), ("xzy", "nobody"), ("axb|c", "nobody"), ("a.b", "nobody")]
 )
 def test_a_name_is_matched_literally(amtool, team, names, tmp_path):
-    """A team is matched by its whole name, whatever signs stand in it."""
+    """A team is matched by its whole name, whatever characters it contains."""
     settings = replace(NONE, receivers=(hook("one", teams=("a.b|c",)), hook("two", teams=("a.b|c", "x.y"))))
     config = tmp_path / "alertmanager.yml"
     config.write_text(to_yaml(alertmanager_config(settings)))

@@ -97,7 +97,7 @@ def test_the_title_says_what_and_where(text):
 
 
 def test_the_plain_text_has_every_part_of_the_message(text):
-    """What, where, since when, what to do, and the three links, each on its line."""
+    """The fault, place, start, next step and three links each have a line."""
     expected = """\
 Nomad server server-1 is down.
 
@@ -168,7 +168,7 @@ def test_resolved_alerts_have_their_own_line_while_others_fire(text):
     ],
 )
 def test_each_markup_escapes_its_own_characters(text, name, written):
-    """What a rule says arrives as it was meant, its first line only."""
+    """The first line of a rule's text arrives unchanged."""
     filled = text(name, notification(alert()))
 
     assert written in filled
@@ -246,7 +246,7 @@ def test_a_tag_fits_the_limit_of_opsgenie(text):
 
 
 def test_messages_use_renamed_labels(text):
-    """Where the cluster is called otherwise and there is no region, texts and the link to a silence follow."""
+    """With another label for the cluster and none for the region, the texts and the silence link use those labels."""
     settings = replace(NONE, label_names={"cluster": "nomad_cluster", "region": "", "instance": "node"})
     labels = {"cluster": "", "region": "", "instance": "", "nomad_cluster": "prod", "node": "server-9"}
     data = notification(alert(labels=labels))

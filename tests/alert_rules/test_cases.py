@@ -1,4 +1,4 @@
-"""Each alert's cases on promtool, what a case must say, and that a wrong answer is told."""
+"""Each alert's cases on promtool, the required parts of a case, and the report of a wrong answer."""
 
 import pytest
 
@@ -100,7 +100,7 @@ def test_a_case_without_a_consistent_assertion_is_refused(changes, problem):
 
 @pytest.mark.parametrize("selector", ["up == 1", 'up{role=~"server"}', "rate(up[5m])"])
 def test_a_selector_that_is_no_series_is_refused(selector):
-    """What samples are given of is one series by its labels."""
+    """A selector must name exactly one series."""
     case = Case(alert="A", name="n", series={selector: "1"}, silent=(5.0,))
 
     with pytest.raises(ValueError, match="is no series"):
@@ -129,7 +129,7 @@ def test_a_selector_that_is_no_series_is_refused(selector):
     ],
 )
 def test_a_series_gets_the_labels_of_its_target(selector, placed):
-    """Cluster, region, job and server are added where a series does not say them; what watches has no region."""
+    """Cluster, region, job and server are added if a series lacks them. The monitoring programs have no region."""
     case = Case(alert="A", name="n", series={selector: "1"}, silent=(5.0,))
 
     assert {placed: "1"} == case.placed()
@@ -176,7 +176,7 @@ def test_each_firing_alert_is_repeated_in_a_foreign_cluster():
 
 
 def test_no_cause_of_an_alert_fires_unless_a_case_says_so():
-    """What silences an alert is given as absent, so that its own rules are left out."""
+    """The inhibitors of an alert are given as absent, so that their rules are left out."""
     case = Case(alert="A", name="n", series=unexplained("NomadClientDown"), silent=(5.0,))
 
     assert {"NomadZoneDown", "NomadManyClientsDown"} == case.given
@@ -195,7 +195,7 @@ def test_no_cause_of_an_alert_fires_unless_a_case_says_so():
     ],
 )
 def test_a_missing_or_extra_alert_fails_its_case(samples, problem):
-    """A missing alert, another label, one too many, or one of no place is told."""
+    """A missing alert, a wrong label, an extra alert and an alert without a place are each reported."""
     trial = CaseTrial("two", (Part(DEAD), Part(FINE, Place("demo", "west"))))
 
     told = trial.failure([[], samples, [Sample({"cluster": "demo", "region": "global", "instance": "c1"}, 0.0)]], {})
@@ -204,7 +204,7 @@ def test_a_missing_or_extra_alert_fails_its_case(samples, problem):
 
 
 def test_an_alert_that_fires_at_a_silent_time_fails_its_case():
-    """What fires when a case says that it is silent is wrong."""
+    """The report names the time."""
     told = CaseTrial("dead", (Part(DEAD),)).failure([[firing()], [firing()], []], {})
 
     assert "at 30 s" in told

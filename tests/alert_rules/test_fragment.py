@@ -47,7 +47,7 @@ def test_every_merged_name_has_our_prefix():
 
 
 def test_without_receivers_the_only_route_drops_the_inhibitors_of_serve():
-    """The operator's own routes then decide who is told; inhibitions are still of use."""
+    """The operator's own routes then decide who is notified. The inhibitions still apply."""
     parts = fragment(NONE, ALERTS)
 
     assert ["routes", "receivers", "inhibit_rules", "templates"] == list(parts)
@@ -62,7 +62,7 @@ def test_alerts_without_a_cluster_label_are_routed_by_name():
 
 
 def test_an_alert_that_may_lack_the_cluster_label_is_routed_by_name():
-    """What is about Prometheus itself has a route of its own, with the same receivers."""
+    """Alerts about Prometheus itself have their own route, with the same receivers."""
     named, unnamed, _ = fragment(TWO, ALERTS | {"OutriderRulesFailing": False})["routes"]
 
     assert ['alertname="OutriderRulesFailing"', USUAL] == unnamed["matchers"]
@@ -70,7 +70,7 @@ def test_an_alert_that_may_lack_the_cluster_label_is_routed_by_name():
 
 
 def test_every_alert_about_nomad_has_the_cluster_label():
-    """Whose name may be in other packs too is told from theirs by the cluster, and so is the Watchdog."""
+    """If another rule set may use the same name, as for the Watchdog, the cluster label tells our alert apart."""
     unnamed = [rule.alert for rule in rule_set(NONE).alerts if "cluster" not in rule.surely_labelled]
 
     assert [] == [alert for alert in unnamed if not alert.startswith("Outrider")]

@@ -1,4 +1,4 @@
-"""How rules are made wrong, what is left out, and how copies of them are told apart."""
+"""The mutants of rules, the skipped ones, and the names of their copies."""
 
 from collections import Counter
 
@@ -30,7 +30,7 @@ def skipped(expr):
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=name_of)
 def test_an_expanded_expression_has_the_same_meaning(document):
-    """What is parsed and written is parsed as the same again."""
+    """Parsing the printed expression gives the same tree."""
     node = parse(document["expr"])
 
     assert node == parse(str(node))

@@ -1,4 +1,4 @@
-"""The types of receivers: what cannot be built, and the page that is made of them."""
+"""The types of receivers: invalid values, and their generated page."""
 
 import re
 from dataclasses import fields
@@ -115,7 +115,7 @@ def test_the_page_of_receivers_is_current():
 
 
 def test_the_page_names_every_setting():
-    """Each setting of each channel and of receivers themselves stands in a table."""
+    """Each setting of a receiver or a channel is in a table."""
     page = render()
 
     for channel in TYPED_CHANNELS:
@@ -132,7 +132,7 @@ def test_a_channel_says_why_it_needs_a_newer_alertmanager():
 
 @pytest.mark.parametrize("block", re.findall(r"```yaml\n(.*?)```", DOCUMENT.read_text(), re.DOTALL))
 def test_every_example_of_the_page_is_accepted(block):
-    """What an operator copies is read, with all its settings."""
+    """An example that an operator copies is accepted with all its settings."""
     settings = parse_settings(HEAD + block)
 
     assert settings.rules.receivers

@@ -81,7 +81,7 @@ def test_every_alert_promises_a_time_within_its_budget(rule):
 
 
 def test_each_for_is_the_same_at_the_intervals_of_the_proof():
-    """What is proved with scrapes each second is held as long as what is shipped."""
+    """The rules of the proof, with a scrape each second, have the same `for` as the shipped ones."""
     proof = Times(
         scrape_interval_seconds=1, evaluation_interval_seconds=1, group_wait_seconds=1, group_interval_seconds=2
     )

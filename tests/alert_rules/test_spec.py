@@ -52,7 +52,7 @@ def test_a_number_out_of_range_is_refused_with_its_range():
 
 
 def test_a_disabled_alert_loses_its_inhibitions_too():
-    """What is not enabled has no rule, and nothing gives way to it."""
+    """A disabled alert has no rule, and inhibits nothing."""
     rules = chosen("NomadQuorumAtRisk", enabled=False)
 
     assert "NomadQuorumAtRisk" not in {rule.alert for rule in rules.alerts}
@@ -60,7 +60,7 @@ def test_a_disabled_alert_loses_its_inhibitions_too():
 
 
 def test_the_operator_can_set_severity_for_and_labels():
-    """What is chosen stands in the rule, in the words that Prometheus wants."""
+    """The chosen values are in the rule, in Prometheus's syntax."""
     rule = chosen("NomadCommitSlow", severity=Severity.CRITICAL, hold_seconds=300.0, labels={"team": "storage"}).alert(
         "NomadCommitSlow"
     )
@@ -108,7 +108,7 @@ def test_an_unknown_placeholder_is_refused():
 
 
 def test_writing_out_the_defaults_changes_nothing():
-    """What `outrider alert defaults` prints can be pasted into outrider.yaml, and gives the rules there were."""
+    """The output of `outrider alert defaults` can be pasted into outrider.yaml, and gives the same rules."""
     servers = "".join(f'  - {{name: s{number}, address: "127.0.0.1:{number}"}}\n' for number in (1, 2, 3))
     plain = parse_settings(f"cluster: demo\nservers:\n{servers}")
 

@@ -1,4 +1,4 @@
-"""What is heard of a world is held against what should be."""
+"""The notifications of a world are compared with the expected ones."""
 
 import pytest
 

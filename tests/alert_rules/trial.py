@@ -29,11 +29,11 @@ _TOLERANCE = 1e-6
 
 
 class Trial(Protocol):
-    """What can be asked of promtool, and judged."""
+    """A set of questions for promtool, with their expected answers."""
 
     @property
     def name(self) -> str:
-        """What the trial is called."""
+        """The name of the trial."""
 
     @property
     def subjects(self) -> frozenset[str]:
@@ -96,7 +96,7 @@ class CaseTrial:
 
     @cached_property
     def subjects(self) -> frozenset[str]:
-        """The alerts, and the recorded series of which something is said."""
+        """The alerts, and the recorded series that the cases assert."""
         return frozenset().union(*(part.case.subjects for part in self.parts))
 
     @property
@@ -124,12 +124,12 @@ class CaseTrial:
 
     @property
     def given(self) -> frozenset[str]:
-        """What the cases give, and do not leave to rules."""
+        """The series that the cases give as input, instead of computing them with rules."""
         return self.parts[0].case.given
 
     @cached_property
     def settings(self) -> RuleSettings:
-        """Those of all cases, with a region for each place; what watches is in none."""
+        """The settings of all cases, with a region for each place. The monitoring programs are in no region."""
         first, usual = self.parts[0].case, case_settings()
         if first.table:
             # Tables give `servers_expected`. So they share their settings, and the rules are built only once.

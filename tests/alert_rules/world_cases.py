@@ -1,4 +1,4 @@
-"""Modelled faults, and what a receiver must hear of each: on a real Nomad's series and on those of our agent."""
+"""Modelled faults and their expected notifications, on the series of a real Nomad and of our agent."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

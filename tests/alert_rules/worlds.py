@@ -1,4 +1,4 @@
-"""Modelled faults beside each other in one Prometheus: what a receiver hears of each, when, and nothing else."""
+"""Modelled faults side by side in one Prometheus. Each must notify as expected, in time, and cause nothing else."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -53,7 +53,7 @@ class WorldPart:
 
     @property
     def name(self) -> str:
-        """What the part is called."""
+        """The name of the part."""
         return f"{self.case.name} ({OUTRIDER if self.own else NOMAD})"
 
     def series(self, step: float) -> Iterator[tuple[str, str]]:
@@ -171,7 +171,7 @@ class WorldTrial:
 
     @cached_property
     def _right(self) -> dict[float, dict[Place, frozenset[str]]]:
-        """What fires in each place when all rules are as they should be."""
+        """The alerts that fire in each place with the unchanged rules."""
         group = {"name": "right", "rules": list(self.graph.documents)}
         return self._firing(ask(self.promtool, [{"groups": [group]}], self.series, self.step, self.questions({})))
 
@@ -181,7 +181,7 @@ def world_trials(promtool: Program, worlds: Sequence[WorldCase] = WORLDS, times:
     trials: list[WorldTrial] = []
     for name in dict.fromkeys(map(_kind, worlds)):
         alike = [(case, agent == OUTRIDER) for case in worlds if _kind(case) == name for agent in case.agents]
-        # Neighbours of the list, which are alike, stand in rows and columns with others.
+        # Neighbours in the list are alike, so each gets a place beside other worlds.
         parts = [
             WorldPart(case, own, Place(f"c{number // _COLUMNS}", f"r{number % _COLUMNS}"))
             for number, (case, own) in enumerate(alike)

@@ -22,7 +22,7 @@ SERVICES = DOCUMENT["services"]
 SETTINGS = load_settings(COMPOSE / "outrider.yaml")
 
 LASTING = {name: service for name, service in SERVICES.items() if name not in {"files", "jobs", "demo"}}
-"""What listens until it is stopped."""
+"""The services that listen until they are stopped."""
 
 each_service = pytest.mark.parametrize("service", SERVICES.values(), ids=SERVICES.keys())
 each_lasting_service = pytest.mark.parametrize("service", LASTING.values(), ids=LASTING.keys())
@@ -121,7 +121,7 @@ def test_images_are_pinned_to_a_version(service):
 
 @each_service
 def test_configuration_is_mounted_read_only(service):
-    """Folders of the project are mounted to be read; what is written goes to named volumes."""
+    """Folders of the project are mounted read-only. Data goes to named volumes."""
     for volume in service.get("volumes", []):
         source = volume.split(":")[0]
         if source.startswith("."):

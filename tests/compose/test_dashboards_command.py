@@ -56,7 +56,7 @@ def test_build_writes_and_lints_both_forms(run, tmp_path):
 
 
 def test_build_fails_for_a_dashboard_with_a_finding(run, tmp_path, monkeypatch):
-    """What the linter says is an error, with its place."""
+    """A finding of the linter is an error, with its place."""
     monkeypatch.setattr("compose.commands.dashboards.lint", lambda document: [f"{document['uid']}: wrong"])
 
     result = run("build", "-o", str(tmp_path / "out"))
@@ -137,7 +137,7 @@ def test_somebody_elses_dashboard_is_not_overwritten(run, grafana):
 
 
 def test_our_dashboard_in_grafanas_newer_schema_is_overwritten(run, grafana):
-    """Grafana 12 and 13 do not give it out by the older API: it is told as such, and written over where it is ours."""
+    """Grafana 12 and 13 do not return it through the older API. `diff` says so, and `import` overwrites it if it is ours."""
     run("import")
     grafana.newer["outrider-raft"] = ["outrider"]
     told = run("diff")

@@ -59,14 +59,12 @@ def found(rule):
     ],
 )  # fmt: skip
 def test_a_rule_is_named_if_it_can_inhibit_our_alerts(rule, expected):
-    """
-    It asks for equality in a label that ours lack, or for none; what tells alerts apart, or is ours, is left alone.
-    """
+    """It needs equality in no label, or in one that our alerts lack. A rule that tells alerts apart, or is ours, is not named."""
     assert expected == found(rule)
 
 
 def test_any_rule_is_read_or_refused_for_its_pattern():
-    """Whatever stands in a matcher, the search ends; the seed replays it."""
+    """The search ends for any matcher. The seed replays it."""
     for seed in range(300):
         chance = random.Random(seed)
         matcher = "".join(chance.choices('ab=!~"\\\\{},.*+([ é', k=chance.randrange(12)))

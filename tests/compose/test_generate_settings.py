@@ -1,4 +1,4 @@
-"""outrider.yaml: what it means, and what is said of a mistake in it."""
+"""The meaning of outrider.yaml, and the errors for its mistakes."""
 
 import pytest
 import yaml
@@ -176,7 +176,7 @@ def test_the_monitoring_programs_may_have_https_and_a_path():
 
 
 def test_page_and_ticket_are_accepted_as_severities():
-    """What others call critical and warning is read as that."""
+    """They are read as critical and warning."""
     receiver = "receivers: [{name: a, severities: [page, ticket], webhook: {url: 'http://127.0.0.1/'}}]\n"
 
     settings = parse_settings(MINIMAL + receiver + "rules: {NomadServerDown: {severity: page}}\n").rules
@@ -186,7 +186,7 @@ def test_page_and_ticket_are_accepted_as_severities():
 
 
 def test_a_missing_file_is_named(tmp_path):
-    """The path and the remedy stand in the error."""
+    """The error has the path and the remedy."""
     with pytest.raises(
         SettingsError, match=r"o\.yaml: there is no such file; create the file, or give another file with -f"
     ):

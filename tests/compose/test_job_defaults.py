@@ -13,7 +13,7 @@ REGION = "cluster: production\nservers: [{name: s1, address: '10.0.0.1:4646'}]\n
 
 
 def test_serve_gets_the_defaults_for_each_pattern_of_jobs(tmp_path):
-    """By namespace and a pattern of the name; other parts of the file are not looked at."""
+    """Defaults apply by namespace and a pattern of the name. Other parts of the file are ignored."""
     file = tmp_path / "outrider.yaml"
     file.write_text(
         f"{REGION}jobs: [{{team: web}}, {{namespace: shop, job: 'pay-*', severity: page, down_after: 2m}}]\n"

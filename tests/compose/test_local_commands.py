@@ -26,7 +26,7 @@ def run(tmp_path, monkeypatch):
     ],
 )
 def test_invalid_options_are_refused(run, arguments, words):
-    """A wrong option is said in one sentence with the remedy, and nothing is started."""
+    """A wrong option gets one sentence with the remedy, and nothing is started."""
     result = run(up_command, *arguments)
 
     assert 2 == result.exit_code
@@ -43,7 +43,7 @@ def test_missing_programs_name_the_remedy(run, tmp_path):
 
 
 def test_down_and_ps_say_that_no_cluster_is_running(run, tmp_path):
-    """Where no cluster was ever started, `down` and `ps` say so and leave no folder behind."""
+    """If no cluster was ever started, `down` and `ps` say so and leave no folder behind."""
     results = [run(down_command), run(ps_command)]
 
     assert [0, 0] == [result.exit_code for result in results]
@@ -59,7 +59,7 @@ def test_down_says_that_the_next_start_has_no_data(run, monkeypatch):
 
 
 def test_only_another_folder_than_the_default_one_is_named(tmp_path, monkeypatch):
-    """What `up` proposes to run works as it is printed, whether the folder is given as it is or in full."""
+    """The commands that `up` prints work as they are, whether the folder is relative or absolute."""
     monkeypatch.chdir(tmp_path)
 
     assert ["", ""] == [dir_option(LOCAL_FOLDER), dir_option(tmp_path / LOCAL_FOLDER)]

@@ -24,7 +24,7 @@ def rest(sock):
 
 
 def trickle(sock, data, over, pause_seconds=0.02):
-    """Send *data* byte by byte, for ever its last byte, until *over* or nobody takes them; return how many were taken."""
+    """Send *data* byte by byte, and then repeat its last byte until *over* or a refusal. Return how many bytes were sent."""
     sent = 0
     with suppress(OSError):
         while not over.wait(pause_seconds):

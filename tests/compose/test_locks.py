@@ -47,7 +47,7 @@ WANTED = {
 
 @pytest.mark.parametrize("name", WANTED)
 def test_every_dependency_is_locked(name):
-    """Each dependency of pyproject.toml stands in the lock it belongs to."""
+    """Each dependency of pyproject.toml is in its lock file."""
     assert set() == WANTED[name] - locked(name), "run `make lock`"
 
 
@@ -61,7 +61,7 @@ def test_every_locked_package_has_a_hash(name):
 
 @pytest.mark.parametrize("name", WANTED)
 def test_a_lock_names_no_host(name):
-    """Where packages come from is the machine's own configuration."""
+    """The machine's own configuration chooses the source of the packages."""
     text = (LOCKS / f"{name}.lock").read_text(encoding="utf-8")
 
     assert not re.search(r"https?://|--index-url|--find-links|--extra-index", text)

@@ -1,4 +1,4 @@
-"""What a maintenance silence covers, and what is said of the rest."""
+"""The alerts that a maintenance silence covers, and the notes about the others."""
 
 import json
 import re
@@ -153,7 +153,7 @@ def test_a_silence_that_reaches_other_clusters_says_so():
 @pytest.mark.parametrize("with_risk", [True, False])
 @pytest.mark.parametrize("subject", ["server-2", "client-1", "region"])
 def test_the_loss_of_quorum_or_leader_is_never_silenced(subject, with_risk):
-    """Whatever is silenced, these two pages come, under any severity they may have been given."""
+    """No silence covers these two pages, at any severity."""
     settings = parse_settings(THREE)
     if subject == "region":
         plan = plan_region(settings, "global")

@@ -115,7 +115,7 @@ def routed(amtool, config, labels):
 @pytest.mark.parametrize("theirs", [THEIRS, SMALLEST], ids=["large", "smallest"])
 @pytest.mark.parametrize("name", SET_UPS)
 def test_amtool_accepts_every_merged_set_up(amtool, theirs, name, tmp_path):
-    """Whatever receivers we have, and however much the operator has, the result is a configuration."""
+    """The merged file is valid for all our receivers and all of the operator's files."""
     settings, version = SET_UPS[name]
     if not takes(amtool, version):
         pytest.skip(f"needs Alertmanager {version}")
@@ -174,7 +174,7 @@ def test_the_operators_settings_keep_their_values_and_order():
 
 @pytest.mark.slow
 def test_merging_twice_gives_the_same_bytes():
-    """What is ours is replaced, not added, also when it has changed."""
+    """Our entries are replaced and not added again, also if they have changed."""
     for theirs in (THEIRS, SMALLEST):
         first = merged(theirs)
 

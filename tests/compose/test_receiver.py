@@ -192,7 +192,7 @@ def test_an_unfinished_last_line_is_left_out(receiver, tmp_path):
 
 
 def test_a_storm_is_cut_short(receiver):
-    """Of a notification with very many alerts some are shown and the rest is counted."""
+    """A notification with very many alerts shows some, and counts the rest."""
     receiver.take(body(*[alert(f"Alert{number}") for number in range(SHOWN_ALERTS + 7)]))
 
     assert SHOWN_ALERTS == receiver.page().count("FIRING")
@@ -200,7 +200,7 @@ def test_a_storm_is_cut_short(receiver):
 
 
 def test_control_characters_do_not_reach_the_terminal(receiver, out):
-    """What a label or annotation holds cannot move the cursor or colour the screen."""
+    """A label or annotation cannot move the cursor or colour the screen."""
     receiver.take(body(alert(summary="\x1b[2Jgone")))
 
     assert "\x1b" not in out.getvalue()
@@ -221,7 +221,7 @@ def test_only_the_last_notifications_are_kept(receiver):
 
 @pytest.mark.parametrize("bad", [b"", b"{", b'{"alerts": 1}', b"\xff\xfe", b'{"status": "firing"}'])
 def test_a_bad_body_is_refused_with_one_line(url, out, bad):
-    """What is no notification is answered 400, said in one line, and recorded nowhere."""
+    """An invalid notification gets status 400 and one log line, and is not recorded."""
     answer = requests.post(url, data=bad, timeout=5)
 
     assert 400 == answer.status_code

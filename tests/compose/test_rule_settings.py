@@ -1,4 +1,4 @@
-"""The parts of outrider.yaml about rules, and what is said of a mistake in them."""
+"""The settings for rules in outrider.yaml, and the errors for their mistakes."""
 
 import pytest
 

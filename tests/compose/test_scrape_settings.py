@@ -48,7 +48,7 @@ HEADER = "prometheus_version: '2.55'\nscrape: {token_file: token, token_header: 
 
 
 def two_regions(discovery: str) -> str:
-    """Return the two regions, of which one is found by records or services of its own where the way knows no regions."""
+    """Return two regions. If the discovery has no regions, one of them gets its own records or services."""
     own = f"name: eu, {discovery}: {{servers: nomad-eu}},"
     return TWO_REGIONS.replace("name: eu,", own) if discovery in {"dns", "consul"} else TWO_REGIONS
 
@@ -96,7 +96,7 @@ def test_prometheus_accepts_every_discovery_with_every_kind_of_access(promtool, 
 @pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 def test_a_build_says_why_debians_prometheus_refuses_consul(tmp_path):
-    """Whoever has a Prometheus without it reads what to take instead; with it, the file is good."""
+    """With a Prometheus that lacks Consul discovery, the error names an alternative. Otherwise the file is accepted."""
     settings = parse_settings(LISTED + "discovery: consul\n")
     generate.build(settings, tmp_path)
 
@@ -265,7 +265,7 @@ def test_scrape_limits_apply_only_if_the_number_of_jobs_is_set():
 
 
 def test_the_timeout_can_be_shorter_than_the_interval():
-    """It stands in the global part."""
+    """It is in the global section."""
     config = prometheus_config(parse_settings(LISTED + "scrape: {timeout: 3s}\n").description, [])
 
     assert "3s" == config["global"]["scrape_timeout"]
@@ -319,14 +319,14 @@ def test_a_mistake_about_scraping_is_named_by_place_value_and_remedy(extra, erro
 
 
 def test_without_a_list_of_servers_the_expected_size_is_required():
-    """What is found cannot say how many there should be."""
+    """A discovery cannot say how many servers there should be."""
     with pytest.raises(SettingsError, match=r"o\.yaml:1: expected_servers is missing; give the number of servers"):
         parse_settings("cluster: demo\ndiscovery: consul\n", "o.yaml")
 
 
 @pytest.mark.parametrize("example", re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL))
 def test_every_example_of_the_page_is_accepted(example):
-    """What docs/operate/scraping.md shows can be pasted below a cluster and its servers."""
+    """The examples of docs/operate/scraping.md can be pasted below a cluster and its servers."""
     assert parse_settings(example if "cluster:" in example else LISTED + example)
 
 

@@ -143,7 +143,7 @@ def test_build_says_that_servers_are_known_by_their_instance(text, many):
     ],
 )
 def test_only_a_selector_that_also_matches_the_other_role_is_narrowed(selectors, narrowed):
-    """What the operator's selectors tell apart stays as it was written."""
+    """A selector that already tells the roles apart stays as it was written."""
     written = yaml.safe_load(selectors)
 
     found = selectors_of(f"{APART}selectors: {selectors}\n")
@@ -189,7 +189,7 @@ def test_an_agent_with_both_roles_gets_the_labels_that_select_clients():
 
 @pytest.mark.slow
 def test_selectors_that_exclude_an_agent_with_both_roles_get_a_comment():
-    """One label cannot have two values; the comment has the selector to write, and with it there is none."""
+    """One label cannot have two values. The comment has the selector to write, and that selector removes the comment."""
     selectors = """selectors: {servers: 'job="n-server"', clients: 'job="n-client"'}\n"""
     mended = selectors.replace('job="n-client"', 'job=~"n-client|n-server"')
 

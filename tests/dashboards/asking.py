@@ -102,7 +102,7 @@ class Asker:
             answer = self._get(asked, "/api/v1/query", {"query": expr, "time": at})
             numbers = [float(each["value"][1]) for each in (answer or {}).get("result", ())]
             if not asked.moving and not any(numbers):
-                # What lasts for seconds is seldom there at the moment that was asked about.
+                # A series that lasts only seconds is seldom there at the moment of the query.
                 self._query(asked, expr, at, is_range=True)
         finite = [number for number in numbers if math.isfinite(number)]
         asked.values += len(finite)

@@ -32,7 +32,7 @@ ATTEMPTS = 2
 WATCH_SECONDS_MAX = 4 * SCRAPE_SECONDS
 """For which a step is watched that only waits: so many scrapes make a rate."""
 MANY = 16
-"""Of so many allocations some are on each client."""
+"""With this many allocations, each client has some."""
 PAGE_SECONDS_MAX = 120.0
 TLS_SECONDS = 6 * SCRAPE_SECONDS
 
@@ -41,7 +41,7 @@ _THEN = ("lease", "member-lost", "leader-lost")
 
 
 _DISTURBED = (SystemExit, ApiFailure, PrometheusFailure, OutriderError, AssertionError, StopIteration)
-"""What a step ends with that a busy machine disturbs."""
+"""The errors of a step that a busy machine has disturbed."""
 _PAGES = 'ALERTS{alertstate="firing", severity="critical"}'
 
 
@@ -51,7 +51,7 @@ class Watched(Life):
     def __init__(self, cluster: LocalCluster) -> None:
         super().__init__(cluster)
         self.missed: list[str] = []
-        """What did not come about, by step."""
+        """The expected effects that did not occur, by step."""
 
     def run(self, steps) -> None:
         """Live *steps* until all are lived or the time is over."""
@@ -74,7 +74,7 @@ class Watched(Life):
             print(f"  not lived: {each}", flush=True)
 
     def revive(self) -> None:
-        """Start again whom a step that was disturbed had killed: with the next one the quorum would be gone for good."""
+        """Restart the agents that a disturbed step has killed. Otherwise the next kill would lose the quorum for good."""
         for agent in self.cluster.settings.agents:
             if self.cluster.pid(agent.name) is None:
                 self.cluster.restart(agent.name)
@@ -87,7 +87,7 @@ class Watched(Life):
         """Go on: values are not compared here."""
 
     def settled(self) -> None:
-        """Go on: what is missing is not looked for here."""
+        """Go on, because missing series are not checked here."""
 
 
 def steps() -> tuple[Step, ...]:
@@ -141,7 +141,7 @@ def _no_workers(life: Life) -> None:
 
 
 _RAFT = ("nomad.raft", "outrider")
-"""What tells of Raft, as filters name it."""
+"""The prefixes of Raft's metrics, as filters name them."""
 _WAITING = 3
 
 
@@ -233,7 +233,7 @@ def _cluster(*, clients: int, has_exporter: bool, tls: bool) -> Iterator[tuple[L
             tls=tls,
             # So that something is to be sent whenever Alertmanager is away.
             resend_delay_seconds=SCRAPE_SECONDS,
-            # As in the catalogue's life: elections that nobody asked for take from the script what it holds.
+            # As in the catalogue's script, an unplanned election would disturb its steps.
             raft_multiplier=5,
         )
         with watched(settings) as cluster:

@@ -1,4 +1,4 @@
-"""What single panels answer, by promtool: series that tell a story, and the value that a person is shown at its end."""
+"""The answers of single panels, by promtool: input series, and the value that a person sees at their end."""
 
 import json
 
@@ -70,7 +70,7 @@ def series(name, values, labels=PLACE):
 
 
 def test_leader_uptime_begins_with_the_election(answers):
-    """By the minute since the last time; a day stands for all that is longer. The start of Prometheus is no election."""
+    """It counts whole minutes since the last election, up to a day. A start of Prometheus is no election."""
     [expr] = exprs(CLUSTER_OVERVIEW, "Leader uptime")
     led = [
         series("outrider:servers_expected", "3x3600"),
@@ -309,7 +309,7 @@ def test_a_failed_scrape_adds_no_restart(answers):
 
 @pytest.mark.parametrize(("status", "value"), [("running", 1), ("promotion", 2), ("failed", 3), ("", 0)])
 def test_a_job_without_a_running_deployment_shows_it_as_complete(answers, status, value):
-    """The exporter tells of those that are not; where there is no exporter nothing is said."""
+    """The exporter reports only incomplete deployments. Without an exporter, the column is empty."""
     lasts = [
         series(
             "outrider_job_deployment_seconds",
@@ -324,7 +324,7 @@ def test_a_job_without_a_running_deployment_shows_it_as_complete(answers, status
 
 
 def test_the_heartbeat_ttl_uses_the_configured_rate(answers):
-    """As the alert reckons it, whose limit is the line."""
+    """It is computed as in the alert, whose threshold is the line."""
     title = "Heartbeat TTL"
     choice = Choice(numbers={"rate": 100.0, "limit": 30.0})
     theirs = RuleSettings(cluster="demo", regions=SETTINGS.regions, choices={"NomadHeartbeatsStretched": choice})

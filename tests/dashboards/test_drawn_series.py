@@ -36,7 +36,7 @@ OF_AN_EXPORTER = {
     "outrider_jobs_partial",
     "outrider_jobs_left_out",
 }
-"""What an exporter says of its own view. No client has these series."""
+"""The series of the exporter's own view. No client has them."""
 BOARDS = (CLIENTS_WORK, TELEMETRY_HEALTH)
 OTHERWISE_FEW = {
     "Ineligible clients",
@@ -111,7 +111,7 @@ def _expected():
 
 
 def _snapshot():
-    """Yield what is told of one snapshot, which took 250 ms: it is there for a minute."""
+    """Yield the series of one snapshot, which took 250 ms. They last for a minute."""
     labels = 'cluster="blue",region="global",role="server",job="nomad-servers",instance="server-1"'
     for at in range(END - 900, END - 840 + 1, STEP):
         yield f"nomad_raft_snapshot_takeSnapshot_sum{{{labels}}} 250 {at}\n"
@@ -119,7 +119,7 @@ def _snapshot():
 
 
 def _one_job():
-    """Yield what is told of two entries that were applied at once, and of no others: 7 ms, for a minute."""
+    """Yield the series of two entries that were applied together in 7 ms. They last for a minute."""
     labels = 'cluster="blue",region="global",role="server",job="nomad-servers",instance="server-1"'
     for at in range(END - 900, END - 840 + 1, STEP):
         yield f"nomad_raft_fsm_apply_sum{{{labels}}} 7 {at}\n"
@@ -243,7 +243,7 @@ def test_a_panel_of_the_worst_clients_shows_exactly_those(asking, board):
 @pytest.mark.parametrize("place", [(CLIENTS_WORK, "Client availability"), (TELEMETRY_HEALTH, "Target availability")],
                          ids=["clients", "targets"])  # fmt: skip
 def test_each_client_that_missed_scrapes_has_a_bar(asking, place):
-    """Of many, those that were silent within the range have a bar with both states; the others answer throughout."""
+    """The clients that were silent within the range have a bar with both states. The others answer throughout."""
     panel = panel_of(*place)
 
     bars = {labels["instance"]: set(values) for labels, values in asking(CLIENTS)(panel, panel.series[0])}
@@ -268,7 +268,7 @@ def test_in_a_small_cluster_each_client_has_a_bar(asking):
 @pytest.mark.parametrize("place", [(CLUSTER_OVERVIEW, "Clients down"), (REVIEW, "Clients down")],
                          ids=["overview", "review"])  # fmt: skip
 def test_a_panel_of_silent_clients_has_bars_only_for_those(asking, place):
-    """Where only silence is shown there is a bar for as long as it was."""
+    """Each bar is as long as its client was silent."""
     panel = panel_of(*place)
 
     bars = {labels["instance"]: len(values) for labels, values in asking(CLIENTS)(panel, panel.series[0])}
@@ -307,7 +307,7 @@ def test_a_table_of_regions_has_no_row_without_a_name(asking):
     ("cluster", "name", "value"), [("blue", "server-2", 1), ("red", "no leader", -1), ("x", "no data", -2)]
 )
 def test_one_tile_names_the_leader_or_says_that_there_is_none(asking, cluster, name, value):
-    """Where a stat shows names, an empty answer is an empty box."""
+    """A stat that shows names would be an empty box for an empty answer."""
     panel = panel_of(CLUSTER_OVERVIEW, "Leader")
 
     found = [(series, *each) for series in panel.series for each in asking(3)(panel, series, cluster=cluster)]

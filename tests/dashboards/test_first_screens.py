@@ -63,7 +63,7 @@ OF_RULES_ONLY = (views.CLUSTER, views.RAFT, views.SCHEDULER)
 WITHOUT_LABELS = ""
 """The cluster whose targets have no labels `cluster`, `region` and `role`."""
 GRAFANAS_SCRAPE_SECONDS = 15
-"""What a data source assumes unless somebody tells it the truth."""
+"""The scrape interval that a data source assumes by default."""
 
 
 def healthy():

@@ -36,7 +36,7 @@ def prometheus(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def asked(prometheus):
-    """What it answers to every query."""
+    """Its answer to every query."""
     asker = Asker(prometheus, 1.0)
     with contextlib.closing(asker):
         for dashboard in DASHBOARDS:
@@ -53,7 +53,7 @@ def test_every_query_is_valid(asked):
 
 
 def test_queries_on_permanent_series_have_an_answer(asked):
-    """Where the catalogue says that the series are there, a healthy cluster fills the panel with numbers."""
+    """If the catalogue says that the series always exist, a healthy cluster fills the panel with numbers."""
     sure = [each for each in asked.values() if each.is_sure]
 
     assert len(sure) > LEAST_SURE

@@ -149,10 +149,7 @@ def test_alerts_link_to_a_dashboard_that_exists():
 
 @pytest.mark.parametrize("rule", rule_set(SHIPPED).alerts, ids=lambda rule: rule.alert)
 def test_one_click_shows_the_panel_of_the_alert(rule):
-    """
-    The address in a notification opens the first panel that the runbook names, alone or on the first screen of its page;
-    Grafana's own alerting pages are told of the same one.
-    """
+    """The link in a notification opens the runbook's first panel, alone or on the first screen. Grafana's alerting gets the same panel."""
     wanted = BY_NAME[rule.alert].all_panels[0]
     document = DOCUMENTS[f"dashboards/{wanted.dashboard.uid}.json"]
     panel = next(each for each in panels(document) if each["title"] == wanted.title)
@@ -188,7 +185,7 @@ LEADER_ONLY = {
 
 
 def test_gauges_of_the_leader_are_read_from_the_live_leader():
-    """What stands still for a minute on a server that lost the lead is asked of the one that leads."""
+    """A former leader keeps these gauges for a minute."""
     asked = [
         (panel.title, series.expr)
         for dashboard in DASHBOARDS
@@ -257,7 +254,7 @@ def test_a_link_to_another_dashboard_keeps_the_shared_variables(uid, other, pass
 
 
 def test_an_alert_in_a_table_leads_to_its_runbook():
-    """Where runbooks are published; a folder is no link."""
+    """The links need an address. A folder gives no link."""
 
     def runbook_links(of: RuleSettings) -> list[str]:
         return [
@@ -286,7 +283,7 @@ def test_the_form_for_import_by_hand_asks_for_the_data_source():
 
 
 def test_pages_are_listed_above_warnings():
-    """As the preview draws it, and Grafana sorts: whatever the alerts are called."""
+    """This holds for any alert names, in the preview and in Grafana's order."""
     board = read_board("fleet", json.dumps(DOCUMENTS["dashboards/outrider-fleet.json"]))
     listed = next(panel for panel in board.panels if panel.title == "Firing alerts")
     firing = [("NomadClientDown", "warning"), ("NomadQuorumLost", "critical"), ("NomadCommitSlow", "warning")]

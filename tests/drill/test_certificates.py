@@ -29,7 +29,7 @@ TRIES = 3
 
 
 class StandIn:
-    """A cluster of one server whose API only makes handshakes, and that reads its certificate when it is told to."""
+    """A cluster of one server whose API only makes handshakes, and that reloads its certificate on request."""
 
     def __init__(self, folder):
         self.settings = local_settings(folder, servers=1, clients=0, tls=True)
@@ -91,7 +91,7 @@ def certificates_of(cluster):
 
 
 def test_a_new_certificate_is_installed_and_shown_in_a_handshake(cluster):
-    """The files are replaced, the agent is told by SIGHUP, and a handshake shows the new one."""
+    """The files are replaced, the agent gets SIGHUP, and a handshake shows the new certificate."""
     certificates = certificates_of(cluster)
     before = certificates.shown(SERVER)
 

@@ -66,7 +66,7 @@ def test_a_fault_that_containers_do_not_support_is_refused(tmp_path):
 
 
 def test_without_docker_one_sentence_says_so(tmp_path, monkeypatch):
-    """Where docker is not there the drill ends with the reason and the remedy, and nothing was started."""
+    """Without Docker, the drill starts nothing, and ends with the reason and the remedy."""
     from click.testing import CliRunner
 
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -49,12 +49,12 @@ def written(*failures):
 
 
 def test_a_write_that_a_slow_leader_refused_is_tried_again():
-    """The API's refusal ends no fault: what the slow disk costs the leader is what the fault is about."""
+    """A refused write does not end the fault, because a slow disk is expected to slow the leader."""
     assert (3, [("server-1", 160)]) == written(ApiError(500, "the leadership was lost"))
 
 
 def test_a_cluster_that_does_not_run_ends_the_fault():
-    """What is no answer of the API is no consequence of a slow disk."""
+    """Any other error is no consequence of a slow disk."""
     with pytest.raises(LocalError):
         written(LocalError("server-1 does not run"))
 

@@ -64,7 +64,7 @@ def test_the_verdict_follows_from_what_arrived(wanted, seen, verdict):
 
 
 def test_one_of_several_alerts_is_enough():
-    """Of alternatives the one that arrived counts, and a second one is one notification too many."""
+    """The alternative that arrived counts, and a second one is one notification too many."""
     either = [expected("A", "B")]
 
     one = judge(either, observed(trace("B", 20.0), trace("A")))
@@ -88,7 +88,7 @@ def test_the_region_counts():
 
 
 def test_what_fires_without_a_notification_is_listed_apart():
-    """Consequences that their cause silenced change no verdict; what was only pending is no news at all."""
+    """Inhibited consequences change no verdict. Alerts that were only pending are not listed."""
     judged = judge([expected("A")], observed(trace("A", 90.0), trace("B"), trace("C", firing=None)))
 
     assert Grade.OK is judged.verdict
@@ -104,7 +104,7 @@ def test_an_alert_that_the_build_lacks_is_not_missing():
 
 
 def test_a_deadline_is_the_promise_plus_the_onset_of_the_fault():
-    """The slowest of the alternatives the build has decides; others are told apart."""
+    """The slowest alternative that the build has decides the deadline."""
     names = ("NomadQuorumLost", "NomadNoLeader", "NoSuchAlert")
 
     found = promised(Arrival(alerts=names, needs_seconds=7.0), rule_set(SHIPPED), Times(), "r")

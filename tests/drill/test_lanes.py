@@ -63,7 +63,7 @@ def test_a_fault_that_cannot_be_injected_has_a_note_and_no_verdict():
 
 
 def test_blocks_of_ports_never_overlap_and_are_free():
-    """What is lent is not lent again until it is given back, and a block with a port in use is passed over."""
+    """A block is not handed out again until it is returned. A block with a port in use is skipped."""
     blocks = PortBlocks(free_ports(3 * BLOCK)[0])
     first = blocks.take()
     with socket.create_server(("127.0.0.1", first + BLOCK + 7)):
@@ -75,7 +75,7 @@ def test_blocks_of_ports_never_overlap_and_are_free():
 
 
 def test_no_ports_are_an_error_with_a_remedy():
-    """Where no block is free the message names the option that looks elsewhere."""
+    """If no block is free, the message names the option for another range."""
     with pytest.raises(NoPorts, match="--port-base"):
         PortBlocks(65_400).take()
 
@@ -156,7 +156,7 @@ def test_churn_passes_only_with_heartbeats_and_without_alerts(changed, word):
 
 
 def test_churn_ignores_notifications_from_before_its_start():
-    """A cluster whose start was told is judged by what comes after; what comes amid a deed is counted."""
+    """Notifications from before the churn do not count. Those that arrive during an action do."""
     clock = ManualClock()
     observer = SimpleNamespace(notifications=2, watchdogs=5, traces=lambda: ())
 

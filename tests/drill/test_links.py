@@ -154,7 +154,7 @@ def test_a_black_hole_is_silent_and_delivers_after_healing(relays):
 
 
 def test_a_connection_made_into_a_black_hole_is_answered_after_healing(relays):
-    """What it said meanwhile arrives."""
+    """The data that it sent meanwhile arrives."""
     relays.cut_pairs(relays.routes, Cut.BLACKHOLE)
     with connect(relays, "a", "b") as connection:
         connection.sendall(b"early\n")
@@ -180,7 +180,7 @@ def test_a_connection_that_is_closed_in_a_black_hole_is_dropped(relays):
 
 
 def test_a_dead_target_ends_the_connection(relays):
-    """Where nobody listens behind a relay, the near side sees the end of its connection."""
+    """If nobody listens behind a relay, the caller's connection is closed."""
     with socket.create_connection(("127.0.0.1", relays.routes["a", "b"]), timeout=ANSWER_SECONDS) as connection:
         received = b"?"
         with suppress(ConnectionError):

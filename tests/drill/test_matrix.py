@@ -41,7 +41,7 @@ def test_every_fault_has_a_known_size():
 
 
 def test_a_silent_fault_is_left_alone_for_a_while():
-    """What must bring nothing lasts long enough for several scrapes and evaluations to see it."""
+    """A fault that must stay silent lasts for several scrapes and evaluations."""
     silent = [fault for fault in FAULTS if not any(fault.arrives.values())]
 
     assert len(silent) >= 10
@@ -143,7 +143,7 @@ def test_the_list_shows_every_fault_and_its_alerts():
     [(LEADER, (1, 1)), (MINORITY, (1, 2)), (MAJORITY, (2, 3)), (MAJORITY_WITH_LEADER, (2, 3)), (ALL_SERVERS, (3, 5))],
 )
 def test_servers_are_chosen_by_their_role(who, counts):
-    """As many as the share says, the leader among them exactly when it should be."""
+    """The number follows the share, and the leader is among them exactly when it should be."""
     for size, count in zip(SIZES, counts, strict=True):
         servers = [f"server-{number}" for number in range(1, size + 1)]
 
@@ -177,7 +177,7 @@ def test_the_same_seed_makes_the_same_choice():
 
 
 def test_the_page_of_the_drill_names_its_commands():
-    """What docs/contributing/drill.md shows are options of the command."""
+    """The options in docs/contributing/drill.md exist."""
     page = Path("docs/contributing/drill.md").read_text(encoding="utf-8")
     options = {name for parameter in drill_command.params for name in parameter.opts + parameter.secondary_opts}
 

@@ -121,9 +121,7 @@ def test_every_connection_works_before_a_cut(world):
 
 @pytest.mark.parametrize("opens", ["open", "open6"])
 def test_one_client_is_cut_at_a_port_that_all_share(world, opens):
-    """
-    Who calls is told by the process: an isolated client hears nothing, over an old connection or a new one; others do.
-    """
+    """The process identifies the caller. An isolated client gets no answer, on an old or a new connection. Other clients do."""
     if opens == "open6" and not Path("/proc/net/tcp6").exists():
         pytest.skip("this machine has no IPv6")
     agents, network = world
@@ -182,7 +180,7 @@ def test_an_isolated_server_is_cut_from_peers_and_clients_and_still_scraped(worl
 
 
 def test_a_cut_one_way_leaves_the_other(world):
-    """What one server sends over connections of its own is lost, what others send to it arrives."""
+    """Data on the server's own connections is lost, while data that others send to it arrives."""
     agents, network = world
     routes = network.routes
 
@@ -234,7 +232,7 @@ def test_a_gossip_packet_comes_from_the_relay_of_its_sender(world, gossips):
 
 
 def test_gossip_is_cut_with_the_rest(world, gossips):
-    """What a server sends to another is lost when that way is cut, as packets and as streams; the way back is open."""
+    """A cut in one direction drops its packets and streams. The other direction stays open."""
     agents, network = world
     one, two = gossips
     doors = {name: ("127.0.0.1", port + 1) for name, port in network.routes.rpc.items()}
@@ -252,7 +250,7 @@ def test_gossip_is_cut_with_the_rest(world, gossips):
 
 
 def test_no_two_relays_share_a_port(world):
-    """Every port is told once, a server's three in a row."""
+    """Each port is used once. A server has three consecutive ports."""
     _, network = world
     routes = network.routes
 

@@ -17,7 +17,7 @@ FIELDS = Path("docs/contributing/drill.md")
 
 
 class Balanced(HTMLParser):
-    """Checks that elements are closed in order, and keeps what is said and referred to."""
+    """Checks that elements are closed in order, and keeps the text and the links."""
 
     def __init__(self):
         super().__init__()
@@ -58,9 +58,7 @@ def test_the_terminal_output_fits_120_columns():
 
 
 def test_the_lines_of_a_fault_list_its_notifications():
-    """
-    Expected and received stand side by side with the seconds of each step; what came beside it has a line of its own.
-    """
+    """Expected and received alerts are side by side, with the seconds of each step. Each extra alert has its own line."""
     leak = text.run_lines(examples.runs()[3])
 
     assert [
@@ -88,7 +86,7 @@ def test_the_lines_of_a_fault_list_its_notifications():
     ],
 )
 def test_each_kind_of_run_is_explained(number, words):
-    """Silence, lateness, no end, an alert that the build lacks and a fault that cannot be made are said in words."""
+    """There are words for a silent fault, a late alert, a missing end, an alert that the build lacks and a skipped fault."""
     assert words in "\n".join(text.run_lines(examples.runs()[number]))
 
 
@@ -99,7 +97,7 @@ def test_a_scoreboard_of_the_first_release_opens_whole():
 
 
 def test_json_has_every_field():
-    """What is written is read back the same, with verdicts as words."""
+    """The written JSON reads back unchanged, with verdicts as words."""
     board = examples.board()
 
     assert board == from_json(to_json(board))
@@ -107,7 +105,7 @@ def test_json_has_every_field():
 
 
 def test_a_repeated_fault_replaces_its_earlier_runs():
-    """Of a fault on one size all runs are replaced, the others stay where they are, and what is new comes last."""
+    """All runs of that fault and size are replaced. The others keep their place, and new ones come last."""
     earlier = examples.board(
         [
             examples.run("a", Grade.MISSING),
@@ -205,7 +203,7 @@ def test_the_web_page_is_self_contained():
 
 
 def test_the_page_shows_every_run_with_its_verdict():
-    """Names and verdicts stand in it, and what is written by others is escaped."""
+    """The page has the names and verdicts, and foreign text is escaped."""
     parser = Balanced()
     page = html.board_html(examples.board())
     parser.feed(page)
@@ -252,9 +250,7 @@ def test_an_empty_scoreboard_can_be_shown(render):
 
 
 def test_repeated_faults_have_a_spread():
-    """
-    Minimum, median, p95 and maximum of receipt over the runs of one fault; what did not arrive is counted, not averaged.
-    """
+    """It has the minimum, median, p95 and maximum time to receipt. Missing notifications are counted, and not averaged."""
     made = [
         examples.run(
             "risk",

@@ -24,10 +24,7 @@ def stage(tmp_path, monkeypatch):
 
 
 def test_all_servers_are_restarted_with_the_leader_last(stage):
-    """
-    A leader that is restarted first hands over to one that is restarted next: an election for each is a fault of its
-    own, and is told.
-    """
+    """A leader that is restarted first can hand over to the next server to restart. An election for each would raise an alert."""
     NoSchedulers(jobs=0).inject(stage)
     taken = list(stage.restarted)
     stage.reconfigure_all()
@@ -37,7 +34,7 @@ def test_all_servers_are_restarted_with_the_leader_last(stage):
 
 
 def test_nothing_is_restarted_that_was_not_changed(stage, monkeypatch):
-    """Where there is nothing to take back, no leader is asked for: there may be none."""
+    """With nothing to restore, the leader is not asked for, because there may be none."""
     monkeypatch.setattr(stage.cluster, "leader", lambda: pytest.fail("asked for the leader"))
 
     stage.reconfigure_all()

@@ -149,7 +149,7 @@ PAGE = Played(LOST, pending=4.0, firing=10.0, told=15.0, over=90.0, told_over=13
 
 
 def test_a_fault_is_healed_after_its_alerts_arrive_and_ends_when_they_resolve():
-    """Watchers anew, health, injection, the page, healing, and quiet; the times of each are kept."""
+    """The steps are: new monitoring, health, injection, the page, healing and quiet. The time of each is kept."""
     ran, stage = run(fault(one(LOST)), PAGE)
 
     assert Grade.OK is ran.verdict
@@ -227,7 +227,7 @@ def test_alerts_that_never_end_are_unresolved():
 
 
 def test_a_fault_that_cannot_be_injected_is_undone_and_skipped():
-    """What was half done is taken back, and the note says why."""
+    """A partial injection is undone, and the note says why."""
     ran, stage = run(fault(one(LOST), error=Unable("no compiler")))
 
     assert (Grade.SKIPPED, "no compiler") == (ran.verdict, ran.note)
@@ -235,7 +235,7 @@ def test_a_fault_that_cannot_be_injected_is_undone_and_skipped():
 
 
 def test_an_error_during_a_fault_becomes_its_note():
-    """An error amid a fault is its note, and the stage counts as one that is not quiet."""
+    """The stage then counts as not quiet."""
     ran, _ = run(fault(one(LOST), error=LocalError("server-1 does not run")))
 
     assert (Grade.MISSING, "server-1 does not run", None) == (ran.verdict, ran.note, ran.quiet_at)

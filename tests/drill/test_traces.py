@@ -69,7 +69,7 @@ def test_a_repeated_notification_is_no_news():
 
 
 def test_an_alert_of_two_subjects_is_over_when_both_are():
-    """The end is told when the last open subject is resolved, and not before."""
+    """The end is reported when the last open subject is resolved, and not before."""
     traces = begun()
     traces.received(told(1_010.0, alert("A"), alert("A", subject="2")))
     traces.received(told(1_050.0, alert("A", "resolved")))
@@ -81,7 +81,7 @@ def test_an_alert_of_two_subjects_is_over_when_both_are():
 
 
 def test_an_alert_that_returns_after_its_end_is_news():
-    """An alert that starts anew within a fault is a second notification."""
+    """An alert that starts again within a fault is a second notification."""
     traces = begun()
     traces.received(told(1_010.0, alert("A")))
     traces.received(told(1_020.0, alert("A", "resolved")))

@@ -50,7 +50,7 @@ BAD_YAML = {
     "a control character": (lambda: "a: b\nc: \x1b", "control character"),
     "a password as an alias": (lambda: f"password: *{SECRET}", "an alias has no anchor; if a value begins with"),
 }
-"""By name, what makes the text, and words of its refusal."""
+"""By name: a function that makes the text, and words of its refusal."""
 
 BAD_TOKENS = {
     "two tokens": f"Secret ID = {SECRET}\nSecret ID = {SECRET[::-1]}\n".encode(),

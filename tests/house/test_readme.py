@@ -1,4 +1,4 @@
-"""What the README and the pages that it leads to say is so."""
+"""The README and the pages that it links to are true."""
 
 import re
 import tomllib
@@ -20,7 +20,7 @@ SETTINGS = (ROOT / "docs/reference/settings.md").read_text(encoding="utf-8")
 
 
 def test_the_example_of_outrider_yaml_is_accepted(tmp_path):
-    """What a newcomer copies builds."""
+    """The example that a newcomer copies builds."""
     example = re.search(r"```yaml\n(.*?)```", SETTINGS, re.DOTALL)[1]
     file = tmp_path / "outrider.yaml"
     file.write_text(example)
@@ -29,7 +29,7 @@ def test_the_example_of_outrider_yaml_is_accepted(tmp_path):
 
 
 def test_every_example_of_settings_is_accepted():
-    """What the page of the settings shows can be added to the first example, or stands alone where it has clusters."""
+    """Each example in the reference can be added to the first one, or is complete if it has clusters."""
     first = re.search(r"```yaml\n(.*?)```", SETTINGS, re.DOTALL)[1]
     guides = "".join((ROOT / f"docs/operate/{name}.md").read_text("utf-8") for name in ("change", "serve"))
     examples = re.findall(r"```yaml\n(.*?)```", SETTINGS + guides, re.DOTALL)[1:]

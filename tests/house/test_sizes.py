@@ -49,10 +49,10 @@ def test_only_the_clock_module_imports_time():
 
 
 def test_nothing_is_left_for_later_in_the_source():
-    """What is not done stands in an issue, not in the source."""
+    """Open work belongs in an issue."""
     assert [] == _with(r"\b(TODO|FIXME|XXX|NotImplementedError)\b")
 
 
 def test_pickle_is_imported_nowhere():
-    """What can carry code is on no wire and on no disk."""
+    """A format that can carry code is neither sent nor stored."""
     assert [] == _with(r"^\s*(import|from) (pickle|marshal|shelve)\b")

@@ -39,7 +39,7 @@ PATIENT = 2
 PATIENCE_SECONDS = 20.0
 ANSWER_SECONDS = 1.5
 CALLS_A_SECOND = 20.0
-"""Of each client at most."""
+"""The limit for each client."""
 
 SETTLED = 0.8
 """How often a client asks the server that answered last, and not any: or all would mostly wait for one that is paused."""
@@ -58,7 +58,7 @@ SETTLED_SECONDS = 60.0
 
 @dataclass(frozen=True)
 class Hit:
-    """What a fault did: terms before and after it, and how many calls brought no answer meanwhile."""
+    """The effect of a fault: the terms before and after it, and how many calls got no answer meanwhile."""
 
     fault: str
     server: str
@@ -134,7 +134,7 @@ def isolated(world, leader):
 
 
 def mute(world, leader):
-    """What the leader sends arrives nowhere, and it hears the others."""
+    """The leader's messages are lost, while it receives those of the others."""
     world.network.cut_one_way([leader.name], world.others(leader), Cut.BLACKHOLE)
     world.over.wait(CUT_SECONDS)
     world.network.mend()
@@ -142,7 +142,7 @@ def mute(world, leader):
 
 
 def unreachable(world, leader):
-    """The others hear the leader, and it hears nobody."""
+    """The others receive the leader's messages, while it receives none."""
     world.network.cut_one_way(world.others(leader), [leader.name], Cut.BLACKHOLE)
     world.over.wait(CUT_SECONDS)
     world.network.mend()
@@ -150,7 +150,7 @@ def unreachable(world, leader):
 
 
 def all_killed(world, _leader):
-    """Every server dies at one time: what was acknowledged must be on their disks."""
+    """All servers die at once. Every acknowledged write must be on their disks."""
     for agent in world.agents:
         agent.kill()
     for agent in world.agents:
@@ -215,7 +215,7 @@ class Client(threading.Thread):
             if "Connection refused" in str(error):
                 self._count("refused")
                 return
-        # Whatever else came back, or nothing: it may have happened, or happen yet.
+        # After any other answer, or none, the write may have happened, or may still happen.
         self._count("written" if operation.returned < float("inf") else "unknown")
         self._world.history.append(operation)
 

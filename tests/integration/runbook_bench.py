@@ -314,7 +314,7 @@ class Bench:
             over.set()
             thread.join()
 
-    # What watches.
+    # The monitoring programs.
 
     @property
     def _outrider_yaml(self):
@@ -344,7 +344,7 @@ class Bench:
             self.pause(0.3)
 
     def post_alert(self, severity):
-        """Tell Alertmanager of an alert of its own group, which it has to notify."""
+        """Send Alertmanager an alert in its own group, which it must notify."""
         labels = {"alertname": "Errand", "severity": severity, "cluster": self.settings.cluster, "region": "errand"}
         _call("POST", f"{self.variables['ALERTMANAGER']}/api/v2/alerts", json=[{"labels": labels}]).raise_for_status()
 

@@ -52,7 +52,7 @@ def unseen_and_stale(bench):
     bench.put_job("wide", 3, cpu=bench.client_megahertz() * 6 // 10)
     # Starting a task needs descriptors, so the limit is lowered only after that.
     wait_until(lambda: len(bench.nodes_of("wide")) == 3, SHOWN_SECONDS_MAX, "wide runs")
-    # A follower: what the leader says has to arrive.
+    # Choose a follower, because the leader's metrics must arrive.
     cached = bench.followers()[0]
     bench.proxy.freeze(bench.agent_url(cached))
     bench.rebuild(servers=bench.servers(behind_proxy=cached))
@@ -207,7 +207,7 @@ def metrics_off(bench):
 
 @contextmanager
 def no_targets(bench):
-    """What discovers the servers for Prometheus finds none."""
+    """The discovery finds no servers for Prometheus."""
     file = bench.config / "prometheus.yml"
     document = yaml.safe_load(file.read_text())
     (servers,) = (job for job in document["scrape_configs"] if job["job_name"] == "nomad-server")
@@ -448,7 +448,7 @@ class Fault:
 
     @property
     def name(self):
-        """What the fault is called."""
+        """The name of the fault."""
         return self.make.__name__
 
 

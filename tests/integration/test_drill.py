@@ -111,7 +111,7 @@ def test_an_interrupted_drill_ends_its_cluster(tmp_path, prometheus_tools, numbe
 
 @pytest.mark.proof
 def test_healthy_change_is_silent(tmp_path, prometheus_tools):
-    """A third of a minute of churn ends with 0 and a sign of life; what was done is told with its time."""
+    """Twenty seconds of churn exit with 0 and a heartbeat. Each action is printed with its time."""
     finished = subprocess.run(
         command("--churn", "0.3", out=tmp_path, tools=prometheus_tools),
         capture_output=True,
@@ -135,7 +135,7 @@ def stage(tmp_path_factory):
 
 
 def test_clients_of_a_drill_are_drained_and_restored(stage):
-    """A drain that cannot end lasts until it is healed; one of churn ends by itself, and neither is told to anybody."""
+    """A blocked drain lasts until it is healed, and a drain of churn ends by itself. Neither notifies anybody."""
     before = stage.observer.notifications
     action = find("drained-too-long").action
 

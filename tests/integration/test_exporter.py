@@ -1,4 +1,4 @@
-"""`serve` beside a real agent: what it says is what the agent says of itself, and a paused agent costs only its own."""
+"""`serve` beside real agents exports their own values, and a paused agent loses only its own series."""
 
 import subprocess
 

@@ -1,4 +1,4 @@
-"""`serve` reaches the Alertmanager of a real Prometheus, or somebody hears that it does not. Nomad is real too."""
+"""`serve` reaches the Alertmanager of a real Prometheus, or somebody is notified that it does not. Nomad is real too."""
 
 import json
 import re

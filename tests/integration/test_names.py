@@ -232,7 +232,7 @@ def test_a_silence_from_a_runbook_is_for_that_name_alone(tmp_path):
 
 
 def test_a_link_to_a_dashboard_holds_the_whole_name(alerts):
-    """That of an alert, and that from one dashboard to another, which Grafana encodes only when it is asked to."""
+    """This covers the link of an alert, and one between dashboards, which Grafana encodes only on request."""
     for number, name in enumerate(NAMES):
         link = urlsplit(alerts["NomadJobDown", number]["annotations"]["dashboard"])
         assert [name] == parse_qs(link.query)["var-job"]
@@ -271,7 +271,7 @@ class Shown(HTMLParser):
 
 
 def in_slack(text):
-    """Return Slack's mark-up as HTML: whatever stands in angle brackets is a link or a mention."""
+    """Return Slack's mark-up as HTML. Anything in angle brackets is a link or a mention."""
     return Shown(
         re.sub(r"<([^|>]*)\|?([^>]*)>", lambda found: f'<a href="{html.escape(found[1])}">{found[2]}</a>', text)
     )
@@ -390,7 +390,7 @@ def test_a_notification_differs_only_by_the_name(notified):
 
 
 def test_a_notification_has_the_commands_and_links_of_its_alert(notified, alerts):
-    """What a reader copies is what the shell got above, and the silence is for exactly this job."""
+    """The command that a reader copies is the one that the shell got above. The silence covers exactly this job."""
     for field in ("mail text", "mail page", "slack text", "markdown description", "telegram", "pagerduty firing"):
         for number, name in enumerate(NAMES):
             shown = notified[field, "CRITICAL", "job", number]

@@ -15,7 +15,7 @@ CHANGES = 10
 TOLD_SECONDS_MAX = 240
 """Several times as long as the rules promise: this machine may be busy."""
 BROUGHT = {"NomadQuorumAtRisk", "NomadQuorumLost"}
-"""By the first dead server and by the second, in the order of the alphabet."""
+"""By the first and the second dead server, in alphabetical order."""
 
 
 @pytest.fixture

@@ -166,7 +166,7 @@ def test_the_silence_of_a_region_leaves_out_its_pages(single):
 
 
 def test_a_region_without_labels_leaves_the_alerts_of_others_alone(single):
-    """Where alerts name neither cluster nor region, another team's warning at the same Alertmanager still comes."""
+    """If alerts name neither cluster nor region, another team's warning at the same Alertmanager still arrives."""
     single.file.write_text(single.file.read_text() + 'labels: {cluster: "", region: ""}\n')
     done = single.outrider("silence", "--region", "global", "--for", "2h")
     now = datetime.now(UTC)
@@ -180,7 +180,7 @@ def test_a_region_without_labels_leaves_the_alerts_of_others_alone(single):
 
 
 def test_a_pair_knows_each_others_silences_and_notifies_once(alertmanager, tmp_path):
-    """Of two Alertmanagers one notifies, a silence holds on both, and when the first is gone the second answers."""
+    """One of two Alertmanagers notifies, and a silence applies to both. When the first is gone, the second answers."""
     with ExitStack() as stack:
         pair, (first, _) = world(stack, alertmanager, tmp_path, 2)
         wait_until(lambda: 2 == len(get(pair.ports[0], "status")["cluster"]["peers"]), 60, "they know each other")

@@ -35,7 +35,7 @@ def subject_of(job):
 
 
 def truth_of(record, troubles, audience):
-    """Every audience has the same outages, but must hear only of its own."""
+    """Every audience has the same outages, but must be notified only of its own."""
     jobs = {name: _JobHistory(name, record, troubles, audience).truth() for name in record.needs}
     cluster = [_of_quorum(record, troubles), _of_risk(record, troubles), _of_many_clients(record, troubles)]
     subjects = [

@@ -24,7 +24,7 @@ from telemetry.shared.scraped import read_exposition
 from tests.telemetry.both_ways import series_by_name
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
-# What the measured cluster had: 7 task groups, 3 allocations that were to be rescheduled, 4 tasks on the client.
+# The measured cluster had 7 task groups, 3 allocations that awaited rescheduling, and 4 tasks on the client.
 MEASURED = ClusterSize(servers=3, clients=2, jobs=7, allocations=8, waiting=3)
 ROLES = {"leader": Role.SERVER, "follower": Role.SERVER, "client": Role.CLIENT}
 
@@ -61,7 +61,7 @@ def test_no_more_is_recorded_than_predicted(role):
         (rpc.RPC_QUERY, Per.AGENT, {}, Role.AGENT, 1),
         (outrider.SINK_DROPPED_TOTAL, Per.SINK, {}, Role.AGENT, 3),
         (outrider.EVALUATION_DURATION_SECONDS, Per.SCHEDULER, {}, Role.AGENT, 5),
-        # An agent says its own term, an exporter that of all five; what it says of itself it says once.
+        # An agent exports its own term, and an exporter those of all five servers. Its own series count once.
         (outrider.RAFT_TERM, Per.AGENT, {"servers": 5}, Role.AGENT, 1),
         (outrider.RAFT_TERM, Per.AGENT, {"servers": 5}, Role.EXPORTER, 5),
         (exporter.INFO, Per.AGENT, {"servers": 5}, Role.EXPORTER, 1),

@@ -36,7 +36,7 @@ class Restart(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Restarts:
-    """What a restart does to each client, by ID. That of a *fragile* one can fail allocations with Nomad services."""
+    """The effect of a restart on each client, by ID. Restarting a *fragile* client can fail allocations with Nomad services."""
 
     of_clients: Mapping[str, Restart]
     fragile: Collection[str] = ()

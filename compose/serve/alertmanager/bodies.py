@@ -51,7 +51,7 @@ class Outgoing(NamedTuple):
     since: float = 0.0
     """When the trouble of its incident began."""
     silenced: Sequence[Post] = ()
-    """Of an end: the alerts of its incident that Alertmanager leaves out of the message."""
+    """Only an end has these: the alerts of its incident that Alertmanager leaves out of the message."""
 
     @property
     def is_late(self) -> bool:

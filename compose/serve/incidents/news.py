@@ -20,7 +20,7 @@ class News:
     """The part of *down* that no message has named."""
     over: Sequence[Member] = ()
     dropped: Sequence[Member] = ()
-    """What an end leaves out although it has ended: a warning that is inhibited or in doubt, or a job in a deployment."""
+    """The ended members that an end leaves out: a warning that is inhibited or in doubt, or a job in a deployment."""
     moved: Sequence[Member] = ()
     """The members that an end leaves to their own pages."""
     is_first: bool = False

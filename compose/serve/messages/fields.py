@@ -61,7 +61,7 @@ class Message:
     link: str = ""
     alert: str = ""
     name: str = ""
-    """What stands for its subject in a list."""
+    """The name of its subject in a list."""
     end: AlertEnd | None = None
     is_of_incident: bool = False
     """Whether it speaks for every alert of a shared incident."""

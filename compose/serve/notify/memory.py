@@ -28,7 +28,7 @@ log = logging.getLogger("outrider.serve")
 
 STARTING_SECONDS = 300.0
 UNSENT_MAX = 1_000
-"""The most incidents that are over, and of which a service still has to hear."""
+"""The limit on ended incidents that still owe a service a message."""
 _NOBODY = ""
 """The audience of a `serve` that has never had a service."""
 _NOT_BLIND = {None, StaleReason.NO_LEADER, StaleReason.STARTING}

@@ -35,7 +35,7 @@ UNSENT_SECONDS = 5.0
 
 @dataclass(slots=True)
 class Standings:
-    """The members of an incident that one service has to hear of, by their health."""
+    """The members of an incident that one service must be notified of, by their health."""
 
     still: list[Member] = field(default_factory=list)
     """They were called down, and are."""
@@ -256,7 +256,7 @@ def _notifies_anyway(told: Told, standings: Standings, now: float) -> bool:
 def _is_early(incident: Incident, told: Told, standings: Standings, present: Present) -> bool:
     if _has_early_join([*standings.new, *standings.missed], incident, told):
         return True
-    # No update calls a group over while another one of its job is down. Only this message can tell of its outage.
+    # No update calls a group over while another one of its job is down. Only this message can report its outage.
     if any(present.is_second_outage(member.record) for member in standings.new):
         return True
     if any(member.record.ended_at < told.changed_at for member in (*standings.over, *standings.missed)):

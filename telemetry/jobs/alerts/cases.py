@@ -321,7 +321,7 @@ class WarningEvaluator[Case: JobCase]:
     bad: Callable[[Case, AlertRecord | None], Finding | None]
     """Takes the subject's open record too, if it has one."""
     good: Callable[[Case, AlertRecord], bool | Ending]
-    """Returns True for a recovery. It needs evidence that the subject works: the absence of a fault is none."""
+    """Returns True for a recovery. That needs evidence that the subject works, and not only the absence of a fault."""
     repaired: Callable[[Case, AlertRecord], bool] | None = None
     """For an evaluator whose *good* needs the whole group: whether the record's own fault is over."""
     jobs: Callable[[Mapping[JobKey, JobState], Moment], Iterable[JobKey]] | None = None

@@ -22,7 +22,7 @@ def last_break(group: Group) -> Break | None:
         return start_of_outage(timeline, group.status.since)
     if not group.failures.streaks and timeline.counts.serving >= timeline.counts.asked:
         return None
-    # What broke before its slot last recovered explains nothing.
+    # A fault from before the slot's last recovery is no cause.
     recovered_at = _last_recoveries(group)
     broken = [each for each in timeline.allocations if _broke_at(each) and _broke_at(each) >= recovered_at[each.slot]]
     if not broken:

@@ -1,4 +1,4 @@
-"""What may be read of an allocation's directory, and what of it may not."""
+"""The files of an allocation that the API may read, and those that it may not."""
 
 import os
 import random
@@ -54,7 +54,7 @@ def test_odd_names_are_shown_and_too_many_entries_are_refused(directory, monkeyp
 
 
 def test_only_a_listing_records_its_duration(directory):
-    """One observation for each list, be it that it is refused, and none for other looks."""
+    """Each listing is observed once, even a refused one. Other reads are not observed."""
     clock = ManualClock(10.0)
     registry = Registry(clock)
     files = AllocFiles(directory, registry, clock)
@@ -81,9 +81,7 @@ def test_no_path_leaves_the_allocation_directory(directory, path):
 
 
 def test_secrets_pipes_and_missing_logs_are_refused(directory):
-    """
-    Secrets stay with the task, also by way of a link; a pipe would hold the reader up for ever; others are not there.
-    """
+    """Secrets are refused, also through a link. A pipe would block the reader. An unknown task or log is an error."""
     secrets = directory.secrets("web")
     (secrets / "token").write_text("5ec7e7")
     (directory.local("web") / "link").symlink_to(secrets / "token")

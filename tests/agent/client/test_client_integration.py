@@ -116,7 +116,7 @@ async def test_a_client_that_leaves_strands_no_task(tmp_path, job_type, is_repla
 
 
 async def test_a_task_runs_with_its_environment_and_completes(tmp_path):
-    """A command of a batch job gets Nomad's environment and interpolation, and its end is told with code and events."""
+    """A command of a batch job gets Nomad's environment and interpolation. Its end is reported with code and events."""
     leader = Leader()
     async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
         node = agent.node()
@@ -132,7 +132,7 @@ async def test_a_task_runs_with_its_environment_and_completes(tmp_path):
 
 
 async def test_a_task_gets_the_log_limits_of_its_job(tmp_path):
-    """Of a burst, the newest files stay."""
+    """After a burst of output, the newest files stay."""
     leader = Leader()
     async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
         limits = LogConfig(max_files=2, max_file_size_mb=1)
@@ -152,9 +152,7 @@ HEEDING = "(trap '' USR1; exec sleep 300) & trap 'exit 7' USR1; while :; do slee
     [(HEEDING, {"kill_signal": "SIGUSR1"}, 7), (IGNORING, {"kill_timeout": SECOND_NS // 5}, 137)],
 )
 async def test_a_task_is_stopped_with_its_signal_and_its_children_with_it(tmp_path, script, settings, code):
-    """
-    A stop sends the task's signal, and SIGKILL when its kill_timeout is over; what is left in its group is killed.
-    """
+    """A stop sends the task's signal, and SIGKILL after its kill_timeout. The rest of its process group is killed."""
     leader = Leader()
     async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
         script = f"sleep 301 & echo $! > {tmp_path}/child; {script}"

@@ -156,7 +156,7 @@ STEPS = {
 
 @pytest.mark.parametrize("name", STEPS)
 def test_each_event_leads_to_its_phase(name):
-    """Of a batch task: the phase, whether it has failed, and the last event that is told of it."""
+    """Each case has the phase of a batch task, whether it has failed, and its last event."""
     events, phase, failed, told = STEPS[name]
 
     stage = Stage(BATCH).post(*events)
@@ -182,7 +182,7 @@ RESUMED = {
 
 @pytest.mark.parametrize("name", RESUMED)
 def test_a_new_agent_resumes_a_task_from_its_stored_phase(name):
-    """By what the last one had noted, and by the process that the driver finds or not."""
+    """The phase follows from the stored state, and from whether the driver finds the process."""
     events, found, phase, effects = RESUMED[name]
 
     stage = Stage(life=Stage().post(Begin(), *events).life).resume(found)

@@ -1,4 +1,4 @@
-"""What tasks watch: shared, over few connections, and never with the token of another."""
+"""Tasks share their watches over few connections, and never use the token of another task."""
 
 import asyncio
 import contextlib

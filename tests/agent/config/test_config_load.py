@@ -61,9 +61,7 @@ def test_dev_mode_is_server_and_client_on_loopback():
 
 
 def test_a_typical_production_file_loads_with_one_warning():
-    """
-    A typical production file of Nomad loads; what has no effect yet is one warning with file and line of each key.
-    """
+    """One warning lists the keys without effect, each with its file and line."""
     path = DATA / "production-server.hcl"
 
     loaded = load([path], AgentFlags(), {}, HOST)
@@ -158,7 +156,7 @@ def test_an_empty_value_does_not_override(tmp_path):
 
 
 def test_a_later_plugin_block_replaces_the_earlier_one(tmp_path):
-    """A later block for raw_exec replaces the earlier one: what it leaves out is off again."""
+    """A later block for raw_exec replaces the earlier one, so the options that it leaves out are off again."""
     on = CLIENT + 'plugin "raw_exec" { config { enabled = true } }\n'
 
     assert load_text(tmp_path, on).config.raw_exec_enabled
@@ -239,9 +237,7 @@ def test_the_flag_retry_join_replaces_the_list_of_the_file(tmp_path, join):
     ids=["empty values are defaults", "bounds are inclusive", "relays before rpc and raft"],
 )
 def test_values_at_their_limits_are_accepted(tmp_path, text, read, wanted):
-    """
-    No schedulers named are all of them and a multiplier of 0 is 1, as in Nomad; what is advertised need not be bound.
-    """
+    """As in Nomad, an empty list of schedulers means all, and a multiplier of 0 means 1. An advertised address need not be bound."""
     assert wanted == read(load_text(tmp_path, text).config)
 
 
@@ -465,7 +461,7 @@ def test_all_problems_of_all_files_are_reported_at_once(tmp_path):
     ],
 )
 def test_the_error_about_an_environment_variable_names_it(tmp_path, environ, message):
-    """What the environment gets wrong is said of the variable, not of a file."""
+    """The error names the variable, and no file."""
     assert message == error_of(tmp_path, LONE_SERVER, environ=environ)
 
 
@@ -477,9 +473,7 @@ def test_the_error_about_an_environment_variable_names_it(tmp_path, environ, mes
     ],
 )
 def test_a_file_that_cannot_be_read_is_an_error(tmp_path, content, message):
-    """
-    A typing error in -config does not start an agent with defaults; bytes that are no text are told with their line.
-    """
+    """A mistyped -config does not start an agent with defaults. Bytes that are not text are reported with their line."""
     path = tmp_path / "a.hcl"
     if content:
         path.write_bytes(content)
@@ -520,7 +514,7 @@ MINE, OTHER = ("10.1.2.3:4648", "10.1.2.3:4649", True), ("10.0.0.9:4648", "10.0.
     ids=["on one machine", "IPv6", "the system's ports", "by address", "by host", "by address and port", "by name"],
 )
 def test_a_server_finds_itself_among_the_servers(tmp_path, text, wanted):
-    """By its address, the machine's name or its own; a serf port implies the raft port after it."""
+    """It matches its address, its host name or its node name. The Raft port is the one after the serf port."""
     servers = server_addresses(load_text(tmp_path, text).config)
 
     assert wanted == [(server.serf, server.raft, server.is_self) for server in servers]
@@ -537,7 +531,7 @@ def test_one_address_is_enough_where_more_servers_are_expected(tmp_path):
 
 
 def test_this_host_knows_its_name_and_addresses():
-    """What the machine says of itself can be asked, loopback included."""
+    """The addresses include loopback."""
     host = this_host()
 
     assert host.cpu_count >= 1

@@ -1,4 +1,4 @@
-"""The links between servers: who is let in, what is refused, what a relay in between changes."""
+"""The links between servers: accepted peers, refusals, and the effect of a relay."""
 
 import socket
 import threading
@@ -66,7 +66,7 @@ def test_two_servers_connect_and_exchange_messages(linked):
     ],
 )
 def test_a_mismatched_hello_is_refused(linked, changed, reason):
-    """Another region or version, this server's own id and a stranger hear who is here and why not, and get no further."""
+    """The refusal names this server and the reason: another region or version, this server's own ID, or an unknown peer."""
     port = free_port()
     links, ear = linked("a", port, [1] if changed else [])
     hello = msgspec.structs.replace(hello_of("id-b", "b", ("127.0.0.1:1", ""), "global"), **changed)
@@ -114,7 +114,7 @@ def test_a_malformed_message_of_a_peer_closes_its_connection(linked):
 
 
 def test_a_peer_that_does_not_read_is_dropped(linked, monkeypatch):
-    """What a peer leaves unread is held up to the limit, then its connection goes."""
+    """Unread data is buffered up to the limit, and then the connection is closed."""
     monkeypatch.setattr(transport, "SEND_BUFFER_BYTES_MAX", 1024 * 1024)
     a_port, b_port = free_port(), free_port()
     a, a_ear = linked("a", a_port, [b_port])
@@ -157,7 +157,7 @@ def test_an_address_in_use_is_a_configuration_error(linked):
 
 
 def test_idle_connections_of_one_host_do_not_lock_out_other_hosts(linked, monkeypatch):
-    """Of connections that say nothing those of the host with most of them give way: to another host, and to a peer."""
+    """The host with the most idle connections loses one, to make room for another host or a peer."""
     monkeypatch.setattr(transport, "INCOMING_MAX", 4)
     ports = [free_port(), free_port()]
     here, _ = linked("a", ports[0], [ports[1]])

@@ -66,7 +66,7 @@ async def test_a_plan_shows_the_changes_and_applies_none(start_server):
 
 
 async def test_a_plan_that_finds_no_room_says_why(start_server):
-    """What could not be placed is told as the evaluation would tell it."""
+    """The plan reports a failed placement as the evaluation would."""
     async with start_server() as server:
         plan = await call(server, changes.JOB_PLAN, changes.JobPlanRequest(job=job()))
 

@@ -1,4 +1,4 @@
-"""What a server answers: jobs, nodes, evaluations and plans, through the same door as everybody."""
+"""The endpoints for jobs, nodes, evaluations and plans, called as any client calls them."""
 
 import asyncio
 import dataclasses
@@ -85,7 +85,7 @@ def mark(server, name, eligibility):
 
 
 async def test_an_ineligible_node_keeps_its_work_and_gets_no_new(start_server):
-    """What runs there stays, what is new is blocked until the node is eligible again; the client hears of both."""
+    """Running allocations stay, and new ones are blocked until the node is eligible again. The client gets both changes."""
     async with start_server() as server:
         state = lambda: server.replicated.state  # noqa: E731 - said five times below
         beat = m.NodeUpdateStatusRequest(node_id=node("1").id, status="ready")
@@ -130,7 +130,7 @@ async def test_a_system_job_reaches_a_node_that_becomes_eligible(start_server):
 
 
 async def test_a_client_gets_only_its_own_allocations(start_server):
-    """Another client's allocation does not answer its query; one of its own does, and its own report of it does not."""
+    """Only a change of its own allocation answers the client's query, and not its own report of that change."""
     async with start_server() as server:
         for name in ("1", "2"):
             await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node(name)))
@@ -174,9 +174,7 @@ def _running(alloc):
 
 
 async def test_a_blocking_query_returns_when_its_table_changes(start_server):
-    """
-    It waits for news of nodes, and a job is none. What is newer than what the leader knew is fresh without another round.
-    """
+    """The query waits for nodes, so a new job does not wake it. A newer result needs no further confirmation of leadership."""
     async with start_server() as server:
         await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
         seen = await call(server, m.NODE_LIST, m.NodeListRequest())
@@ -226,7 +224,7 @@ async def test_a_read_is_answered_only_after_leadership_is_confirmed(start_serve
 
 
 async def test_a_blocking_query_for_a_missing_object_waits_its_full_time(start_server):
-    """Who waits for a deployment, of which there never is one, waits as long as was asked, whatever else changes."""
+    """The query is for a deployment that never exists. Other changes do not end its wait."""
     async with start_server() as server:
         waiting = asyncio.create_task(
             server.caller.call(m.STATUS_ABSENT, m.Request(min_query_index=1, max_query_time_seconds=0.3), 5)
@@ -315,7 +313,7 @@ async def test_objects_can_be_counted_listed_and_searched(start_server):
 
 
 async def test_a_search_returns_twenty_matches_and_reports_truncation(start_server):
-    """Of each context by itself."""
+    """The limit applies to each context."""
     async with start_server() as server:
         for number in range(21):
             await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job(f"web-{number:02}")))

@@ -172,7 +172,7 @@ async def test_without_encryption_there_is_no_keyring():
 
 
 async def test_a_join_stops_after_the_allowed_attempts():
-    """With retry_max the caller hears why."""
+    """With retry_max, the caller gets the reason."""
     async with staged() as stage:
         with socket.socket() as free:
             free.bind(("127.0.0.1", 0))
@@ -185,7 +185,7 @@ async def test_a_join_stops_after_the_allowed_attempts():
 
 
 async def test_a_join_resolves_a_name_and_reports_an_unknown_one():
-    """Names are resolved when they are joined; what cannot be resolved is an error beside the others."""
+    """Names are resolved at the join. An unknown name is reported as an error beside the other results."""
     async with staged() as stage:
         a = await stage.start("a")
         b = await stage.start("b", join=())
@@ -275,7 +275,7 @@ async def test_the_error_about_an_address_in_use_has_the_remedy():
 
 @pytest.mark.parametrize(("text", "reason"), [("abc", "base64"), (base64.b64encode(b"x" * 5).decode(), "5 bytes")])
 def test_a_bad_key_stops_the_start(text, reason):
-    """What encrypt must hold is said."""
+    """The error says which values `encrypt` accepts."""
     with pytest.raises(ConfigError, match=reason):
         Gossip(_settings("a", encrypt=text), random.Random(1), SystemClock(), Recorded())
 

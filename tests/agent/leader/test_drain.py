@@ -1,4 +1,4 @@
-"""What is due about clients that drain, and whole drains carried out against the real scheduler, without processes."""
+"""The steps that are due for draining clients, and whole drains with the real scheduler and without processes."""
 
 import random
 
@@ -171,7 +171,7 @@ def test_the_drain_ends_when_its_batch_work_finishes():
 
 
 def test_a_forced_drain_and_pending_allocations_move_at_once():
-    """Services, batch work and system jobs alike; a task that never starts would hold the drain for ever."""
+    """A forced drain moves services, batch work and system jobs alike. A task that never starts would block the drain."""
     work, everywhere = job("work", count=1, kind=JobType.BATCH), job("all", kind=JobType.SYSTEM)
     made = world(job("web", count=3), work, everywhere, nodes=1)
     made.drain(deadline_seconds=-1)
@@ -226,9 +226,7 @@ def test_the_drain_of_a_dead_node_is_complete():
 
 @pytest.mark.parametrize(("deadline", "due"), [(0, 1), (-1, 2)])
 def test_two_draining_nodes_share_max_parallel(deadline, due):
-    """
-    `max_parallel` is the group's; what the deadline of one client takes counts, and so does what is marked already.
-    """
+    """`max_parallel` applies to the group. Allocations that a deadline moves count, and so do those that are already marked."""
     made = world(job(count=4), nodes=2)
     assert {"n0": 2, "n1": 2} == {name: len(made.there(name)) for name in ("n0", "n1")}
     made.drain("n0", deadline_seconds=deadline)

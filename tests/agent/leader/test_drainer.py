@@ -1,4 +1,4 @@
-"""The leader's loop about drains: what it writes, when it wakes, and what it does when a write fails."""
+"""The leader's loop for drains: its writes, its wake-ups, and failed writes."""
 
 import pytest
 
@@ -57,7 +57,7 @@ def written(server, kind):
 
 
 async def test_a_drain_runs_to_completion():
-    """What runs is marked together with an evaluation of its job; when it has ended the drain is complete."""
+    """A running allocation is marked together with an evaluation of its job. The drain is complete when it has ended."""
     async with leading(before=work) as server:
         drain(server)
         await until(lambda: written(server, UpdateAllocDesiredTransition))

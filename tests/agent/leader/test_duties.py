@@ -39,7 +39,7 @@ AUTOPILOT = AutopilotConfig(max_trailing_logs=99, min_quorum=3)
 
 
 class Server:
-    """What surrounds the duties: commands are applied at once, unless *broken* says otherwise."""
+    """The surroundings of the duties. Commands are applied at once, unless *broken* says otherwise."""
 
     def __init__(self, **settings):
         self.state = State()
@@ -167,9 +167,7 @@ async def test_a_new_leader_restores_evaluations_and_heartbeats_from_the_state()
 
 @pytest.mark.parametrize("how", ["deposed", "restored"])
 async def test_a_former_leader_drops_its_evaluations_plans_and_timers(how):
-    """
-    After the lead is lost, and after a restore, evaluations, plans and deadlines are gone at once; callers are told so.
-    """
+    """A lost leadership or a restore drops all evaluations, plans and deadlines at once. Waiting callers get an error."""
     async with leading(lambda server: (server.node(), server.job())) as server:
         waiting = asyncio.create_task(server.duties.submit_plan(plan()))
         await asyncio.sleep(0)
@@ -187,7 +185,7 @@ async def test_a_former_leader_drops_its_evaluations_plans_and_timers(how):
 
 
 async def test_a_client_without_heartbeats_goes_down(caplog):
-    """After the fail-over time, with an event that says why; what could not be written is tried again a while later."""
+    """It goes down after the failover time, with an event that gives the reason. A failed write is retried later."""
     async with leading(Server.node) as server:
         server.clock.advance(29)
         await asyncio.sleep(0.05)
@@ -219,9 +217,7 @@ async def test_a_plan_has_an_unknown_outcome_if_leadership_is_lost_during_its_wr
 
 
 async def test_a_plan_waits_until_the_leader_has_applied_its_index():
-    """
-    What its scheduler knew the leader knows before it judges, and the wait is measured; it does not wait for ever.
-    """
+    """The leader first applies the index that the scheduler has seen. That wait is measured, and has a limit."""
     async with leading() as server:
         with pytest.raises(Overloaded, match="index 7 was not applied within 5 s"):
             await asyncio.wait_for(server.duties.submit_plan(plan(index=7)), 2)
@@ -233,7 +229,7 @@ async def test_a_plan_waits_until_the_leader_has_applied_its_index():
 
 
 async def test_a_bug_in_planning_fails_one_plan_and_not_the_next(monkeypatch):
-    """The loop is begun again, and its worker is told."""
+    """The loop restarts, and the plan's worker gets an error."""
     monkeypatch.setattr("agent.shared.tasks.PAUSE_SECONDS", 0.0)
     real, calls = module.evaluate_plan, []
 

@@ -1,4 +1,4 @@
-"""What a job asks for and does not get: refused where its tasks would be wrong without, told where they run."""
+"""Unsupported settings of a job are refused if its tasks need them, and otherwise get a warning."""
 
 import json
 from pathlib import Path
@@ -68,7 +68,7 @@ def test_an_unsupported_setting_that_tasks_need_is_refused(place, text, wanted):
     ],
 )
 def test_a_setting_without_effect_gets_a_warning(place, text, wanted):
-    """A job that runs without something is told what has no effect, as Nomad lists warnings."""
+    """The warning names the setting, in Nomad's format."""
     found = job(**{place: text})
 
     assert "" == refusal(found)

@@ -112,7 +112,7 @@ def test_any_data_opens_with_types_and_is_written_back_unchanged(seed):
     ],
 )
 def test_an_invalid_block_reads_as_its_defaults_and_keeps_its_data(field, data, typed):
-    """An empty block is none, and a list or map that is something else is empty."""
+    """An empty block counts as missing. A list or map of another type counts as empty."""
     group = TaskGroup(**{field: data})
 
     assert (typed, data) == (getattr(group, field), stored(group)[field])

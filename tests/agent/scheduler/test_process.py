@@ -1,4 +1,4 @@
-"""What single evaluations lead to. Times are Unix nanoseconds."""
+"""The outcomes of single evaluations. Times are Unix nanoseconds."""
 
 import itertools
 import random
@@ -180,7 +180,7 @@ FILTERED = {
 
 @pytest.mark.parametrize("why", FILTERED)
 def test_filtered_nodes_are_counted_by_their_reason(why):
-    """What is not placed says why, also by the class of the nodes."""
+    """A failed placement has its reasons, also by node class."""
     fields, constraints, count, looked_at, filtered = FILTERED[why]
     world = World(**{"attributes": {"kernel.name": "linux"}, "node_class": "c", **fields})
 
@@ -382,7 +382,7 @@ def test_a_stored_system_job_with_an_unusable_pattern_keeps_its_allocations():
 
 
 def test_a_failed_system_allocation_is_replaced_only_after_a_node_update():
-    """That it failed is no reason to place it again; a change of the nodes is."""
+    """The failure itself causes no new placement."""
     world = World(nodes=1)
     world.register(job("agent", count=1, kind=JobType.SYSTEM))
     world.report(world.live("agent")[0].id, "failed")

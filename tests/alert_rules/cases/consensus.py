@@ -63,7 +63,7 @@ QUORUM_LOST = (
 
 
 def no_leader(name: str, series: dict[str, str], **said: object) -> Case:
-    """Return a case of NomadNoLeader in a cluster of three servers that answer and hear no leader, but for *series*."""
+    """Return a case of NomadNoLeader in which three servers answer and have no leader. *series* override that."""
     usual = {
         f"up{{{S1}}}": "1x60",
         SIGNALS: "0x60",

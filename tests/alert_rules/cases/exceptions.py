@@ -1,4 +1,4 @@
-"""What keeps a warning silent, and for how long."""
+"""The exceptions that keep a warning silent, and their durations."""
 
 from tests.alert_rules.case_table import GAP, given, of, row, table, until, window
 

@@ -5,7 +5,7 @@ from tests.alert_rules.case_series import flat, unexplained, up
 
 
 def _no_leader(name: str, series: dict[str, str], expected: int = 3, **said: object) -> Case:
-    """Return a case of servers that answer, of which none hears a leader from 30 s on, but for *series*."""
+    """Return a case in which the servers answer, and have no leader from 30 s on. *series* override that."""
     usual = {
         **up(400),
         "outrider:leader_signals": "3x5 0x70",

@@ -1,4 +1,4 @@
-"""Cases of what is recorded: the leader's own numbers, what two tell of one server, means over a minute."""
+"""Cases of recorded series: the leader's own numbers, two views of one server, and means over a minute."""
 
 from tests.alert_rules.case import Case, recorded
 from tests.alert_rules.case_series import climbing, flat, growing, mean_at_150, up

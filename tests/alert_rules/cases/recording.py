@@ -1,4 +1,4 @@
-"""Cases of the recording rules: what they make of series, whichever alert rests on it."""
+"""Cases of the recording rules, apart from the alerts that read them."""
 
 from tests.alert_rules.case import Case, recorded
 

@@ -305,7 +305,7 @@ def _is_nomads(name: str) -> bool:
 
 
 def _selector(name: str, target: dict[str, str]) -> str:
-    """Return a series with its target's labels; Nomad's own of the same name give way, as in a scrape."""
+    """Return a series with its target's labels. As in a scrape, Nomad's labels of the same name get `exported_`."""
     metric, _, labels = name.partition("{")
     own = {f"exported_{key}" if key in _TARGET_LABELS else key: value for key, value in _LABEL.findall(labels)}
     pairs = ",".join(f'{key}="{value}"' for key, value in sorted((own | target).items()))

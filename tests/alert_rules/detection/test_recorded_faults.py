@@ -41,7 +41,7 @@ STALE = "stale: run python -m tests.alert_rules.detection.recordings on the fold
 @pytest.mark.parametrize("interval", ["5s", pytest.param("1s", marks=pytest.mark.proof)])
 @pytest.mark.parametrize("name", EXPECTED)
 def test_a_recorded_fault_is_notified_in_time_and_nothing_else_is(tmp_path, name, interval):
-    """What a receiver hears of a real fault is what it should, within the promise."""
+    """A receiver gets the expected alert for a real fault, within the promise."""
     times, promtool = INTERVALS[interval], PROMTOOLS[0 if interval == "5s" else -1]
     recording = load(name).with_health()
 
@@ -60,7 +60,7 @@ def test_every_recording_has_an_expected_result():
 
 @pytest.mark.parametrize("name", EXPECTED)
 def test_a_recording_has_the_series_that_rules_use(name):
-    """What rules use was sought when the file was made."""
+    """The file was recorded with the series that the rules read today."""
     assert set(wanted()) <= set(metrics_of(name)), STALE
 
 
@@ -102,7 +102,7 @@ def test_each_recorded_action_is_visible_in_the_scrapes(name, actions):
 
 
 def test_counters_of_an_earlier_fault_are_removed():
-    """An event that was before the recording is none of it: its count is there at first and gone before the fault."""
+    """The counter of an earlier event is in the first scrapes, and is gone before the fault."""
     flaps = [1.0, 1.0, None, None, 1.0, 2.0]
     recording = recordings.Recording(
         name="n",
@@ -189,7 +189,7 @@ def test_a_folder_without_recordings_is_refused(tmp_path):
 
 
 def test_a_generated_file_says_so_in_its_first_line(folder, wanting):
-    """What is written is read again as it was, and its first line says what made it."""
+    """The written file reads back unchanged, and its first line names its generator."""
     [(_, content)] = read_folder(folder)
 
     text = written(content)

@@ -180,7 +180,7 @@ def test_the_catalogue_is_compared_with_the_agents_of_the_settings(world, tmp_pa
 
 
 def test_without_any_agent_the_error_names_the_option_address(world):
-    """Not this machine's port 4646, which nobody spoke of."""
+    """It must not fall back to port 4646 of this machine."""
     everybody = ("s1", "s2", "s3", "c1", "c2")
     made = world(listed=(), left_out=everybody, more=["expected_servers: 3", "discovery: consul"])
 
@@ -192,7 +192,7 @@ def test_without_any_agent_the_error_names_the_option_address(world):
 
 
 def test_an_agent_that_needs_tls_is_not_called_down(world, tmp_path):
-    """Whoever asks in plain http reads how to ask instead."""
+    """The error for a plain HTTP request says how to use TLS."""
     done = world(authority=Authority(tmp_path / "tls")).check()
 
     assert 2 == done.exit_code
@@ -237,7 +237,7 @@ def test_json_has_the_findings_as_objects(world):
 
 
 def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
-    """Without settings the agents and the Prometheus that are named are looked at; without a Prometheus it is said."""
+    """Without settings, the named agents and Prometheus are checked. A missing Prometheus is reported."""
     monkeypatch.chdir(tmp_path)
     made = world()
     made.file.unlink()
@@ -253,7 +253,7 @@ def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
 
 
 def test_an_address_that_is_no_prometheus_is_one_error(world):
-    """An address that answers something else is said with its address."""
+    """The error names the address that gave the unexpected answer."""
     made = world()
 
     done = made.check("--prometheus", made.urls["s1"])
@@ -317,7 +317,7 @@ def test_without_a_leader_only_stale_reads_are_sent():
 
 
 def test_alerts_that_cannot_fire_are_named_with_what_they_need(world):
-    """As a note: a cluster whose Nomad or exporter says less is no worse for it."""
+    """It is only a note, because a cluster whose Nomad or exporter has fewer metrics is not broken."""
     done = world().check("--json")
 
     assert 0 == done.exit_code

@@ -59,7 +59,7 @@ def test_selectors_that_match_nothing_are_one_error(facts):
 
 
 def test_a_selector_of_clients_that_matches_nothing_is_an_error_where_there_are_clients(facts):
-    """A label that the targets have otherwise is said with its values."""
+    """If the targets have other values for a label, the finding lists them."""
     lost = selecting(facts, 'role="server"', 'role="worker"')
 
     [(check, weight, _, seen)] = without_rules(found(lost))
@@ -69,7 +69,7 @@ def test_a_selector_of_clients_that_matches_nothing_is_an_error_where_there_are_
 
 
 def test_clients_without_a_discovery_get_the_advice_to_start_serve(facts):
-    """Where Prometheus asks `outrider discovery serve` for the clients and finds none, it does not run."""
+    """If Prometheus gets no clients from `outrider discovery serve`, that process is not running."""
     targets = tuple(each for each in facts.prometheus[0].targets if each.labels.get("role") == "server")
     lost = replace(with_prometheus(facts, targets=targets), has_http_discovery=True)
 
@@ -118,7 +118,7 @@ def test_targets_of_another_cluster_are_named_by_their_label(facts):
 
 
 def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silences(facts):
-    """What no alert depends on alone is a warning; a series of single events may be lacking."""
+    """A missing series is only a warning if no alert depends on it alone. A series of rare events may be absent."""
     received = facts.prometheus[0].received
     silencing = with_prometheus(facts, received={**received, "nomad_nomad_heartbeat_active": 0})
     harmless = with_prometheus(facts, received={**received, "nomad_raft_rpc_processHeartbeat_count": 1})
@@ -134,7 +134,7 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
 
 
 def test_a_dropped_series_is_reported_before_its_first_event(facts):
-    """Also a series that comes with its first event is known to be dropped; clients' jobs owe none of a server."""
+    """This also finds a series that appears only with its first event. The clients' scrape jobs need no series of a server."""
     events = {"source_labels": ["__name__"], "regex": "nomad_nomad_plan_node_.*", "action": "drop"}
     dropped = with_prometheus(facts, relabelling=dict.fromkeys(("nomad-server", "nomad-client"), rules_in([events])))
 
@@ -150,7 +150,7 @@ def test_a_dropped_series_is_reported_before_its_first_event(facts):
 
 
 def test_a_series_with_unknown_target_labels_is_reported_with_them(facts):
-    """As honor_labels leaves them."""
+    """`honor_labels` can leave such labels."""
     labels = {"cluster": "demo", "region": "global", "instance": "elsewhere"}
     name = "nomad_raft_appliedIndex"
     stray = with_prometheus(
@@ -183,7 +183,7 @@ def test_a_scrape_interval_that_is_shorter_than_the_settings_say_is_a_warning(fa
 
 
 def test_each_alert_works_or_says_why_not(facts):
-    """Of a healthy Nomad without an exporter, and after its heartbeats are dropped."""
+    """The facts are those of a healthy Nomad without an exporter, before and after its heartbeat series are dropped."""
     lost = with_prometheus(facts, received={**facts.prometheus[0].received, "nomad_nomad_heartbeat_active": 0})
 
     well, ill = ({each.alert: each.reasons for each in verdicts(world, world.settings)} for world in (facts, lost))

@@ -1,4 +1,4 @@
-"""What metric_relabel_configs make of names."""
+"""The effect of metric_relabel_configs on metric names."""
 
 import pytest
 
@@ -21,5 +21,5 @@ NAME = ["__name__"]
     ids=["none", "dropped", "whole names alone", "not kept", "renamed", "by another label", "a pattern of Go's alone"],
 )
 def test_only_relabelling_by_name_changes_the_predicted_name(configs, after):
-    """What looks at other labels is taken to change nothing."""
+    """A step that reads other labels is assumed to change nothing."""
     assert after == name_after("nomad_up", rules_in(configs))

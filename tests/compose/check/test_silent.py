@@ -67,7 +67,7 @@ def running(version, *, has_exporter):
     ],
 )
 def test_alerts_that_cannot_fire_follow_from_the_version(version, has_exporter, expected):
-    """What an exporter reads stands in for what an old Nomad lacks."""
+    """The exporter provides the series that an old Nomad lacks."""
     found = {alert for each in silent_alerts(running(version, has_exporter=has_exporter)) for alert in each.alerts}
 
     assert expected == found

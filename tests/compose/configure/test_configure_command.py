@@ -126,7 +126,7 @@ def test_an_agent_that_is_server_and_client_is_listed_as_both(tmp_path):
 
 
 def test_a_second_run_without_options_asks_the_same_nomad(nomad, tmp_path):
-    """The file remembers whom to ask, and no secret."""
+    """The file remembers Nomad's address, and no secret."""
     url = nomad()
     configure(tmp_path, "--nomad", url, "--token", "s3cret")
     text = (tmp_path / "outrider.yaml").read_text()
@@ -139,7 +139,7 @@ def test_a_second_run_without_options_asks_the_same_nomad(nomad, tmp_path):
 
 
 def test_certificates_for_names_are_recognised(nomad, tmp_path):
-    """Those of `nomad tls cert create` are for server.REGION.nomad; Prometheus is told so, and where the files are."""
+    """`nomad tls cert create` issues them for server.REGION.nomad. Prometheus gets that name and the paths of the files."""
     authority = Authority(tmp_path / "tls")
     own = authority.certificate("cli")
     url = nomad(plain_context(authority.certificate("server"), server_side=True))

@@ -1,4 +1,4 @@
-"""Whom an Alertmanager notifies, by its loaded configuration."""
+"""The receivers that an Alertmanager notifies, by its loaded configuration."""
 
 import pytest
 

@@ -176,7 +176,7 @@ def test_a_job_that_would_fail_to_restart_is_not_just_healthy(serving, job, is_n
     ],
 )
 def test_only_a_success_from_nomad_opens_the_history(serving, answer, status):
-    """Also a Nomad that cannot be asked keeps it closed."""
+    """It also stays closed while Nomad cannot be asked."""
     serving.nomad.answers["/v1/job/web/allocations"] = answer
     HistoryStore(serving.file).save([FAILED], NOW)
     serving.start()

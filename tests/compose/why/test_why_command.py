@@ -125,7 +125,7 @@ def test_the_answer_has_every_part_and_logs_stay_text(nomad, why):
 
 
 def test_a_failing_check_is_read_from_the_client(nomad, why):
-    """No event tells of it."""
+    """No event reports it."""
     show(nomad, "chk")
     result = {"1": {"Check": "c", "Service": "s", "Status": "failure", "StatusCode": 404}}
     path = f"/v1/client/allocation/{recorded()['chk']['allocations'][0]['ID']}/checks"

@@ -25,7 +25,7 @@ def duties_of(pager: Pager) -> Iterator[Duty]:
     """Yield each outage that must be reported, even if its deadline is after the end of the run."""
     for deadlines in pager.deadlines.values():
         next_due = math.inf
-        # The message about the next outage tells of this one too, so no relapse postpones a deadline beyond its own.
+        # The message about the next outage reports this one too, so no relapse postpones a deadline beyond its own.
         for outage in reversed(deadlines.truth.certain):
             if duty := _duty(pager, deadlines, outage):
                 next_due = min(next_due, duty.deadline)

@@ -307,7 +307,7 @@ def test_the_text_names_what_broke(wrong, lack):
 
 
 def test_a_page_counts_for_its_namespace_group_and_receiver():
-    """A page about `prod-eu` is none about `prod`, one group's is not another's, and an owner needs its own."""
+    """A page about `prod-eu` does not count for `prod`, nor one group's page for another. An owner needs its own page."""
     twin = replace(WEB, namespace="prod-eu")
     both = replace(WEB, groups=(*WEB.groups, Group(name="backend")))
     owned = replace(WEB, team=TEAM)

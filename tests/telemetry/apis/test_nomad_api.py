@@ -104,9 +104,7 @@ def test_region_namespace_and_token_go_with_every_request(server, connect):
     ids=["an error", "a redirect", "a page", "a connection that is closed"],
 )
 def test_each_kind_of_failed_answer_has_its_own_error(server, connect, answer, failure, said):
-    """
-    Refusals carry status and body, in the words of Nomad's client; a page and a closed connection are told apart from them.
-    """
+    """A refusal has its status and body, in the words of Nomad's client. A web page and a closed connection have other errors."""
     server.answers["/v1/jobs"] = answer
 
     with pytest.raises(failure, match=said) as caught:
@@ -126,7 +124,7 @@ def test_an_accepted_status_returns_its_body(server, connect):
 
 
 def test_a_closed_port_is_unreachable():
-    """A refused connection is told in the words of Nomad's client."""
+    """The error has the words of Nomad's client."""
     port = free_port()
 
     with NomadApi(ApiSettings(address=f"http://127.0.0.1:{port}")) as api, pytest.raises(ApiUnreachable) as caught:

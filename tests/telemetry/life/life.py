@@ -67,7 +67,7 @@ class Life:
         self.held: Counter[str] = Counter()
         """Evaluations in the hands of the script, by type."""
         self.neighbours: dict[str, tuple[str, Role]] = {}
-        """What else is scraped, by name: its URL, and what it is."""
+        """The other scrape targets, by name: the URL and the kind of each."""
         self._answering: dict[str, tuple[float | None, float]] = {}
         self._term = "", 0.0
         """The term that was seen last, and since when."""
@@ -107,7 +107,7 @@ class Life:
         """Return what the step *name* left."""
         return next(record for record in self.records if record.name == name)
 
-    # Who is there.
+    # The running agents.
 
     @property
     def agents(self) -> list[LocalAgent]:
@@ -158,7 +158,7 @@ class Life:
         grown = self.record.grown.setdefault(place, Counter())
         for key, amount in self._growth.take(place, scrape):
             grown[key] += amount
-        # What must be there is judged by `settled`.
+        # `settled` checks the series that must exist.
         self.found += compare(scrape, replace(state, seconds=0.0))
 
     def watch(self, seconds: float) -> None:

@@ -92,7 +92,7 @@ def _reads(life: Life) -> None:
             life.ask("Job.Plan", "/v1/job/web/plan", method="put", body=body, at=at)
             body = {"Prefix": "w", "Context": "jobs"}
             life.ask("Search.PrefixSearch", "/v1/search", method="put", body=body, at=at)
-    # Of the client that has it: another agent would ask the servers where it is, which is counted, too.
+    # Ask the client that has the allocation. Another agent would look it up at the servers, which is counted too.
     for _ in range(READS_EACH):
         for call, path in _READS_OF_CLIENTS:
             life.ask(call, path.format(**alloc), at=alloc["NodeName"])
@@ -205,7 +205,7 @@ def _given_up(life: Life, worker: Worker, held: dict[str, Any]) -> bool:
             return False
     worker.give_back(found)
     life.watch(_DELAYS_SECONDS[-1])
-    # What waited for it is worked on now.
+    # The evaluations that waited for it are now processed.
     life.until(lambda: _many(life, held["ID"], "complete") == 2, 30, f"the end of {held['ID']}")
     return True
 

@@ -1,4 +1,4 @@
-"""The script in the place of a scheduling worker, over the servers' own RPC: what no operator can ask for."""
+"""The script acts as a scheduling worker through the servers' own RPC, for events that no operator can cause."""
 
 import asyncio
 import logging

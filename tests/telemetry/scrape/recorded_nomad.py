@@ -26,7 +26,7 @@ def stub(number: int, status: str = "ready", **changes: Any) -> dict[str, Any]:
 
 
 class RecordedNomad(FakeNomad):
-    """Serves *members* and *nodes* on a free port of loopback until it is left; what is *forbidden* is answered with 403."""
+    """Serves *members* and *nodes* on a free port of loopback within the block. *forbidden* paths get status 403."""
 
     def __init__(self, members: list[dict[str, Any]], nodes: list[dict[str, Any]]) -> None:
         super().__init__("s1")

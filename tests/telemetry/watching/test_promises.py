@@ -146,7 +146,7 @@ class Truth:
         self.streak = self.streak + 1 if nomad.serves else 0
         if nomad.is_stopped or not nomad.wanted:
             self.unwanted, self.has_served, self.may_have_served, self.streak = now, False, False, 0
-        # What a blind exporter has not seen serve, Nomad may have forgotten.
+        # Nomad may have forgotten a run that a blind exporter has not seen.
         self.has_served |= self.streak >= 20 and now - self.blind > 20
         self.may_have_served |= self.streak >= 9 or any(each.runs for each in nomad.allocations)
         self.served = now if nomad.serves else self.served

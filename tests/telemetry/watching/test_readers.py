@@ -155,7 +155,7 @@ def test_the_leader_is_preferred_and_another_server_takes_over(make):
 
     assert {"s1": 0.0} == world.of(outrider.NODES_DRAINING)
     assert 1.0 == world.of(exporter.READ_FAILURES_TOTAL)["s2", "nodes"]
-    # What failed once is asked last for a while.
+    # A server that has failed once is asked last for a while.
     assert {"s1"} == {labels[0] for labels in world.of(exporter.JOBS)}
 
 

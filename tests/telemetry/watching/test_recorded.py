@@ -28,7 +28,7 @@ AT_REST = {
     Source.DEPLOYMENTS.path: "api/deployments",
     Source.EVALUATIONS.path: "api/evaluations",
     "/v1/evaluations/count": "api/evaluations-count",
-    # Of the same kind, though not recorded of these two paths: a list that is empty.
+    # These paths were not recorded. Their answer is an empty list.
     Source.PLUGINS.path: "api/vars",
     Source.VOLUMES.path: "api/vars",
 }
@@ -46,7 +46,7 @@ NO_TOKEN = {
     Source.NODES.path: "api-acl/nodes-anon",
     Source.JOBS.path: "api-acl/jobs-anon",
     Source.EVALUATIONS.path: "api-acl/evals-anon",
-    # Of the same kind, though not recorded of these paths.
+    # These paths were not recorded, but answer alike.
     Source.PLUGINS.path: "api-acl/jobs-anon",
     Source.VOLUMES.path: "api-acl/jobs-anon",
     Source.DEPLOYMENTS.path: "api-acl/jobs-anon",

@@ -167,7 +167,7 @@ def test_a_replacement_keeps_its_grace_if_the_old_allocation_was_collected_unsee
 
 
 def test_a_drain_may_replace_the_only_allocation(life):
-    """What is moved to another client has five minutes to start there."""
+    """An allocation that moves to another client has five minutes to start there."""
     life.allocation(100.0, "running", migrate=True)
     life.allocation(101.0, "complete", desired="stop", migrate=True, NextAllocation="a2")
     life.allocation(101.0, "pending", name="a2", created=101.0)
@@ -194,7 +194,7 @@ def test_failures_add_up_across_restarts_and_replacements_until_five_healthy_min
 
 
 def test_a_task_out_of_memory_is_counted_for_an_hour(life):
-    """The kernel's kill is the reason, and a count of its own."""
+    """The kernel's kill is the reason, and has its own counter."""
     life.allocation(100.0, "pending", failed=(100.0,), details={"oom_killed": "true"})
 
     assert 1.0 == life.results(101.0)["oom_kills"]
