@@ -47,6 +47,11 @@ class AlertGroup(NamedTuple):
         """Whether the alerts of other programs can join it."""
         return not any(name in {"alertname", ABOUT} for name, _ in self.labels)
 
+    @property
+    def is_about_one_job(self) -> bool:
+        """Whether no alert about another job can join it."""
+        return any(name == "exported_job" for name, _ in self.labels)
+
 
 class _Route(NamedTuple):
     conditions: tuple[Condition, ...]

@@ -8,6 +8,13 @@ def story(*events, setup=Setup.ONE_SERVE, routes=Routes.GENERATED, seed=1):
 
 
 STORIES = {
+    "reload_repeats_an_update_about_a_job_with_a_slow_route": story(
+        Event(5, Kind.CRASH, "web", 70),
+        Event(6, Kind.CRASH, "wiki", 150),
+        Event(7, Kind.CRASH, "proxy", 350),
+        Event(280, Kind.ALERTMANAGER_RELOADS, "", 1),
+        routes=Routes.OWN_FOR_TEAM,
+    ),
     "silenced_page_never_ends": story(Event(5, Kind.CRASH, "web", 80), Event(60, Kind.SILENCE_JOB, "web", 150)),
     "crash_of_alertmanager_leaves_the_page_open": story(
         Event(5, Kind.CRASH, "web", 80), Event(70, Kind.ALERTMANAGER_CRASHES, "", 80)

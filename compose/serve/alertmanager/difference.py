@@ -128,8 +128,11 @@ class _Difference:
         return is_change and not self._mutes.cover(outgoing.post.labels, self._now)
 
     def _may_repeat(self, post: Post, notifying: set[AlertGroup]) -> bool:
-        """An end opens each of its groups. In a slow one that has nothing to say, the next page would wait for its turn."""
-        idle = self._holdings.groups_of(post) - notifying
+        """An end opens each of its groups. In a slow one that has nothing to say, the next page would wait for its turn.
+
+        Alertmanager drops an empty group within 30 s. A job that works now cannot page sooner, so its own group is safe.
+        """
+        idle = [group for group in self._holdings.groups_of(post) - notifying if not group.is_about_one_job]
         if post.is_firing or post.is_unheard or any(group.interval_seconds > NOTIFIED_SECONDS for group in idle):
             return False
         return self._incident.members[post.member].has_left and isinstance(self._health(post), Good)
