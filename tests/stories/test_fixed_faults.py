@@ -100,12 +100,16 @@ def test_only_a_relapse_is_called_flapping(setup, events, flapping):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("setup", [Setup.NOTIFY, Setup.ONE_SERVE], ids=lambda setup: setup.name)
-def test_a_process_without_state_does_not_blame_a_client_that_is_back(setup):
-    events = (
-        Event(5, Kind.CLIENTS_DIE, "edge-1", 130),
-        Event(25, Kind.CRASH, "wiki", 400),
-        Event(305, Kind.STATE_LOST, "first", 70),
-    )
+@pytest.mark.parametrize(
+    "faults",
+    [
+        (Event(5, Kind.CLIENTS_DIE, "edge-1", 130), Event(25, Kind.CRASH, "wiki", 400)),
+        (Event(5, Kind.CRASH, "wiki", 115), Event(85, Kind.CLIENTS_DIE, "edge-1", 130)),
+    ],
+    ids=["the replacement fails", "the replacement serves"],
+)
+def test_a_process_without_state_does_not_blame_a_client_that_is_back(setup, faults):
+    events = (*faults, Event(305, Kind.STATE_LOST, "first", 70))
 
     verdict = tell(story(setup, *events, until=430))
 

@@ -117,6 +117,8 @@ def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -
     lost_at = max(lost.changed_at, broken.at)
     if lost.node in evidence.with_new_id:
         return Cause(CauseKind.NEW_ID, named_clients([lost.client]), lost_at)
+    if timeline.counts.serving >= timeline.counts.asked and lost.node not in evidence.gone:
+        return None  # The loss is repaired. Just after a start, the clients may not have been read yet.
     is_back = lost.node in evidence.names and lost.node not in evidence.gone
     if is_back and _has_failed_since(timeline, broken.at):
         return None
