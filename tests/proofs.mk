@@ -153,9 +153,14 @@ year: $(TESTS) tools needs-root ## Changes, rotations, drains and an upgrade, wh
 		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' year \
 		$(BIN)/python -m tests.install.year "$$program" $$kind --seed $(SEED) $(ARGS) || exit 1; done
 
-install-upgrade: $(TESTS) tools needs-root nomad-version ## The changelog's upgrade steps neither resolve nor repeat an open page or warning.
+install-upgrade: $(TESTS) tools needs-root nomad-version ## The changelog's upgrade steps neither resolve nor repeat an open page or warning, and name a page that moves.
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
 		$(BIN)/python -m tests.install.upgraded "$$program"
+
+install-upgrade-ways: $(TESTS) tools needs-root nomad-version ## The upgrade with `--notify`, with two `serve` processes and from the relay loses no page or end. ONLY=pair
+	@program=$$(compose/fetch-nomad $(VERSION)) && for way in $(or $(ONLY),notify pair relay); do \
+		unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' upgrade \
+		$(BIN)/python -m tests.install.upgraded_ways "$$program" $$way || exit 1; done
 
 install-exposure: $(TESTS) tools needs-root nomad-version ## After each of the four installations, no port is open beyond its address, and no other user reads a secret. ONLY=merge
 	@program=$$(compose/fetch-nomad $(VERSION)) && unshare --net --pid --mount-proc --kill-child bash -c '"$$@"; exit' exposure \

@@ -2,9 +2,11 @@
 
 The last release is merged into an operator's Prometheus and Alertmanager, and watches a real Nomad with ACLs and TLS.
 Each receiver must get one "firing" before the upgrade, and one "resolved" with the same group key after the repair.
+The exception is the team's page at the catch-all, which no longer gets it. `build --apply` must name that page.
 """
 
 import os
+import re
 import sys
 import tempfile
 import time
@@ -25,6 +27,7 @@ PAGE = "NomadJobDown"
 WARNING = "NomadFileDescriptorsLow"
 EXPECTED = {(PAGE, "ops"), (PAGE, "shop"), (WARNING, "ops")}
 """Each alert with its receivers. The operator has a route for the job's team."""
+MOVED = (PAGE, "ops")
 QUIET_SECONDS = 160
 """Longer than two `group_interval`s of a warning, and than Prometheus takes to resend an alert twice."""
 
@@ -40,6 +43,12 @@ class Installation(Existing):
         super().configure()
         # With this threshold, the server is far from running out of descriptors.
         self.edit("rules", value={WARNING: {"share": 0.1}})
+
+    def apply(self):
+        done = self.site.run(f"build --apply {self.merges}")
+        self.named = re.findall(
+            r"This open page leaves its group at (\w+).*by hand\. (\w+):", done.stdout + done.stderr
+        )
 
 
 def statuses(site):
@@ -65,18 +74,16 @@ def firing_since():
     return starts.get(PAGE), starts.get(WARNING)
 
 
-def run_job(site, name):
+def run_job(site, name, meta):
     script = f"while [ ! -e {site.folder}/{name} ]; do sleep 1; done; exit 1"
-    body = jobs.with_job(
-        jobs.job(name, command=("/bin/sh", "-c", script)), Datacenters=["*"], Meta={"outrider_team": "shop"}
-    )
+    body = jobs.with_job(jobs.job(name, command=("/bin/sh", "-c", script)), Datacenters=["*"], Meta=meta)
     site.put("/v1/jobs", jobs.with_task(body, LogConfig={"Disabled": True}))
 
 
 def prove(installation):
     site = installation.site
     site.open("w1")
-    run_job(site, "shop")
+    run_job(site, "shop", {"outrider_team": "shop"})
     installation.install()
     print(versions_line("127.0.0.1:9090", "127.0.0.1:9093"))
     server = psutil.Process(site.table.get("s1").pid)
@@ -89,15 +96,17 @@ def prove(installation):
     time.sleep(2 * HOOK_SECONDS)  # Alertmanager must repeat a request that a reload interrupts.
 
     installation.upgrade()
+    assert [MOVED] == [(alert, receiver) for receiver, alert in installation.named]
     time.sleep(QUIET_SECONDS)
     assert {group: ["firing"] for group in groups} == statuses(site), statuses(site)
     assert starts == firing_since(), (starts, firing_since())
 
     server.rlimit(psutil.RLIMIT_NOFILE, (soft_limit, hard_limit))
     installation.repair_job("shop")
-    site.until(lambda: notified(site, "resolved") == EXPECTED, "both alerts resolve")
-    assert {group: ["firing", "resolved"] for group in groups} == statuses(site), statuses(site)
-    print(f'ok: {len(groups)} groups got one "firing" before the upgrade, and one "resolved" after the repair')
+    site.until(lambda: notified(site, "resolved") == EXPECTED - {MOVED}, "both alerts resolve")
+    wanted = {group: ["firing"] if group[:2] == MOVED else ["firing", "resolved"] for group in groups}
+    assert wanted == statuses(site), statuses(site)
+    print(f'ok: {len(groups)} groups got one "firing"; one was named as moved, and the others got one "resolved"')
 
 
 def main(nomad):
