@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting.alerts import GONE_SECONDS, JOB, JOB_DOWN, RETENTION_SECONDS
@@ -152,7 +153,7 @@ class TimePassed(NamedTuple):
 SubjectEvent = Result | Unmentioned | Opened | PeerOpened | PeerEnded | TimePassed
 
 
-class AlertSituation(NamedTuple):
+class AlertSituation(msgspec.Struct, frozen=True):
     """What the next state depends on, besides the last state and the event. All subjects of the alert share it."""
 
     alert: AlertDefinition

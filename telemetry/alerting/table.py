@@ -5,6 +5,8 @@ import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from telemetry.alerting import lifecycle
 from telemetry.alerting.alerts import JOB, MONTH_SECONDS, RETENTION_SECONDS
 from telemetry.alerting.definition import AlertDefinition
@@ -87,6 +89,9 @@ class AlertTable:
     ) -> list[Due]:
         """Advance every subject by the *results* of one evaluation. Return those whose record must open now."""
         self._first_evaluated_at = min(self._first_evaluated_at, now)
+        if not results and not self.states:  # Most alerts have no subject, and some are evaluated four times a second.
+            self.evaluated_at = now
+            return []
         # A job is evaluated only once it has been read.
         is_starting = not self.alert.is_of_job and now - self._first_evaluated_at < GAP_SECONDS
         situations: dict[JobRules, AlertSituation] = {}
@@ -96,7 +101,8 @@ class AlertTable:
             rules = self.rules_for(subject, rules_of)
             if rules not in situations:
                 own = thresholds.with_rules(rules)
-                situations[rules] = self._situation(now)._replace(
+                situations[rules] = replace(
+                    self._situation(now),
                     for_seconds=own.for_seconds(self.alert),
                     steady_seconds=own.steady(self.alert),
                     is_starting=is_starting,
@@ -140,6 +146,8 @@ class AlertTable:
 
     def pass_time(self, now: float, *, may_expire: bool) -> None:
         """Drop the ended records that are old or too many, and let the open ones age."""
+        if not self.ended and not self.open:
+            return
         newest_first = sorted(self.ended.values(), key=lambda record: -record.ended_at)
         for place, record in enumerate(newest_first):
             if place >= ENDED_MAX or now - record.ended_at > self._kept_seconds:

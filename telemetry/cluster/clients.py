@@ -354,7 +354,7 @@ class ClientEvaluator:
             # A process without state does not know when the clients of a peer's record were lost.
             elif record and (client.node_id in counted_before or not (counted_before or self._lost_at(client))):
                 lost.append(client)
-        unlisted = counted_before - self.known.keys()
+        unlisted = {node for node in counted_before if node not in self.known}
         if not self._are_many(len(lost)):
             return [*self._many_ended(record, len(lost), len(unlisted))] if record else []
         evidence = AlertEvidence(tuple(sorted(unlisted.union(each.node_id for each in lost))))

@@ -95,17 +95,15 @@ class FlappingEvaluator:
         """Return what is known about each client that flaps, or has a record."""
         thresholds = self._alert_store.thresholds
         window = thresholds.number(_ALERT, "within")
+        times = thresholds.number(_ALERT, "times")
         records = self._alert_store.open(_ALERT)
         ended_at = {record.subject: record.ended_at for record in self._alert_store.ended(_ALERT, now - window)}
         results = [self._follow(record, now) for record in records.values()]
         for subject, client in self._clients.items():
             history = self._histories[client.node_id]
-            history.losses = [at for at in history.losses if at > ended_at.get(subject, now - window)]
-            if (
-                subject in records
-                or len(history.losses) < thresholds.number(_ALERT, "times")
-                or len(results) >= CLIENTS_MAX
-            ):
+            if history.losses:
+                history.losses = [at for at in history.losses if at > ended_at.get(subject, now - window)]
+            if len(history.losses) < times or subject in records or len(results) >= CLIENTS_MAX:
                 continue
             cause = f"Nomad marked the client as down {len(history.losses)} times within {duration_in_words(window)}."
             results.append(

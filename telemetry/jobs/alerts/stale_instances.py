@@ -78,9 +78,8 @@ class StaleInstances:
         strays = {instance.allocation for _, instance in self._strays()}
         self._fates = {name: fate for name, fate in self._fates.items() if name in strays}
         # A stopped job leaves the table, and its choice must outlast that.
-        residents.muted |= self._residents.muted.intersection(
-            {home.job for home in self._departed.values()} - {home.job for home in residents.live.values()}
-        )
+        if muted := self._residents.muted.intersection(home.job for home in self._departed.values()):
+            residents.muted |= muted - {home.job for home in residents.live.values()}
         self._residents = residents
         self._watched = watched
         self._listed = set()

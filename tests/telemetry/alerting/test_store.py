@@ -205,3 +205,11 @@ def test_two_processes_agree_on_one_new_incident_for_each_outage(seed):
 
     assert {1} == {len(each) for each in outages[:-1]}
     assert len(outages) - 1 == len({incident for each in outages[:-1] for incident, _ in each})
+
+
+def test_an_evaluation_without_any_subject_counts_as_an_evaluation():
+    alert_store = AlertStore()
+
+    evaluate(alert_store, JOB_DOWN, [1_000])
+
+    assert [JOB_DOWN.name] == alert_store.evaluated(1_000)
