@@ -16,6 +16,7 @@ from typing import Annotated, Any, NamedTuple
 import msgspec
 
 from telemetry.nomad.drain_bodies import DrainDetails
+from telemetry.nomad.drivers import NAME_LETTERS_MAX, Driver, drivers_of
 from telemetry.shared.compiled import compiled
 
 OTHER = "other"
@@ -34,9 +35,6 @@ TROUBLES_MAX = 50
 
 VERSION_LETTERS_MAX = 64
 """Maximum length of a server's version label."""
-
-NAME_LETTERS_MAX = 253
-"""Maximum length of a client's name label. It equals the longest valid host name."""
 
 GONE = frozenset({"down", "disconnected"})
 """The statuses of a lost client."""
@@ -118,7 +116,7 @@ class Client(NamedTuple):
     node_id: str
 
 
-class ListedClient(NamedTuple):
+class ListedClient(msgspec.Struct, frozen=True, gc=False):
     """A client in Nomad's list. *takes_work* says that it is ready and eligible."""
 
     name: str
@@ -508,12 +506,6 @@ class RaftConfiguration(msgspec.Struct, frozen=True):
     Servers: list[_Peer] | None = None
 
 
-class _Driver(msgspec.Struct, frozen=True, gc=False):
-    Detected: bool = False
-    Healthy: bool = False
-    HealthDescription: str = ""
-
-
 class Node(msgspec.Struct, frozen=True, gc=False):
     """A client in the node list."""
 
@@ -523,13 +515,17 @@ class Node(msgspec.Struct, frozen=True, gc=False):
     ID: str = ""
     Name: str = ""
     CreateIndex: int = 0
-    Drivers: dict[str, _Driver | None] | None = None
+    Drivers: dict[str, Driver | None] | None = None
     LastDrain: DrainDetails | None = None
     Address: str = ""
     Datacenter: str = ""
     NodePool: str = "default"
     ModifyIndex: int = 0
     Version: str = ""
+
+    def __post_init__(self) -> None:
+        if self.Drivers:
+            msgspec.structs.force_setattr(self, "Drivers", drivers_of(self.Drivers).by_name)
 
     @property
     def takes_work(self) -> bool:
@@ -539,19 +535,23 @@ class Node(msgspec.Struct, frozen=True, gc=False):
     @property
     def listed(self) -> ListedClient:
         """The fields that client alerts need."""
-        zone = self.Datacenter[:NAME_LETTERS_MAX]
-        drivers = {intern(name[:NAME_LETTERS_MAX]): each for name, each in (self.Drivers or {}).items() if each}
-        undetected = tuple(
-            (name, intern(each.HealthDescription[:NAME_LETTERS_MAX] or "undetected"))
-            for name, each in drivers.items()
-            if not each.Detected and each.HealthDescription != "disabled"
+        drivers = drivers_of(self.Drivers)
+        return ListedClient(
+            name=self.Name[:NAME_LETTERS_MAX],
+            node_id=self.ID[:NAME_LETTERS_MAX],
+            host=self.Address,
+            zone=intern(self.Datacenter[:NAME_LETTERS_MAX]),
+            pool=intern(self.NodePool),
+            status=intern(self.Status),
+            takes_work=self.takes_work,
+            detected=drivers.detected,
+            undetected=drivers.undetected,
+            unhealthy=drivers.unhealthy,
+            is_eligible=self.SchedulingEligibility != "ineligible",
+            modified_index=self.ModifyIndex,
+            version=intern(self.Version),
+            drain=self.LastDrain,
         )
-        detected = tuple(name for name, each in drivers.items() if each.Detected)
-        unhealthy = tuple(name for name in detected if not drivers[name].Healthy)
-        is_eligible = self.SchedulingEligibility != "ineligible"
-        where = *self.client, self.Address, zone, self.NodePool
-        state = self.Status, self.takes_work, detected, undetected, unhealthy, is_eligible
-        return ListedClient(*(where + state), self.ModifyIndex, intern(self.Version), self.LastDrain)
 
     @property
     def client(self) -> Client:

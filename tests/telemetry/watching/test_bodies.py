@@ -118,3 +118,15 @@ def test_threads_can_decode_their_first_bodies_concurrently():
     finished = subprocess.run([sys.executable, "-c", _AT_ONCE, GOLDEN / "agent-self.json"], check=False)
 
     assert 0 == finished.returncode
+
+
+def test_clients_share_their_drivers_only_if_they_report_the_same():
+    nodes = [
+        {"Status": "ready", "SchedulingEligibility": "eligible", "Drivers": {"docker": {"Detected": True} | health}}
+        for health in ({"Healthy": True}, {"Healthy": True}, {"Healthy": False})
+    ]
+
+    first, second, broken = bodies.decode_nodes(json.dumps(nodes).encode())
+
+    assert first.Drivers is second.Drivers
+    assert [(), (), ("docker",)] == [node.listed.unhealthy for node in (first, second, broken)]
