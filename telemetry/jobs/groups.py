@@ -1,8 +1,10 @@
 """One task group of a service or system job: its observations, their timeline, and what the policies decided. Pure."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from telemetry.alerting.evidence import ClusterEvidence
 from telemetry.jobs.expectations import ONE_SERVING, MinServing, min_serving_of

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 OPEN = math.inf
@@ -25,7 +26,8 @@ def union(intervals: Iterable[Interval]) -> list[Interval]:
     found: list[Interval] = []
     for interval in sorted(intervals):
         if found and interval.start <= found[-1].end:
-            found[-1] = Interval(found[-1].start, max(found[-1].end, interval.end))
+            if interval.end > found[-1].end:
+                found[-1] = Interval(found[-1].start, interval.end)
         else:
             found.append(interval)
     return found
@@ -34,7 +36,7 @@ def union(intervals: Iterable[Interval]) -> list[Interval]:
 def at_least(number: int, owners: Iterable[Iterable[Interval]]) -> list[Interval]:
     """Return the time that *number* of the *owners* cover at once."""
     if number == 1:
-        return union(interval for owned in owners for interval in owned)
+        return union(chain.from_iterable(owners))
     intervals = [interval for owned in owners for interval in union(owned)]
     starts = sorted(interval.start for interval in intervals)
     ends = sorted(interval.end for interval in intervals)

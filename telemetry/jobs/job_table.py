@@ -22,7 +22,7 @@ from telemetry.jobs.groups import Group, GroupKey
 from telemetry.jobs.jobs import SERVICE_TYPES, JobKey, JobReading, JobState
 from telemetry.jobs.losses import HasTrace, Losses, losses_of, seen_jobs
 from telemetry.jobs.offers import JobStop
-from telemetry.jobs.owner import Default, Owner, owner_of
+from telemetry.jobs.owner import NO_OWNER, Default, owner_of
 from telemetry.jobs.runs import Runs, StoredRuns, lineage
 from telemetry.jobs.skipped import Skip
 from telemetry.jobs.stopped import StoppedJobs
@@ -249,6 +249,8 @@ class JobTable:
         self.needs_lists = False
         listed = [stub for stub in stubs if is_listed(stub.Namespace)]
         news: set[str | JobKey] = {*self._load_jobs(jobs, listed, is_listed, now)}
+        present_jobs = [(stub.Namespace, stub.ID) for stub in listed]
+        del listed  # 20,000 stubs take 14 MB, and reading the allocations needs the room.
 
         present_ids = set()
         for allocation in allocations:
@@ -259,7 +261,6 @@ class JobTable:
         shared = (self._shared(each) for each in deployments if is_listed(each.Namespace))
         ordered = sorted(shared, key=lambda each: each.CreateIndex)
         present_ids.update(deployment.ID for deployment in ordered)
-        present_jobs = [(stub.Namespace, stub.ID) for stub in listed]
 
         with self._lock:
             self._streamed = None
@@ -479,7 +480,7 @@ class JobTable:
         before = auto_reverts.groups_before(job, self._jobs.get(key), self._stored)
         job = auto_reverts.with_alerts_kept(job, before, self._defaults)
         runs = None if job.Type in SERVICE_TYPES else Runs()
-        known = self._jobs.get(key) or JobState(job.JobModifyIndex, Owner(), job.Type, runs=runs)
+        known = self._jobs.get(key) or JobState(job.JobModifyIndex, NO_OWNER, job.Type, runs=runs)
         self._forget(key)
         self._stopped.note_version(job)
         known.register(job, now, is_followed=is_followed)

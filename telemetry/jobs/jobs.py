@@ -29,7 +29,7 @@ from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
 PROBLEM_LETTERS_MAX = 500
 SERVICE_TYPES = frozenset({"service", "system"})
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
-"""The metrics exported for every group."""
+"""The metrics exported for every group. They have the same labels."""
 
 
 @dataclass(slots=True)
@@ -160,7 +160,7 @@ class JobState:
             self.runs.follow_values(self.owner.each if self.owner.alerts else "")
         for group in self.groups.values():
             group.apply(self.owner)
-            placement = group.observed.placement._replace(is_elastic=self.pool in elastic_pools)
+            placement = replace(group.observed.placement, is_elastic=self.pool in elastic_pools)
             group.observed.record_placement(placement)
 
     def deployed(self, deployment: Deployment, now: float) -> bool:
@@ -202,7 +202,7 @@ class JobState:
                 return
         self.progress = None
         for group in self.groups.values():
-            group.observed.record_rollout(group.observed.rollout._replace(progress=None))
+            group.observed.record_rollout(replace(group.observed.rollout, progress=None))
 
     def stored(self, key: JobKey) -> list[StoredGroup]:
         """Return the state to keep across a restart."""
@@ -241,17 +241,19 @@ class JobState:
     def counts(self, key: JobKey) -> Iterator[Sampled]:
         """Yield the counts of each group."""
         for name, group in self.groups.items():
-            counts = group.counts
-            for metric, count in zip(COUNTS, (counts.asked, counts.running, counts.pending), strict=True):
+            for metric, count in _counts_of(group):
                 yield Sampled(metric, count, (*key, name))
 
     def count_lines(self, key: JobKey) -> list[str]:
         """Return the lines for each of `COUNTS`. They are cached, because most jobs do not change between scrapes."""
         if self.lines is None:
-            lines = dict.fromkeys((metric.name for metric in COUNTS), "")
-            for metric, count, labels in self.counts(key):
-                lines[metric.name] += line_of(metric, count, labels)
-            self.lines = list(lines.values())
+            lines = [""] * len(COUNTS)
+            for name, group in self.groups.items():
+                # `line_of` would keep a second copy of these lines, which takes 15 MB for 20,000 jobs.
+                labels = _braces(series.WANTED.labels, (*key, name))
+                for column, (metric, count) in enumerate(_counts_of(group)):
+                    lines[column] += metric.name + labels + exposition.format_value(count)
+            self.lines = lines
         return self.lines
 
     def rest(self, key: JobKey) -> None:
@@ -280,6 +282,11 @@ class JobState:
 type JobReading[T] = Callable[[JobKey, JobState], Iterable[T]]
 
 
+def _counts_of(group: Group) -> Iterator[tuple[Metric, int]]:
+    counts = group.counts
+    return zip(COUNTS, (counts.asked, counts.running, counts.pending), strict=True)
+
+
 def settings_in(job: Job) -> dict[str, str]:
     """Return the part of a job's `meta` that is for Outrider."""
     settings = {name: value for name, value in (job.Meta or {}).items() if name.startswith(PREFIX)}
@@ -303,15 +310,18 @@ def text_of(samples: Iterable[Sampled]) -> str:
 def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
     """Return a series in Prometheus' text format, without its empty labels."""
     if sum(map(len, labels)) > _CACHED_LETTERS_MAX:
-        pairs = (pair for pair in zip(metric.labels, labels, strict=True) if pair[1])
-        return metric.name + exposition.braces(pairs) + exposition.format_value(value)
+        return metric.name + _braces(metric.labels, labels) + exposition.format_value(value)
     return _prefix(metric.name, metric.labels, labels) + exposition.format_value(value)
 
 
 @lru_cache(maxsize=2**15)
 def _prefix(name: str, names: tuple[str, ...], labels: tuple[str, ...]) -> str:
     """Return a line's name and labels. Cached, because escaping labels would dominate a scrape in a large outage."""
-    return exposition.prefix(name, [pair for pair in zip(names, labels, strict=True) if pair[1]])
+    return name + _braces(names, labels)
+
+
+def _braces(names: tuple[str, ...], labels: tuple[str, ...]) -> str:
+    return exposition.braces([pair for pair in zip(names, labels, strict=True) if pair[1]])
 
 
 def _order(deployment: Deployment) -> tuple[int, int]:

@@ -2,10 +2,13 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 from urllib.parse import quote
+
+import msgspec
+from msgspec.structs import replace
 
 from telemetry.alerting.alerts import RUN_FAILED
 from telemetry.alerting.definition import AlertDefinition
@@ -28,8 +31,7 @@ _NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
 """Characters that a URL must percent-encode. In a notification they would end the link and begin other mark-up."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Owner:
+class Owner(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A job's alert settings. An empty string keeps the alert's default. *alerts* turns the job's alerts on or off."""
 
     team: str = ""
@@ -72,6 +74,10 @@ class Owner:
         return self.team, self.severity, self.runbook
 
 
+NO_OWNER = Owner()
+"""The settings of a job that has none. All such jobs share the object."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Default:
     """Default settings for jobs whose namespace and name match these patterns, such as "shop-*"."""
@@ -84,7 +90,7 @@ class Default:
     @property
     def quotes_stderr(self) -> bool:
         """Whether it lets messages quote the stderr of its jobs."""
-        return _with(Owner(), self.settings)[0].quotes_stderr
+        return _with(NO_OWNER, self.settings)[0].quotes_stderr
 
     @property
     def expects_a_success(self) -> bool:
@@ -101,18 +107,19 @@ def owner_of(namespace: str, job: str, meta: Mapping[str, str], defaults: tuple[
 
     Invalid values are ignored.
     """
-    owner = Owner()
+    owner = NO_OWNER
     for default in defaults:
         if default.holds_for(namespace, job):
             owner, _ = _with(replace(owner, rules=owner.rules + default.rules), default.settings)
     own, _ = _with(owner, _chosen_in(meta))
-    own = replace(own, quotes_stderr=own.quotes_stderr and owner.quotes_stderr)
+    if own.quotes_stderr and not owner.quotes_stderr:
+        own = replace(own, quotes_stderr=False)
     return replace(own, is_opted_in=True) if own.alerts and not owner.alerts else own
 
 
 def problems(meta: Mapping[str, str]) -> list[str]:
     """Return a message with a fix for each invalid setting in a job's *meta*."""
-    owner, wrong = _with(Owner(), _chosen_in(meta))
+    owner, wrong = _with(NO_OWNER, _chosen_in(meta))
     if owner.quotes_stderr:
         wrong.append("quote_stderr is ignored: only outrider.yaml can turn it on, because logs hold secrets")
     return [f"{PREFIX}{problem}" for problem in wrong]

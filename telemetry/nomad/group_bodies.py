@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from telemetry.nomad.retries import Rescheduling, Restarting
+from telemetry.nomad.sharing import share
 from telemetry.nomad.templates import Template
 from telemetry.nomad.upstreams import Mesh, services_in_settings
 
@@ -139,6 +140,7 @@ class Task(msgspec.Struct, frozen=True, gc=False):
     """These four are not from Nomad. They are what remains of `Env` and `Config`."""
 
     def __post_init__(self) -> None:
+        share(self, "Driver", "Lifecycle", "Resources")
         if self.Env is None and self.Config is None:
             return
         env = self.Env or {}
@@ -217,6 +219,9 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     Networks: list[_GroupNetwork] | None = None
     Meta: StatedExpectations | None = None
 
+    def __post_init__(self) -> None:
+        share(self, "Update", "Migrate", "EphemeralDisk", "RestartPolicy", "ReschedulePolicy")
+
     def task(self, name: str) -> Task | None:
         """Return the task with this name, if the group has one."""
         return next((task for task in self.Tasks or () if task.Name == name), None)
@@ -255,7 +260,7 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     @property
     def main_services(self) -> tuple[Service, ...]:
         """The services that are registered while the main tasks run."""
-        of_tasks = (each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ())
+        of_tasks = [each for task in self.Tasks or () if task.Lifecycle is None for each in task.Services or ()]
         return (*(self.Services or ()), *of_tasks)
 
     @property
@@ -276,6 +281,8 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
 
     def required_variables(self, namespace: str) -> dict[str, str]:
         """Return the paths of the variables without which the group cannot start, each with the block that reads it."""
+        if not any(task.Secrets or task.Templates for task in self.Tasks or ()):
+            return {}
         secrets = (secret for task in self._needed_tasks for secret in task.Secrets or ())
         of_secrets = {secret.Path: "secret block" for secret in secrets if secret.is_variable_in(namespace)}
         return of_secrets | {path: "template" for template in self.templates for path in template.variables}
@@ -292,8 +299,9 @@ class TaskGroup(msgspec.Struct, frozen=True, gc=False):
     @property
     def checked_services(self) -> tuple[Service, ...]:
         """The services of the group and its tasks that have checks."""
-        of_tasks = (service for task in self.Tasks or () for service in task.Services or ())
-        return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
+        owners: tuple[TaskGroup | Task, ...] = (self, *(self.Tasks or ()))
+        checked = [service for owner in owners for service in owner.Services or () if service.Checks]
+        return tuple(checked)
 
     @property
     def registrations(self) -> int:

@@ -27,6 +27,7 @@ from telemetry.nomad.group_bodies import (
     TaskLifecycle,
 )
 from telemetry.nomad.masking import masked
+from telemetry.nomad.sharing import share
 from telemetry.nomad.templates import Template
 
 __all__ = [
@@ -231,6 +232,9 @@ class Job(msgspec.Struct, frozen=True, gc=False):
     Payload: str | None = None
     """The input of a dispatched job."""
 
+    def __post_init__(self) -> None:
+        share(self, "Namespace", "Type", "NodePool")
+
 
 class JobVersions(msgspec.Struct, frozen=True, gc=False):
     """The versions of a job, newest first, and on request the differences between them."""
@@ -327,6 +331,9 @@ class Deployment(msgspec.Struct, frozen=True, gc=False):
     CreateTime: int = 0
     JobSpecModifyIndex: int = 0
     """The `JobModifyIndex` of the job version that it deploys."""
+
+    def __post_init__(self) -> None:
+        share(self, "Namespace", "Status", "StatusDescription")
 
 
 UNMET_CONSTRAINTS = "no client meets the job's constraints"

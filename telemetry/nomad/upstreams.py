@@ -74,7 +74,8 @@ def services_in_settings(env: Mapping[str, object], config: Mapping[str, object]
     for name in ("command", "args", "entrypoint", "jvm_options"):
         value = config.get(name)
         values += value if isinstance(value, list) else [value]
-    return tuple(dict.fromkeys(services_named("\n".join(value for value in values if isinstance(value, str)))))
+    text = "\n".join([value for value in values if isinstance(value, str)])
+    return tuple(dict.fromkeys(services_named(text)))
 
 
 def services_read(template: str, left: str = "{{", right: str = "}}") -> Iterator[tuple[str, str]]:

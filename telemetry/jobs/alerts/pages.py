@@ -5,6 +5,8 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+import msgspec
+
 from telemetry.alerting.alerts import ALLOCATIONS_MISSING, JOB_DOWN
 from telemetry.alerting.causes import Cause
 from telemetry.alerting.records import NAMES_MAX, AlertEvidence, AlertRecord, Ending, Subject
@@ -121,7 +123,7 @@ def _owner(case: GroupCase) -> tuple[str, str, str]:
     """Return the labels of the job's owner. Unless they have a severity, an accepted preemption is a warning."""
     owner = case.job.owner
     if case.group.is_preempted_by_design and not owner.severity:
-        owner = replace(owner, severity=_WARNING)
+        owner = msgspec.structs.replace(owner, severity=_WARNING)
     return owner.labels
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from enum import Enum
-from typing import NamedTuple
 
 import msgspec
 
@@ -22,7 +21,7 @@ class Barrier(Enum):
     DISCONNECTED = "Its client is disconnected, and does not answer Outrider either."
 
 
-class Reach(NamedTuple):
+class Reach(msgspec.Struct, frozen=True, gc=False):
     """Whether users can reach an allocation."""
 
     barrier: Barrier | None = None
@@ -35,7 +34,7 @@ class Reach(NamedTuple):
     """Whether its client has not confirmed that it runs. Nomad can be late to notice a dead client or a failed task."""
 
 
-class Tasks(NamedTuple):
+class Tasks(msgspec.Struct, frozen=True, gc=False):
     """The state of an allocation's tasks."""
 
     status: str = ""
@@ -62,7 +61,7 @@ class Tasks(NamedTuple):
     """The same for the gaps between *runs*."""
 
 
-class End(NamedTuple):
+class End(msgspec.Struct, frozen=True, gc=False):
     """What is known about the end of an allocation."""
 
     stopped_at: float = OPEN

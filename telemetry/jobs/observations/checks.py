@@ -8,6 +8,8 @@ from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+import msgspec
+
 from telemetry.jobs.intervals import OPEN, Interval, without
 from telemetry.jobs.observations.allocation import ObservedAllocation
 from telemetry.jobs.observations.delays import PAUSE_SECONDS, READ_SECONDS, RESULT_SECONDS, STARTUP_SECONDS
@@ -21,7 +23,7 @@ Passes = Mapping[str, bool | None]
 Allocations = Mapping[str, ObservedAllocation]
 
 
-class CheckSource(NamedTuple):
+class CheckSource(msgspec.Struct, frozen=True, gc=False):
     """An allocation, and the provider that runs its checks."""
 
     allocation: str

@@ -7,6 +7,7 @@ from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from telemetry.alerting.evidence import ClusterEvidence
@@ -46,7 +47,7 @@ class Minimum(NamedTuple):
 ONE_ALLOCATION = Minimum()
 
 
-class Placement(NamedTuple):
+class Placement(msgspec.Struct, frozen=True, gc=False):
     """What the scheduler has reported."""
 
     queued: int = 0
@@ -68,7 +69,7 @@ class Placement(NamedTuple):
     """Set until a scheduler completes another one."""
 
 
-class Rollout(NamedTuple):
+class Rollout(msgspec.Struct, frozen=True, gc=False):
     """The group's part in the newest deployment."""
 
     progress: DeploymentGroup | None = None
@@ -82,6 +83,7 @@ class Rollout(NamedTuple):
 _NO_LIFETIME = Lifetime()
 _NO_PLACEMENT = Placement()
 _NO_ROLLOUT = Rollout()
+_NO_SILENCES: Mapping[str, float] = frozendict()
 
 
 @dataclass(slots=True)
@@ -101,7 +103,7 @@ class Observations:
     """When its autoscaler reached its maximum."""
     took_over_at: float = 0.0
     """When the group took the place of one that had served, or 0."""
-    saved_silences: Mapping[str, float] = field(default_factory=dict)
+    saved_silences: Mapping[str, float] = _NO_SILENCES
     """Since when each disconnected client has not answered another process. That counts until this one has asked."""
     minimum: Minimum = ONE_ALLOCATION
     count_change: CountChange | None = None
@@ -131,7 +133,7 @@ class Observations:
             self.catalog = self.catalog._replace(absent={})
         if version.index != self.versions.current.index:
             # Nomad tries every client again, unless the new version excludes it.
-            self.placement = self.placement._replace(failed_on=frozenset(), constraints=())
+            self.placement = replace(self.placement, failed_on=frozenset(), constraints=())
         if not spec.is_at_maximum:
             self.at_maximum_since = None
         elif self.at_maximum_since is None:
@@ -172,7 +174,7 @@ class Observations:
         """Begin a new lifetime, because the group was absent, stopped or at count zero at Raft *index*."""
         self.record_lifetime(Lifetime(floor=index, was_stable=False))
         self.record_takeover(0.0)
-        self.record_placement(self.placement._replace(first_failed_at=OPEN))
+        self.record_placement(replace(self.placement, first_failed_at=OPEN))
         self.checks = Checks(self.checks.services, self.checks.providers, self.checks.read_providers)
 
     # The scheduler.
@@ -185,30 +187,31 @@ class Observations:
 
     def record_queued(self, count: int) -> None:
         """Record how many allocations wait for a client."""
-        self.record_placement(self.placement._replace(queued=count))
+        self.record_placement(replace(self.placement, queued=count))
 
     def record_evaluation(self, evaluation: Evaluation) -> None:
         """Record the evaluation's queued count and placement failure."""
         if evaluation.Status in {"complete", "failed"}:
             failed = evaluation if evaluation.Status == "failed" else None
-            self.record_placement(self.placement._replace(failed_evaluation=failed))
+            self.record_placement(replace(self.placement, failed_evaluation=failed))
         queued = (evaluation.QueuedAllocations or {}).get(self.spec.Name)
         failure = (evaluation.FailedTGAllocs or {}).get(self.spec.Name)
         if queued is None and not (self.kind == "system" and failure):
             return
-        placement = self.placement._replace(queued=queued or 0, failure="", exhausted=(), tally=None)
+        placement = replace(self.placement, queued=queued or 0, failure="", exhausted=(), tally=None)
         if failure is not None:
             if failure.constraints and evaluation.CreateIndex >= self.versions.current.index:
-                placement = placement._replace(constraints=failure.constraints)
+                placement = replace(placement, constraints=failure.constraints)
             failure = failure.with_constraints(placement.constraints)
-            placement = placement._replace(
+            placement = replace(
+                placement,
                 failure=failure.reason or "no client fits",
                 exhausted=tuple(sorted(failure.DimensionExhausted or ())),
                 tally=failure,
             )
             if evaluation.CreateTime and not self.allocations:
                 failed_at = min(placement.first_failed_at, evaluation.CreateTime / NANOSECONDS)
-                placement = placement._replace(first_failed_at=failed_at)
+                placement = replace(placement, first_failed_at=failed_at)
         self.record_placement(placement)
 
     def record_failed_clients(self, nodes: Iterable[str], expected: Container[str] | None) -> None:
@@ -217,7 +220,7 @@ class Observations:
         failed -= {each.node for each in self.allocations.values() if each.serves}
         if expected is not None:
             failed = frozenset(node for node in failed if node in expected)
-        self.record_placement(self.placement._replace(failed_on=failed))
+        self.record_placement(replace(self.placement, failed_on=failed))
 
     def record_rollout(self, rollout: Rollout) -> None:
         """Record the newest deployment."""

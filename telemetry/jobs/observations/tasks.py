@@ -7,6 +7,8 @@ client keeps ten events per task, so each function also takes what earlier state
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from telemetry.alerting.causes import Cause, cause_in, symptom_in
 from telemetry.jobs.intervals import OPEN, Interval, union
 from telemetry.nomad.diagnosis import AFTER_WORK, BY_PERSON, BY_TEMPLATE, Failure, Fault, Kind, diagnose
@@ -73,7 +75,7 @@ class Faults(NamedTuple):
 NO_FAULTS = Faults()
 
 
-class _Edge(NamedTuple):
+class _Edge(msgspec.Struct, order=True, gc=False):
     """The start or the end of a run."""
 
     at: float
@@ -178,7 +180,7 @@ def with_pauses(runs: Sequence[Interval], state: TaskState, changed_at: float) -
     """Count pauses as runs, not outages. Source: nomad/structs/task_sched.go; not tested on Enterprise."""
     events = state.Events or ()
     pauses = []
-    for pause in (event for event in events if event.Type == "Pausing"):
+    for pause in [event for event in events if event.Type == "Pausing"]:
         resumes = (event.Time for event in events if event.Type in {"Running", "Started"} and event.Time > pause.Time)
         end = min(resumes, default=OPEN) / NANOSECONDS
         if end == OPEN and not state.is_paused:
@@ -226,6 +228,8 @@ def _thinned(runs: list[Interval]) -> tuple[Interval, ...]:
 
     The last run of any given length is therefore known, however many shorter ones follow.
     """
+    if len(runs) <= HISTORY_MAX:
+        return tuple(runs)
     older = []
     longest = 0.0
     for run in reversed(runs[:-HISTORY_MAX]):

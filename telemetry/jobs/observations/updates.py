@@ -33,7 +33,7 @@ def reported(
     """Apply a newer state from Nomad. *roles* has the tasks with a `lifecycle`, and *spec* is the group that it runs."""
     found = replace(known, modified_index=body.ModifyIndex, replacement=body.NextAllocation or "")
     if known.end.is_collected:
-        found = replace(found, end=known.end._replace(is_collected=False, has_vanished=False))
+        found = replace(found, end=replace(known.end, is_collected=False, has_vanished=False))
     if known.client_status == "lost":
         # A returning client reports that its tasks have just ended, although they may have died when the client did.
         return replace(found, desired=body.DesiredStatus)
@@ -65,32 +65,32 @@ def barred(known: ObservedAllocation, barrier: Barrier | None, since: float, now
         return known
     if reach.barrier is Barrier.CANARY:
         # A promotion has no timestamp. If it is noticed late, the canary may have served all along.
-        reach = reach._replace(barred=(), promoted_at=now)
+        reach = replace(reach, barred=(), promoted_at=now)
     elif reach.barrier is not None:
         lifted = Interval(reach.barred[-1].start, now)
         reconnected_at = reach.reconnected_at if reach.barrier is Barrier.CATALOG else now
-        reach = reach._replace(barred=(*reach.barred[-HISTORY_MAX:-1], lifted), reconnected_at=reconnected_at)
+        reach = replace(reach, barred=(*reach.barred[-HISTORY_MAX:-1], lifted), reconnected_at=reconnected_at)
     if barrier is not None:
-        reach = reach._replace(barred=tuple(union([*reach.barred, Interval(since, OPEN)])))
-    return replace(known, reach=reach._replace(barrier=barrier))
+        reach = replace(reach, barred=tuple(union([*reach.barred, Interval(since, OPEN)])))
+    return replace(known, reach=replace(reach, barrier=barrier))
 
 
 def ran_on(known: ObservedAllocation) -> ObservedAllocation:
     """Forget a disconnected client's silence that was too short to page. The events of its tasks say when they ran."""
-    return replace(known, reach=known.reach._replace(barred=known.reach.barred[:-1]))
+    return replace(known, reach=replace(known.reach, barred=known.reach.barred[:-1]))
 
 
 def probed(known: ObservedAllocation, *, is_silent: bool) -> ObservedAllocation:
     """Record whether its client answered the last probe."""
     if is_silent == known.reach.is_client_silent:
         return known
-    return replace(known, reach=known.reach._replace(is_client_silent=is_silent))
+    return replace(known, reach=replace(known.reach, is_client_silent=is_silent))
 
 
 def replaced(known: ObservedAllocation, placed_at: float) -> ObservedAllocation:
     """Record when its replacement was placed. Any loss happened before that, whatever the client reports later."""
     if placed_at < known.end.stopped_at:
-        known = replace(known, end=known.end._replace(stopped_at=placed_at))
+        known = replace(known, end=replace(known.end, stopped_at=placed_at))
     if known.end.is_loss_undated and placed_at < known.changed_at:
         known = replace(known, changed_at=placed_at, ran=_cut(known.ran, placed_at - LOST_SECONDS))
     return known
@@ -117,14 +117,14 @@ def client_gone(known: ObservedAllocation, noticed_at: float) -> ObservedAllocat
         return known
     last_run = known.ran[-1]
     lost_at = max(last_run.start, min(last_run.end, noticed_at - LOST_SECONDS))
-    return replace(known, end=known.end._replace(lost_at=lost_at), ran=_cut(known.ran, lost_at))
+    return replace(known, end=replace(known.end, lost_at=lost_at), ran=_cut(known.ran, lost_at))
 
 
 def reverted(known: ObservedAllocation) -> ObservedAllocation:
     """Record that a revert has stopped the job."""
     if known.desired != "stop" or known.end.is_by_revert:
         return known
-    return replace(known, end=known.end._replace(is_by_revert=True))
+    return replace(known, end=replace(known.end, is_by_revert=True))
 
 
 def collected(known: ObservedAllocation, now: float) -> ObservedAllocation:
@@ -132,14 +132,14 @@ def collected(known: ObservedAllocation, now: float) -> ObservedAllocation:
     if known.end.is_collected:
         return known
     if known.client_status in ENDED:
-        return replace(known, end=known.end._replace(is_collected=True))
+        return replace(known, end=replace(known.end, is_collected=True))
     return replace(
         known,
         client_status="complete",
         changed_at=now,
         ran=_cut(known.ran, now),
-        tasks=known.tasks._replace(status="complete"),
-        end=known.end._replace(is_collected=True, has_vanished=known.runs and not known.is_lost),
+        tasks=replace(known.tasks, status="complete"),
+        end=replace(known.end, is_collected=True, has_vanished=known.runs and not known.is_lost),
     )
 
 
@@ -152,9 +152,9 @@ def _with_status(known: ObservedAllocation, body: Allocation) -> ObservedAllocat
     changed_at = known.changed_at if had_ended else body.ModifyTime / NANOSECONDS
     end = known.end
     if body.DesiredStatus != "run":
-        end = end._replace(stopped_at=min(end.stopped_at, changed_at), is_loss_undated=status != body.ClientStatus)
+        end = replace(end, stopped_at=min(end.stopped_at, changed_at), is_loss_undated=status != body.ClientStatus)
     elif end.stopped_at != OPEN:
-        end = end._replace(stopped_at=OPEN)
+        end = replace(end, stopped_at=OPEN)
     return replace(
         known, client_status=intern(status), desired=intern(body.DesiredStatus), changed_at=changed_at, end=end
     )
@@ -242,7 +242,14 @@ def _ran(
     if ran and ran[-1].end == OPEN and not goes_on:
         start = ran[-1].start
         ran = [*ran[:-1], Interval(start, max(start, ended_at))]
-    return tuple(ran) if known.end.lost_at == OPEN else _cut(ran, known.end.lost_at)
+    if known.end.lost_at != OPEN:
+        return _cut(ran, known.end.lost_at)
+    ran = tuple(ran)
+    # With one main task, they are usually its runs. Copies for 80,000 allocations would take 10 MB.
+    for runs in known.tasks.runs.values():
+        if runs == ran:
+            return runs
+    return ran
 
 
 def _cut(runs: Sequence[Interval], moment: float) -> tuple[Interval, ...]:

@@ -5,14 +5,15 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
+import msgspec
+
 from telemetry.nomad.job_bodies import DEFAULT_PRIORITY, NANOSECONDS, Job, Role, Service, Strategy, TaskGroup
 
 HEALTHY_DEADLINE_SECONDS = 300.0
 """Nomad's default."""
 
 
-@dataclass(frozen=True, slots=True)
-class Version:
+class Version(msgspec.Struct, frozen=True, gc=False):
     """The group's specification in one job version. *index* is the Raft index of that version."""
 
     spec: TaskGroup

@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from telemetry.jobs.intervals import OPEN, Interval, overlap
 from telemetry.jobs.policies.grace import grace_after
 from telemetry.jobs.policies.page import GroupState, GroupStatus, Situation, without_boot_wait
@@ -233,5 +235,5 @@ def _replaced_unread_at(situation: Situation) -> float:
     stopped_at = timeline.after_unread_stop[0].start
     if any(run.end > stopped_at for run in timeline.runs):
         return OPEN
-    grace = grace_after(timeline._replace(intervals=timeline.after_unread_stop), stopped_at, situation.now)
+    grace = grace_after(replace(timeline, intervals=timeline.after_unread_stop), stopped_at, situation.now)
     return stopped_at if stopped_at <= situation.now < grace.until else OPEN

@@ -10,9 +10,10 @@ several allocations, as soon as one of them has served.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
 from enum import Enum
-from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from telemetry.jobs.intervals import OPEN
 from telemetry.jobs.policies.durations import REBOOT_SECONDS
@@ -58,8 +59,7 @@ class GroupState(Enum):
         return self is GroupState.INTERRUPTED or self.is_overdue
 
 
-@dataclass(frozen=True, slots=True)
-class GroupStatus:
+class GroupStatus(msgspec.Struct, frozen=True, gc=False):
     """A state and its times, in Unix seconds."""
 
     state: GroupState
@@ -82,7 +82,7 @@ class GroupStatus:
         return self.replaced_at or self.since
 
 
-class Situation(NamedTuple):
+class Situation(msgspec.Struct, frozen=True, gc=False):
     """What the next status depends on, besides the last one."""
 
     timeline: Timeline
@@ -97,7 +97,7 @@ class Situation(NamedTuple):
 
     def across_restarts(self) -> Situation:
         """Return the situation as the page sees it: a planned restart does not interrupt a run."""
-        return self._replace(timeline=across_restarts(self.timeline, self.now, self.down_after_seconds))
+        return replace(self, timeline=across_restarts(self.timeline, self.now, self.down_after_seconds))
 
 
 def advance(status: GroupStatus, situation: Situation) -> GroupStatus:
@@ -305,7 +305,7 @@ def _as_far_as_known(status: GroupStatus, situation: Situation) -> Situation:
     """Stop the clock when the results of the checks expire. Old results neither open a page nor end one."""
     services = situation.timeline.services
     if status.state.is_paged or services.is_failing_everywhere:
-        return situation._replace(now=min(situation.now, services.known_until))
+        return replace(situation, now=min(situation.now, services.known_until))
     return situation
 
 

@@ -1,5 +1,7 @@
 """The evidence that ends a group's page. It is stricter than a steady run, because a false "resolved" does harm. Pure."""
 
+from msgspec.structs import replace
+
 from telemetry.jobs.intervals import OPEN, Interval, overlap, union
 from telemetry.jobs.policies.durations import SIDECAR_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
@@ -28,7 +30,7 @@ def _needs_a_silent_client(timeline: Timeline) -> bool:
         return False
     services = timeline.services
     of_others = {name: passes for name, passes in services.results.items() if name not in silent}
-    return not services._replace(results=of_others).all_pass(services.passed)
+    return not replace(services, results=of_others).all_pass(services.passed)
 
 
 def _trusted_since(timeline: Timeline, now: float) -> float:

@@ -5,6 +5,8 @@ A restart is planned if a person, a template or a new token requested it, or if 
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from telemetry.jobs.intervals import OPEN, Interval
 from telemetry.jobs.policies.durations import SERVED_SECONDS
 from telemetry.jobs.policies.steadiness import is_steady
@@ -28,7 +30,7 @@ def across_restarts(timeline: Timeline, now: float, down_after_seconds: float) -
         if _makes_up(timeline, joined[-1].end, waiting, now):
             joined[-1] = Interval(joined[-1].start, run.end)
             waiting = []
-    return timeline._replace(runs=(*joined, *waiting))
+    return replace(timeline, runs=(*joined, *waiting))
 
 
 def stopped_for_replacement(timeline: Timeline, stopped_at: float) -> float:

@@ -144,15 +144,17 @@ def _counts(observed: Observations, unusable: Collection[str]) -> Counts:
     if observed.kind == "system":
         must_run_somewhere = asked > 0 and not observed.placement.is_elastic
         asked = max(placed_or_queued, 1) if must_run_somewhere else placed_or_queued
-    paused = sum(allocation.is_paused for allocation in allocations)
-    serving = [allocation for allocation in allocations if allocation.serves]
+    running = [allocation for allocation in allocations if allocation.runs]
+    idle = [allocation for allocation in allocations if not allocation.runs]
+    paused = sum(allocation.is_paused for allocation in idle)
+    serving = [allocation.id for allocation in running if allocation.serves]
     return Counts(
         placed_or_queued=placed_or_queued,
         asked=max(0, asked - paused),
-        running=sum(allocation.runs for allocation in allocations),
+        running=len(running),
         serving=len(serving),
-        usable=sum(allocation.id not in unusable for allocation in serving),
-        pending=sum(allocation.is_pending for allocation in allocations),
+        usable=sum(name not in unusable for name in serving),
+        pending=sum(allocation.is_pending for allocation in idle),
         disconnected=sum(allocation.is_disconnected for allocation in allocations),
     )
 

@@ -5,6 +5,8 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import Enum
 from typing import NamedTuple
 
+import msgspec
+
 from telemetry.jobs.intervals import OPEN, Interval, at_least
 from telemetry.jobs.observations.allocation import Barrier, ObservedAllocation
 from telemetry.jobs.observations.checks import Instance
@@ -97,7 +99,7 @@ class Blocked(NamedTuple):
     reason: str
 
 
-class Counts(NamedTuple):
+class Counts(msgspec.Struct, frozen=True, gc=False):
     """The present numbers of allocations."""
 
     placed_or_queued: int
@@ -116,7 +118,7 @@ class Counts(NamedTuple):
         return self.asked - self.usable
 
 
-class Services(NamedTuple):
+class Services(msgspec.Struct, frozen=True, gc=False):
     """The present results of the checks, and how far they can be trusted."""
 
     checked: frozenset[str] = frozenset()
@@ -190,7 +192,7 @@ class Services(NamedTuple):
         return True
 
 
-class Timeline(NamedTuple):
+class Timeline(msgspec.Struct, frozen=True, gc=False):
     """What is true of a group. `timeline_of` builds it."""
 
     intervals: tuple[StatusInterval, ...]

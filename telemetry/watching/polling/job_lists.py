@@ -1,12 +1,12 @@
 """Reads the job, allocation and deployment lists from one server, and checks which namespaces the token may read."""
 
 import logging
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
@@ -45,6 +45,13 @@ _LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments")
 
 class NoLeader(ApiFailure):
     """The server responds, but its state is stale."""
+
+
+class _QueuedJob(NamedTuple):
+    """The Raft indexes of a job that waits for a client."""
+
+    summary_index: int
+    job_index: int
 
 
 class JobLists:
@@ -110,22 +117,26 @@ class JobLists:
 
         *meanwhile* is called between the pages of the longest lists, and may apply events.
         """
-        listed = list(self._pages("/v1/jobs", JobStub))
-        if (index := self._index("/v1/jobs")) < workload.index <= self._index("/v1/jobs", stale=False):
-            raise NoLeader("the server has not caught up with its leader")
-        workload.indexed(index, listed, now, partial(self._has_trace, namespaces))
-        stubs = [stub for stub in listed if stub.Namespace in namespaces]
+        stubs = self._stubs(workload, namespaces, now)
+        queued = _queued_in(stubs)
         jobs = self._jobs(workload, workload.changed(stubs, now), now)
         allocations = self._pages("/v1/allocations", Allocation, meanwhile)
-        news = workload.load(
-            jobs, stubs, allocations, self._pages("/v1/deployments", Deployment, meanwhile), now, namespaces
-        )
+        deployments = self._pages("/v1/deployments", Deployment, meanwhile)
+        news = workload.load(jobs, _handed_over(stubs), allocations, deployments, now, namespaces)
         for key in workload.without_versions(now):
             with self._alone(workload, key, now):
                 if workload.versions(key, self._of_job(key, "/versions", decode_versions) or []):
                     workload.take(self._of_job(key, "/allocations", partial(decode_list, Allocation)) or [], now)
-        self._explain(workload, stubs, now)
+        self._explain(workload, queued, now)
         return news
+
+    def _stubs(self, workload: Workload, namespaces: Collection[str], now: float) -> list[JobStub]:
+        """Read the list of jobs, record it in *workload*, and return its part in *namespaces*."""
+        listed = list(self._pages("/v1/jobs", JobStub))
+        if (index := self._index("/v1/jobs")) < workload.index <= self._index("/v1/jobs", stale=False):
+            raise NoLeader("the server has not caught up with its leader")
+        workload.indexed(index, listed, now, partial(self._has_trace, namespaces))
+        return [stub for stub in listed if stub.Namespace in namespaces]
 
     def _has_trace(self, namespaces: Collection[str], key: JobKey, indexes: range) -> bool | None:
         """Nomad keeps the evaluations of a purged job until its next garbage collection."""
@@ -172,29 +183,19 @@ class JobLists:
             log.warning("cannot read a job namespace=%s job=%.100r error=%.300r", *key, str(error))
             workload.unreadable(key, now)
 
-    def _explain(self, workload: Workload, stubs: list[JobStub], now: float) -> None:
+    def _explain(self, workload: Workload, queued: Mapping[JobKey, _QueuedJob], now: float) -> None:
         """Read why queued jobs cannot be placed."""
-        queued = {
-            (stub.Namespace, stub.ID): stub.JobSummary.ModifyIndex
-            for stub in stubs
-            if not stub.Stop
-            and stub.JobSummary is not None
-            and any(
-                group.Queued or (stub.Type == "system" and not group.Running)
-                for group in (stub.JobSummary.Summary or {}).values()
-            )
-            and not past_limit(stub)
+        self._explained = {
+            key: index for key, index in self._explained.items() if key in queued and queued[key].summary_index == index
         }
-        self._explained = {key: index for key, index in self._explained.items() if queued.get(key) == index}
-        modified = {(stub.Namespace, stub.ID): stub.JobModifyIndex for stub in stubs}
         for key in [key for key in queued if key not in self._explained][:EXPLAINED_MAX]:
             evaluations: list[Evaluation] = []
             with self._alone(workload, key, now):
                 evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
             for each in evaluations:
                 self._show(each)
-            workload.take(telling_evaluations(evaluations, modified[key]), now)
-            self._explained[key] = queued[key]
+            workload.take(telling_evaluations(evaluations, queued[key].job_index), now)
+            self._explained[key] = queued[key].summary_index
 
     def _jobs(self, workload: Workload, stubs: list[JobStub], now: float) -> Iterator[Job]:
         """Yield the jobs in order. Those read before a failure are yielded too, so the next attempt skips them."""
@@ -267,3 +268,24 @@ class JobLists:
     def _check_is_wanted(self) -> None:
         if self._is_over():
             raise ApiFailure("another reader has taken over")
+
+
+def _queued_in(stubs: Iterable[JobStub]) -> dict[JobKey, _QueuedJob]:
+    """Return the jobs with a group that Nomad has not placed."""
+    return {
+        (stub.Namespace, stub.ID): _QueuedJob(stub.JobSummary.ModifyIndex, stub.JobModifyIndex)
+        for stub in stubs
+        if not stub.Stop
+        and stub.JobSummary is not None
+        and any(
+            group.Queued or (stub.Type == "system" and not group.Running)
+            for group in (stub.JobSummary.Summary or {}).values()
+        )
+        and not past_limit(stub)
+    }
+
+
+def _handed_over(stubs: list[JobStub]) -> Iterator[JobStub]:
+    """Yield the *stubs*, and then empty the list, so that their reader can free them."""
+    yield from stubs
+    stubs.clear()

@@ -1,5 +1,6 @@
 """Many jobs are read over a few connections at once, and reading them again needs little memory."""
 
+import sys
 import threading
 import time
 from contextlib import closing
@@ -7,12 +8,13 @@ from contextlib import closing
 import pytest
 
 from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi
-from telemetry.jobs import groups
+from telemetry.jobs import groups, jobs
 from telemetry.jobs.jobs import JobState
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.workload import Workload
+from telemetry.nomad.job_bodies import Allocation, JobStub
 from telemetry.watching.polling import job_lists
-from tests.bench.large_cluster import LargeNomad
+from tests.bench.large_cluster import GROUP, LargeNomad
 
 JOBS = 24
 
@@ -81,3 +83,49 @@ def test_a_second_read_holds_no_copy_of_the_known_deployments(region, monkeypatc
     read()
 
     assert list(map(id, offered)) == list(map(id, known))
+
+
+def test_no_stub_of_a_job_is_kept_while_the_allocations_are_read(region, monkeypatch):
+    server, _, read = region
+    usual, stubs, references = job_lists.decode_list, [], []
+
+    def decode_list(kind, body):
+        items = usual(kind, body)
+        if kind is JobStub:
+            stubs.extend(items[:-1])  # A loop's variable keeps the last one.
+        elif kind is Allocation:
+            references.extend(sys.getrefcount(stubs[place]) for place in range(len(stubs)))
+        return items
+
+    monkeypatch.setattr(job_lists, "decode_list", decode_list)
+
+    read()
+
+    only_in_a_list = [JobStub("unread")]
+    assert [sys.getrefcount(only_in_a_list[0])] * (len(server.jobs) - 1) == references
+
+
+def test_jobs_with_equal_settings_share_their_memory(region):
+    _, workload, read = region
+
+    read()
+
+    first, second, *_ = workload._jobs.values()
+    ours, theirs = first.groups[GROUP].spec, second.groups[GROUP].spec
+    assert first.owner is second.owner
+    assert ours.Update is theirs.Update is not None
+    assert ours.Tasks[0].Resources is theirs.Tasks[0].Resources is not None
+    allocation = next(iter(first.groups[GROUP].observed.allocations.values()))
+    assert [allocation.ran is runs for runs in allocation.tasks.runs.values()] == [True]
+
+
+def test_the_counts_of_calm_jobs_leave_the_cache_of_labels_to_the_jobs_in_trouble(region):
+    _, workload, read = region
+    read()
+    jobs._prefix.cache_clear()
+
+    lines = [line for key, job in workload._jobs.items() for line in job.count_lines(key)]
+
+    assert 0 == jobs._prefix.cache_info().currsize
+    assert [jobs.line_of(*sample) for key, job in workload._jobs.items() for sample in job.counts(key)] == lines
+    assert 1 == len({metric.labels for metric in jobs.COUNTS})
