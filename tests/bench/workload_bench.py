@@ -31,7 +31,7 @@ from tests.drill.jobs import job, with_job
 from tests.drill.pause import Pause
 from tests.drill.ports import BLOCK
 from tests.drill.randomized.stage import Stage, StageSettings
-from tests.harness.ports import free_ports
+from tests.harness.ports import free_port, free_ports
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
 
@@ -50,12 +50,13 @@ def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tup
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the exporter does not read the jobs"
         time.sleep(1.0)
     start = time.monotonic() - began
+    watched = psutil.Process(process.pid)
+    start_cpu = sum(watched.cpu_times()[:2])
     progress("waiting for a comparison with the lists")
     # The pause after a comparison grows with its duration, and the first one also reads every job. Start with a second.
     process.send_signal(signal.SIGHUP)
     _until_compared(port, counts)
     progress("measuring until the next comparison, for up to ten minutes")
-    watched = psutil.Process(process.pid)
     used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
     asked = counts[REQUESTS]
     if sized(full=False, tiny=True):
@@ -72,6 +73,7 @@ def measure(jobs: int, process: subprocess.Popen, port: int, counts) -> dict[tup
         body, _ = scrape(port)
     return {
         ("start", "s"): start,
+        ("start_cpu", "s"): start_cpu,
         ("cpu", "%"): 100 * (sum(watched.cpu_times()[:2]) - used) / seconds,
         ("checks_read", "/s"): (counts[CHECKS] - checks) / seconds,
         ("requests", "/s"): (counts[REQUESTS] - asked) / seconds,
@@ -134,7 +136,9 @@ def run(provider: str, jobs: int, commit: str = "") -> dict[tuple[str, str], flo
         stack.callback(cluster.terminate)
         nomad, consul = addresses.get(timeout=60)
         file = folder / "outrider.yaml"
-        lines = ["cluster: bench", "alertmanager: 127.0.0.1:1", f'servers: [{{name: s1, address: "{nomad}"}}]']
+        lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
+        # Nothing listens on these ports. A Prometheus at the default address would get requests, and change the figures.
+        lines += [f"{watcher}: 127.0.0.1:{free_port()}" for watcher in ("alertmanager", "prometheus")]
         lines += sized([], ["jobs: [{down_after: 1s}]"])
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         process, port = stack.enter_context(serving(commit, folder, "-f", file))
