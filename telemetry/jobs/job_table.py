@@ -95,7 +95,6 @@ class JobTable:
             self._defaults = defaults
             self._consul.is_named, self._consul.is_searched = has_consul, finds_consul
             self._elastic_pools = elastic_pools
-            self._unrecorded.update(self._jobs)
             self._ends |= dict.fromkeys(self._vanished.turn_off(defaults), Ending.TURNED_OFF)
             self._members.settings = FamilySettings(defaults, thresholds or Thresholds())
             for key in list(self._members.misplaced()):
@@ -103,7 +102,10 @@ class JobTable:
                 self._forget(key)
                 self.needs_lists = True
             for key, known in self._jobs.items():
+                before = known.owner
                 known.choose(key, defaults, elastic_pools)
+                if known.owner != before:  # Recording all jobs again would build 20,000 timelines at once.
+                    self._unrecorded.add(key)
                 if known.kind == "system" or any(group.has_new_minimum for group in known.groups.values()):
                     self._touch(key)
             for group in self._checked.values():

@@ -10,6 +10,7 @@ import pytest
 from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi
 from telemetry.jobs import groups, jobs
 from telemetry.jobs.jobs import JobState
+from telemetry.jobs.owner import Default
 from telemetry.jobs.timeline.build import timeline_of
 from telemetry.jobs.workload import Workload
 from telemetry.nomad.job_bodies import Allocation, JobStub
@@ -129,3 +130,18 @@ def test_the_counts_of_calm_jobs_leave_the_cache_of_labels_to_the_jobs_in_troubl
     assert 0 == jobs._prefix.cache_info().currsize
     assert [jobs.line_of(*sample) for key, job in workload._jobs.items() for sample in job.counts(key)] == lines
     assert 1 == len({metric.labels for metric in jobs.COUNTS})
+
+
+def test_a_reload_gives_the_history_only_the_calm_jobs_whose_settings_have_changed(region):
+    _, workload, read = region
+    read()
+    for seconds in (0, 3_600):
+        workload.evaluate(time.time() + seconds)
+    recorded = []
+    workload.recorder = recorded.append
+
+    workload.configure((Default(job="job-00001", settings={"team": "shop"}),), has_consul=False)
+    workload.evaluate(time.time() + 3_601)
+
+    without_checks = {key: job for key, job in recorded[0].jobs.items() if not key[1].endswith("0")}
+    assert {"job-00001": "shop"} == {key[1]: job.owner.team for key, job in without_checks.items()}
