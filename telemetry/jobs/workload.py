@@ -426,6 +426,7 @@ class Workload(JobTable):
             job_of=self._owners.job_of,
             expectations=self._expected.by_job,
             budgets=self.budgets(),
+            restless=self._restless,
         )
 
     def _register_of(self, visibility: Visibility | None) -> Register:

@@ -1,6 +1,6 @@
 """What an evaluator of jobs looks at, and the type of the evaluators of warnings. Pure."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -50,6 +50,8 @@ class Moment:
     """Returns the job of an allocation if it is in that namespace, or else ""."""
     expectations: Mapping[JobKey, Expectation] = field(default_factory=dict)
     budgets: Budgets = NO_BUDGETS
+    restless: Collection[JobKey] = ()
+    """The jobs that are not calm."""
 
 
 class GroupCause(NamedTuple):

@@ -29,9 +29,10 @@ def _is_corrected(case: JobCase, _: AlertRecord) -> bool:
 
 
 def _stating_jobs(jobs: Mapping[JobKey, JobState], moment: Moment) -> list[JobKey]:
-    """A job with a valid target is calm, so it would not be evaluated."""
-    lacks_history = moment.budgets.is_off
-    return [key for key, job in jobs.items() if job.unusable or (lacks_history and job.owner.target_percent)]
+    """A job with an unusable expectation is never calm. One with a valid target is, so it would not be evaluated."""
+    if moment.budgets.is_off:
+        return [key for key, job in jobs.items() if job.unusable or job.owner.target_percent]
+    return [key for key in moment.restless if jobs[key].unusable]
 
 
 OF_SETTINGS: tuple[WarningEvaluator[JobCase], ...] = (
