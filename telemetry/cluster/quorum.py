@@ -257,7 +257,8 @@ def _placed(server: Server, peers: Sequence[RaftPeer], pilot: Autopilot | None) 
     """Return *server* with its place in Raft."""
     if not (server.raft_id and peers):
         members = {name for name, _, _ in pilot.members} if pilot else set()
-        return replace(server, is_removed=bool(members and server.member) and server.member not in members)
+        is_removed = bool(members and server.member) and server.member not in members
+        return server if server.is_removed == is_removed else replace(server, is_removed=is_removed)
     peer = next((each for each in peers if each.raft_id == server.raft_id), None)
     if peer is not None and server.answer in GONE and peer.address not in {"", server.address}:
         return replace(server, answer=Answer.MOVED, address=peer.address)
