@@ -88,7 +88,7 @@ class Comparison:
 
     def marked(self, kind: ChangeKind) -> set[Subject]:
         """Return the subjects of one kind that have a mark."""
-        return {subject for subject in self.marks if subject.kind is kind and subject != beginning_of(kind)}
+        return {subject for subject in self.marks if subject.kind is kind} - {beginning_of(kind)}
 
     def began_at(self, kind: ChangeKind) -> float:
         """Return when *kind* was first compared; infinity before that. What existed then is no change."""

@@ -3,8 +3,7 @@
 import logging
 import math
 import threading
-from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Mapping
 from urllib.parse import quote
 
 import msgspec
@@ -19,7 +18,7 @@ from telemetry.history.job_history import JobHistory
 from telemetry.history.store import StoreError
 from telemetry.jobs.jobs import JobKey, JobState, text_of
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import Gossip
+from telemetry.nomad.bodies import Gossip, ListedClient
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import is_refusal
@@ -49,7 +48,7 @@ _GONE, _AGAIN = 0, -1
 """In place of a job's index: the job reader has dropped the job, or the job is read again for its tag."""
 
 
-class _KnownJob(NamedTuple):
+class _KnownJob(msgspec.Struct, frozen=True, gc=False):
     """What the job reader knows about a job."""
 
     key: JobKey
@@ -60,15 +59,17 @@ class _KnownJob(NamedTuple):
     is_run: bool
 
 
-def _known_job(key: JobKey, job: JobState) -> Iterator[_KnownJob]:
+def _known_job(key: JobKey, job: JobState) -> list[_KnownJob]:
     if job.is_family:
-        return
+        return []
     promoted = ""
     if job.progress is not None:
         deployment = job.progress.deployment
-        promoted = deployment.ID if any(group.Promoted for group in (deployment.TaskGroups or {}).values()) else ""
+        for group in (deployment.TaskGroups or {}).values():
+            if group.Promoted:
+                promoted = deployment.ID
     runs_once = job.runs is not None and job.runs.may_vanish
-    yield _KnownJob(key, job.modified, job.submitted / NANOSECONDS, promoted, runs_once)
+    return [_KnownJob(key, job.modified, job.submitted / NANOSECONDS, promoted, runs_once)]
 
 
 def _index_in(mark: str) -> int:
@@ -85,6 +86,9 @@ class ChangeCollector:
         self._lists_at = -math.inf
         self._again: dict[JobKey, list[float]] = {}
         self._tried_at: dict[JobKey, float] = {}
+        self._marked_jobs: list[_KnownJob] | None = None
+        """The jobs of the last round, if the marks agree with them. Comparing the same jobs again would find nothing."""
+        self._marked_clients: Mapping[tuple[str, ...], ListedClient] | None = None
         self._lock = threading.Lock()
         self._evictions: dict[str, Eviction] = {}
         self._deployed: dict[tuple[str, str, str], float] = {}
@@ -161,7 +165,9 @@ class ChangeCollector:
     def _compare_jobs(self, comparison: Comparison, nomad: Reader, jobs: list[_KnownJob], now: float) -> None:
         watched = self._exporter.region_state.visibility.watched
         again = {key: _AGAIN for key, times in self._again.items() if times[0] <= now}
-        due = {key: index for key, index in (again | _changed_jobs(comparison, jobs, now)).items() if key[0] in watched}
+        changed = {} if jobs == self._marked_jobs else _changed_jobs(comparison, jobs, now)
+        due = {key: index for key, index in (again | changed).items() if key[0] in watched}
+        self._marked_jobs = None if changed or again else jobs
         # A job that cannot be read must not keep the others waiting.
         self._tried_at = {key: at for key, at in self._tried_at.items() if key in due}
         for key in sorted(due, key=lambda key: (self._tried_at.get(key, 0.0), -due[key]))[:READS_MAX]:
@@ -208,10 +214,14 @@ class ChangeCollector:
     def _compare_clients(self, comparison: Comparison, now: float) -> None:
         listed = self._exporter.region_state.clients(self._clock.monotonic())
         if listed is not None:
-            comparison.clients(listed.values(), now)
-        clients = {client.node_id: client for client in (listed or {}).values()}
+            if listed == self._marked_clients:
+                comparison.compared(ChangeKind.CLIENT, now)
+            else:
+                comparison.clients(listed.values(), now)
+            self._marked_clients = listed
         with self._lock:
             evictions, self._evictions = self._evictions, {}
+        clients = {client.node_id: client for client in listed.values()} if listed and evictions else {}
         unexplained = {
             allocation: eviction
             for allocation, eviction in evictions.items()
