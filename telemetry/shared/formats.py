@@ -136,7 +136,7 @@ def stamped(value: object, number: int) -> bytes:
     """Return *value* as a JSON object that begins with the format's *number* and this release."""
     head = msgspec.json.encode({"version": number, "release": RELEASE})
     body = msgspec.json.encode(value)
-    return head if body == b"{}" else b"%b,%b" % (head[:-1], body[1:])
+    return head if body == b"{}" else b",".join((head[:-1], memoryview(body)[1:]))
 
 
 class _Head(msgspec.Struct):
