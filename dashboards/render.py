@@ -78,9 +78,9 @@ def dashboard_files(settings: RuleSettings, views: Collection[View] = _VIEWS) ->
 
     Only the dashboards of *views* are included, and they link only to each other.
     """
-    boards = [board for board in DASHBOARDS if board.view in views]
-    files = {f"{FOLDER}/{board.uid}.json": render(board, settings, views) for board in boards}
-    by_hand = {f"{BY_HAND_FOLDER}/{board.uid}.json": render_by_hand(board, settings, views) for board in boards}
+    documents = {board.uid: document_of(board, settings, views=views) for board in DASHBOARDS if board.view in views}
+    files = {f"{FOLDER}/{uid}.json": dashboard_text(document) for uid, document in documents.items()}
+    by_hand = {f"{BY_HAND_FOLDER}/{uid}.json": render_by_hand(document) for uid, document in documents.items()}
     return files | by_hand
 
 
@@ -96,10 +96,10 @@ def render(dashboard: Dashboard, settings: RuleSettings, views: Collection[View]
     return dashboard_text(document_of(dashboard, settings, views=views))
 
 
-def render_by_hand(dashboard: Dashboard, settings: RuleSettings, views: Collection[View] = _VIEWS) -> str:
-    """Return the form for Grafana's page "Import": it asks for the data source, and has no variable for it."""
-    document = document_of(dashboard, settings, views=views)
-    document["templating"]["list"] = [each for each in document["templating"]["list"] if each["type"] != "datasource"]
+def render_by_hand(document: dict[str, Any]) -> str:
+    """Return *document* for Grafana's page "Import": it asks for the data source, and has no variable for it."""
+    variables = [each for each in document["templating"]["list"] if each["type"] != "datasource"]
+    document = document | {"templating": document["templating"] | {"list": variables}}
     kinds = sorted({panel["type"] for each in document["panels"] for panel in each.get("panels", [each])})
     inputs = {
         "__inputs": [

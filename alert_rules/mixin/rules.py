@@ -6,6 +6,7 @@ are those for the slowest scrapes, so one file works at every interval.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any
 
 from alert_rules.alerts import clients, quorum, raft, scheduler, starting
@@ -168,6 +169,7 @@ def _for_any_cluster(rule: Rule, group: Group, document: dict[str, Any], dialect
     return changed
 
 
+@lru_cache(maxsize=1)  # the rule file and the runbooks ask for the same groups
 def _groups(settings: RuleSettings) -> list[RuleGroup]:
     full = rule_set(settings)
     recording: list[RecordingRule] = []

@@ -107,7 +107,10 @@ class Dialect:
     def _node(self, node: Node) -> Node:
         match node:
             case Selector():
-                return replace(node, matchers=self._matchers(node))
+                matchers = self._matchers(node)
+                return node if matchers == node.matchers else replace(node, matchers=matchers)
+            case _ if not self.labels:
+                return node
             case Aggregation():
                 return replace(node, labels=tuple(self.grouping(node.labels)))
             case Binary():
@@ -137,7 +140,7 @@ class Dialect:
             return parse_matchers(self.selectors[ours.value])
         if not self.label(ours.label) or (ours.label == ROLE and ours.operator != "=" and self.tells_roles_otherwise):
             return ()
-        return (ours._replace(label=self.label(ours.label)),)
+        return (Matcher(self.label(ours.label), ours.operator, ours.value),)
 
 
 def is_of_watchers(selector: Selector) -> bool:

@@ -4,9 +4,9 @@ promql_parser's own tree cannot be changed, and its printer loses escapes and mi
 """
 
 import json
-import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from operator import is_
 from typing import NamedTuple
 
 from telemetry.scrape.duration import format_duration
@@ -16,6 +16,8 @@ SET_OPERATIONS = frozenset({"and", "or", "unless"})
 _LEVELS = ({"or"}, {"and", "unless"}, COMPARISONS, {"+", "-"}, {"*", "/", "%", "atan2"}, {"^"})
 _LEVEL = {operator: level for level, operators in enumerate(_LEVELS) for operator in operators}
 """The precedence of each binary operator. A higher level binds more tightly."""
+
+_QUOTING = json.JSONEncoder(ensure_ascii=False)
 
 GRAFANA_DURATIONS = {1e9 + 1: "$__interval", 1e9 + 2: "$__rate_interval", 1e9 + 3: "$__range"}
 """In a tree, each of these variables is a reserved duration of about 32 years."""
@@ -41,7 +43,7 @@ class Text:
         # Grafana's format `regex` inserts single backslashes, which are valid only between backticks.
         if ":regex}" in self.value and "`" not in self.value:
             return f"`{self.value}`"
-        return json.dumps(self.value, ensure_ascii=False)
+        return _QUOTING.encode(self.value)
 
 
 class Matcher(NamedTuple):
@@ -52,7 +54,7 @@ class Matcher(NamedTuple):
     value: str
 
     def __str__(self) -> str:
-        label = self.label if re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*", self.label) else Text(self.label)
+        label = self.label if self.label.isascii() and self.label.isidentifier() else Text(self.label)
         return f"{label}{self.operator}{Text(self.value)}"
 
 
@@ -214,7 +216,9 @@ def transformed(node: Node, change: Callable[[Node], Node], *, subqueries: bool 
     node = change(node)
     if isinstance(node, Subquery) and not subqueries:
         return node
-    return with_operands(node, tuple(transformed(each, change, subqueries=subqueries) for each in operands(node)))
+    old = operands(node)
+    new = tuple(transformed(each, change, subqueries=subqueries) for each in old)
+    return node if all(map(is_, old, new, strict=True)) else with_operands(node, new)
 
 
 def selectors(node: Node) -> list[Selector]:

@@ -121,9 +121,14 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
         yield alert, _CHECK.sub(_with_samples, with_subject(_substitute(text, prose, alert), alert, subject))
 
 
+@cache
+def _shared_checks() -> dict[str, str]:
+    return {found[1]: found[0] for found in _CHECK.finditer(source(SHARED_CHECKS))}
+
+
 def _with_shared_checks(page: str, alert: str) -> str:
     """Return *page* with each empty check filled in from the shared checks."""
-    shared = {found[1]: found[0] for found in _CHECK.finditer(source(SHARED_CHECKS))}
+    shared = _shared_checks()
 
     def check(found: re.Match[str]) -> str:
         if not found[2] and found[1] not in shared:
@@ -171,7 +176,7 @@ def _with_silence(page: str, alert: str, dialect: Dialect) -> str:
 
 def own_labels(alert: str) -> frozenset[str]:
     """Return the labels of *alert* that a page may use."""
-    labels = _labels()[alert] & set(LABELS.values())
+    labels = _labels(alert) & set(LABELS.values())
     if "instance" in labels:
         # These two labels are optional on a target's series, so a runbook cannot rely on them.
         labels -= {"exported_job", "datacenter"}
@@ -179,13 +184,11 @@ def own_labels(alert: str) -> frozenset[str]:
 
 
 @cache
-def _labels() -> dict[str, frozenset[str]]:
-    labels = {}
-    for alert, spec in BY_NAME.items():
-        rule = rule_of(spec, SHIPPED, spec.hold_seconds)
-        is_about_watchers = any(map(is_of_watchers, selectors(parse(rule.expr))))
-        labels[alert] = rule.surely_labelled - {CLUSTER, REGION} if is_about_watchers else rule.surely_labelled
-    return labels
+def _labels(alert: str) -> frozenset[str]:
+    spec = BY_NAME[alert]
+    rule = rule_of(spec, SHIPPED, spec.hold_seconds)
+    is_about_watchers = any(map(is_of_watchers, selectors(parse(rule.expr))))
+    return rule.surely_labelled - {CLUSTER, REGION} if is_about_watchers else rule.surely_labelled
 
 
 def _generated_end(spec: AlertSpec) -> str:

@@ -1,6 +1,7 @@
 """Converts between Prometheus durations ("5s", "1m", "4h") and float seconds."""
 
 import re
+from functools import lru_cache
 
 _PART_SECONDS = {"d": 86_400.0, "h": 3_600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:ms|d|h|m|s))+\Z")
@@ -14,6 +15,7 @@ def parse_duration(text: str) -> float:
     return sum(float(number) * _PART_SECONDS[unit] for number, unit in _PART.findall(text))
 
 
+@lru_cache(maxsize=256)  # the rules and dashboards repeat a few durations thousands of times
 def format_duration(seconds: float) -> str:
     """Return *seconds*, not negative, in the largest units that stay whole numbers: 90.0 becomes "1m30s".
 

@@ -17,7 +17,7 @@ from dashboards.panel import substituted
 from dashboards.preview.fields import series_of
 from dashboards.preview.model import read_board
 from dashboards.preview.widgets import table
-from dashboards.render import DASHBOARDS, GRID_WIDTH, dashboard_files, render, render_all, render_by_hand
+from dashboards.render import DASHBOARDS, GRID_WIDTH, dashboard_files, document_of, render, render_all, render_by_hand
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import CATALOGUE
 from telemetry.catalogue.metric import Presence, Role
@@ -242,7 +242,7 @@ def test_another_dashboard_is_opened_with_what_means_the_same_there(uid, other, 
     no choice of a data source.
     """
     provisioned = DOCUMENTS[f"dashboards/{uid}.json"]
-    by_hand = json.loads(render_by_hand(BY_UID[uid], SHIPPED))
+    by_hand = json.loads(render_by_hand(document_of(BY_UID[uid], SHIPPED)))
 
     def address(document: dict) -> str:
         return next(link["url"] for link in document["links"] if link["url"].startswith(f"/d/{other}"))
@@ -275,7 +275,7 @@ def test_an_alert_in_a_table_leads_to_its_runbook():
 
 def test_the_form_for_import_by_hand_asks_for_the_data_source():
     """It has no variable for it, and all that asks takes what was answered."""
-    document = json.loads(render_by_hand(BY_UID["outrider-raft"], SHIPPED))
+    document = json.loads(render_by_hand(document_of(BY_UID["outrider-raft"], SHIPPED)))
 
     assert ["DS_PROMETHEUS"] == [each["name"] for each in document["__inputs"]]
     assert ["cluster", "region", "instance"] == [each["name"] for each in document["templating"]["list"]]

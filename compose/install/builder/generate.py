@@ -373,14 +373,13 @@ def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Ch
     configs = [] if settings.rules.has_existing_receivers else ["alertmanager.yml"]
     configs += [MERGED_FILE] if has_merged else []
     too_old = _too_old(settings) if configs else None
-    rules = [str(out / name) for name in rule_files(settings.rules)]
     return [
         # Check only the syntax, because certificates and tokens may exist only on Prometheus's machine. That also skips
         # the rules, so they are checked separately.
         _explained(
             _run(Tool.PROMTOOL, "prometheus.yml", "check", "config", "--syntax-only", str(out / "prometheus.yml"))
         ),
-        _run(Tool.PROMTOOL, "rules", "check", "rules", *rules),
+        _run(Tool.PROMTOOL, "rules", "check", "rules", str(out / NOMAD_FILE)),
         *(too_old or _run(Tool.AMTOOL, name, "check-config", str(out / name)) for name in configs),
     ]
 
