@@ -7,8 +7,8 @@ from functools import lru_cache
 from typing import Any
 
 from alert_rules import fallbacks
-from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
-from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
+from alert_rules.alerts import BY_NAME, causes_first, enabled_specs, inhibitions
+from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import Choice, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
@@ -80,7 +80,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     recording = _widened(recording_rules(settings), budget.range_seconds(settings.times), settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
-    for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
+    for spec in causes_first(enabled_specs(settings)):
         hold = _hold_seconds(spec, alerts, on_time, settings)
         rule = rule_of(spec, settings, hold)
         rule = on_time[spec.alert] = _kept(rule, _keep_firing_seconds(spec, settings.times))
@@ -128,11 +128,6 @@ def reliable_seconds(rule: AlertRule, settings: RuleSettings) -> float:
 
 def _has_serve(settings: RuleSettings) -> bool:
     return settings.has_serve or settings.needs_verdicts
-
-
-def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
-    has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
-    return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
 
 
 def _as_served(rule: AlertRule, alerts: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:

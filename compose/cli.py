@@ -4,7 +4,6 @@ import importlib
 import os
 import sys
 from collections.abc import Iterable, Mapping
-from importlib.metadata import version as distribution_version
 from importlib.util import find_spec
 
 import click
@@ -121,6 +120,8 @@ class LazyGroup(click.Group):
         """Run a command. Exit with a short message for an unwritable file, an invalid pattern or a missing package."""
         try:
             return super().invoke(ctx)
+        except SystemExit:
+            raise  # To compare it with the errors below, Python would have to import their modules.
         except click.UsageError as error:
             # Older versions of click have no class for an unknown command.
             if ctx.invoked_subcommand not in {*COMMANDS, *SHORTHANDS} or not error.message.startswith("No such "):
@@ -198,7 +199,7 @@ def _list_all(context: click.Context, _option: click.Parameter, value: object) -
     callback=_list_all,
     help="List all commands and exit.",
 )
-@click.version_option(distribution_version("outrider"), "-v", "--version", "-version", message="Outrider v%(version)s")
+@click.version_option(None, "-v", "--version", "-version", package_name="outrider", message="Outrider v%(version)s")
 def outrider() -> None:
     """Monitoring and alerting for Nomad clusters, and a Nomad-compatible agent."""
     if click.get_current_context().invoked_subcommand is None:

@@ -12,7 +12,8 @@ from urllib.parse import quote, urlencode
 import requests
 
 from dashboards.render import DataSource
-from telemetry.apis.answer_time import cause_of, new_session
+from telemetry.apis.answer_time import cause_of
+from telemetry.apis.sessions import new_session
 from telemetry.apis.tokens import without_token
 
 CONNECT_SECONDS = 3.0

@@ -23,6 +23,8 @@ from alert_rules.alerts import (
     starting,
     storage,
 )
+from alert_rules.choices.backend import Kind
+from alert_rules.choices.settings import Choice, RuleSettings
 from alert_rules.model.rule_types import RuleError
 from alert_rules.model.spec import AlertSpec
 from telemetry.alerting import alerts as definitions
@@ -64,6 +66,13 @@ def require_specs(defined: Iterable[str]) -> None:
 
 
 require_specs(definitions.BY_NAME)
+
+
+def enabled_specs(settings: RuleSettings) -> list[AlertSpec]:
+    """Return the alerts that *settings* leave on, and for which the back end has the metrics."""
+    has_rule_metrics = settings.backend.kind is Kind.PROMETHEUS
+    possible = (spec for spec in SPECS if has_rule_metrics or spec is not monitoring.RULES_FAILING)
+    return [spec for spec in possible if settings.choices.get(spec.alert, Choice()).enabled]
 
 
 def silenced_by(alert: str) -> tuple[str, ...]:

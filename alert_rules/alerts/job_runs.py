@@ -9,8 +9,8 @@ from alert_rules.texts.causes import CAUSE
 from telemetry.alerting import alerts
 from telemetry.catalogue.metric import Unit
 from telemetry.jobs.alerts.overdue import GRACE_SECONDS
+from telemetry.jobs.attempts import SETTLED_SECONDS
 from telemetry.jobs.owner import STREAK_MAX
-from telemetry.jobs.runs import SETTLED_SECONDS
 
 FAILED = decided(
     alerts.RUN_FAILED,

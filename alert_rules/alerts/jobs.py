@@ -18,7 +18,6 @@ from alert_rules.texts.views import JOBS, Also
 from telemetry.alerting import alerts
 from telemetry.alerting.read_times import SETTLE_SECONDS
 from telemetry.catalogue.metric import Unit
-from telemetry.jobs.alerts.warnings import GENERAL
 from telemetry.jobs.policies.durations import DOWN_AFTER_SECONDS, GATHER_MISSED_SECONDS
 
 EVENT_SECONDS = 1.0
@@ -31,9 +30,6 @@ _TOLD = Onset(scrapes=1, seconds=EVENT_SECONDS)
 _OWNER = "team, severity, runbook"
 OF_A_JOB = f"cluster, region, namespace, exported_job, {_OWNER}"
 OF_A_GROUP = f"cluster, region, namespace, exported_job, task_group, {_OWNER}"
-
-WARNINGS = tuple(alert.name for alert in GENERAL)
-"""The warnings whose fault another warning can report."""
 
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"

@@ -274,6 +274,7 @@ PROMETHEUS_UNAVAILABLE = decided(
     panels=("Prometheus series",),
     no_fault="Only the random drill stops Prometheus.",
 )
+NAMES = frozenset(spec.alert for spec in ALERTS)
 
 DEAD_MANS_SWITCH = AlertSpec(
     alert=WATCHDOG,

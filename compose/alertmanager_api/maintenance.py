@@ -8,28 +8,23 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from difflib import get_close_matches
 
-from alert_rules.alerts import monitoring
+from alert_rules.alerts import enabled_specs, monitoring
 from alert_rules.choices.settings import RuleSettings
 from alert_rules.model.spec import OUTAGE
-from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import CAUSED_BY
 from alert_rules.queries.matchers import alternatives, quoted
-from alert_rules.rule_set import rule_set
 from compose.alertmanager_api.api import Matcher
 from compose.alertmanager_api.job_patterns import is_pattern, job_regex
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.agent_names import AgentNames, can_mean
 
-NEVER_SILENCED = OUTAGE
 AT_RISK = "NomadQuorumAtRisk"
 _CLIENT_ALERTS = ("NomadManyClientsDown",)
 STRANDED = (
     "A job that has no other client to run on still pages with NomadJobDown. `outrider ok-to-stop` names such jobs, and"
     " `outrider silence --job` silences them."
 )
-_ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
-"""Alerts about the monitoring. Maintenance of a region must not hide a failing Prometheus or Alertmanager."""
 
 
 class MaintenanceError(ValueError):
@@ -90,7 +85,7 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
         matchers = (Matcher("alertname", AT_RISK), caused, *_of_region(settings, found))
         silences.append((f"the risk to the quorum of {found.name}", matchers))
         risk = _silenced_risk(settings.rules, found, name)
-    return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(NEVER_SILENCED)))))
+    return Plan(tuple(silences), (*_reach(settings.rules), *filter(None, (risk, stranded, still_come(OUTAGE)))))
 
 
 def _silenced_risk(rules: RuleSettings, region: Region, name: str) -> str:
@@ -118,7 +113,7 @@ def plan_unlisted(settings: Settings, name: str, where: Where) -> Plan:
         *_reach(settings.rules),
         f"{name} is not in the settings. If it is a server, {AT_RISK} may still arrive while it is down.",
         STRANDED,
-        still_come(NEVER_SILENCED),
+        still_come(OUTAGE),
     )
     instance = Matcher(_label(settings.rules, "instance"), name)
     return Plan(((_in_cluster(name, settings, regions[0]), (instance, *place, _ours(settings.rules))),), notes)
@@ -177,7 +172,8 @@ def plan_region(settings: Settings, region: str, cluster: str | None = None) -> 
     matchers = (
         *_of_region(settings, found),
         Matcher("severity", "critical", is_equal=False),
-        _ours(settings.rules, but=_ABOUT_ALERTING),
+        # Maintenance of a region must not hide a failing Prometheus or Alertmanager.
+        _ours(settings.rules, but=monitoring.NAMES),
     )
     subject = _in_cluster(f"region {found.name}", settings, found)
     return Plan(((subject, matchers),), (*_reach(settings.rules), "Critical alerts still arrive."))
@@ -290,10 +286,14 @@ def _of_region(settings: Settings, region: Region) -> tuple[Matcher, ...]:
     return tuple(Matcher(name, value) for name, value in labels.items() if name)
 
 
+def silenceable_alerts(rules: RuleSettings) -> set[str]:
+    """Return the names of the enabled alerts that a planned silence may cover."""
+    return {spec.alert for spec in enabled_specs(rules)}.difference(OUTAGE)
+
+
 def _ours(rules: RuleSettings, but: frozenset[str] = frozenset()) -> Matcher:
     """Return the matcher of our alerts that may be silenced, without those in *but*."""
-    never = {*NEVER_SILENCED, WATCHDOG, *but}
-    names = sorted(rule.alert for rule in rule_set(rules).alerts if rule.alert not in never)
+    names = sorted(silenceable_alerts(rules) - but)
     return Matcher("alertname", alternatives(names), is_regex=True)
 
 

@@ -11,6 +11,7 @@ from enum import Enum
 
 from alert_rules.alerts import SPECS, monitoring
 from alert_rules.choices.settings import Severity
+from alert_rules.model.spec import OUTAGE
 from alert_rules.notifications import WATCHDOG
 from alert_rules.queries.dialect import (
     ABOUT,
@@ -26,7 +27,7 @@ from alert_rules.queries.matchers import alternatives
 from alert_rules.rule_set import rule_set
 from compose.alertmanager_api.api import Matcher, Silence
 from compose.alertmanager_api.job_patterns import pattern_in, unescaped
-from compose.alertmanager_api.maintenance import AT_RISK, NEVER_SILENCED
+from compose.alertmanager_api.maintenance import AT_RISK, silenceable_alerts
 from compose.settings.file import Settings
 from telemetry.scrape.description import AgentRole, Target
 
@@ -36,7 +37,6 @@ ACKNOWLEDGED_BY, QUIET_BY = "Acknowledged by ", "Quiet for 1 hour, by "
 _ALERTNAME, _SEVERITY, _NAMESPACE, _JOB, _GROUP = "alertname", "severity", "namespace", "exported_job", "task_group"
 _JOB_DOWN = "NomadJobDown"
 _OUR_NAME = re.compile(r"(Nomad|Outrider)\w+")
-_ABOUT_ALERTING = frozenset(spec.alert for spec in monitoring.ALERTS)
 _SHARE_OF_ALERTS = 0.75
 """A planned silence lists at least this share of today's alerts. Releases and settings add and remove a few."""
 _ALTERNATIVE = re.compile(r"(?:\\.|[^\\|])+", re.DOTALL)
@@ -143,19 +143,18 @@ def _reading_of(matchers: _ByLabel, settings: Settings) -> _Reading | None:
         incident = _value_of(matchers, INCIDENT)
         return _Reading(_other(f"incident {incident}"), (INCIDENT,)) if incident else None
     alerts = frozenset(_literals_in(matchers[_ALERTNAME]))
-    planned = {rule.alert for rule in rule_set(settings.rules).alerts} - {*NEVER_SILENCED, WATCHDOG}
-    if not _are_planned(alerts, planned):
+    if not _are_planned(alerts, silenceable_alerts(settings.rules)):
         return None
     return _job(matchers) or _caused(matchers) or _agent(matchers, settings) or _region(matchers, settings)
 
 
 def _are_planned(alerts: frozenset[str], planned: set[str]) -> bool:
     """Return whether *alerts* is the list of a planned silence, of this release or an earlier one."""
-    if not all(map(_OUR_NAME.fullmatch, alerts)) or not alerts.isdisjoint(NEVER_SILENCED):
+    if not all(map(_OUR_NAME.fullmatch, alerts)) or not alerts.isdisjoint(OUTAGE):
         return False
     if _JOB_DOWN in planned and _JOB_DOWN not in alerts:
         return False
-    expected = planned - _ABOUT_ALERTING
+    expected = planned - monitoring.NAMES
     return len(alerts & expected) >= _SHARE_OF_ALERTS * len(expected)
 
 
@@ -318,9 +317,10 @@ def _is_implied(matcher: Matcher, matchers: _ByLabel, settings: Settings) -> boo
     """Return whether *matcher* only repeats a label that the named alert has anyway."""
     implied = _fixed_labels(settings)
     alert = _value_of(matchers, _ALERTNAME)
-    for rule in rule_set(settings.rules).alerts:
-        if rule.alert == alert:
-            implied[_SEVERITY] = rule.severity.value
+    if alert and matcher.name == _SEVERITY:
+        for rule in rule_set(settings.rules).alerts:
+            if rule.alert == alert:
+                implied[_SEVERITY] = rule.severity.value
     return matcher.name in implied and matcher == Matcher(matcher.name, implied[matcher.name])
 
 

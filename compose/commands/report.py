@@ -5,7 +5,7 @@ import shutil
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import click
 
@@ -16,6 +16,7 @@ from compose.inspection.report_period import DEFAULT_SINCE, PERIOD_REFUSED, aske
 from compose.inspection.why.history import HistorySource
 from compose.locating.coverage import Covered, covered_by_file, covered_by_shell
 from compose.locating.request import NotLocated, Request
+from compose.settings.file import Settings, ShortSettings, load_any_settings
 from compose.settings.serve import ServeSettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.job_login import USER
@@ -25,9 +26,6 @@ from telemetry.apis.tokens import TOKEN_BYTES_MAX
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.saved_text import NoText, read_saved
 from telemetry.shared.terminal import fail, printable, say
-
-if TYPE_CHECKING:
-    from compose.settings.file import Settings, ShortSettings
 
 TIMEOUT_SECONDS = 60.0
 
@@ -176,8 +174,6 @@ def _settings(request: Request, url: str) -> tuple[Settings | None, ShortSetting
     if is_optional and not request.cluster:
         return None, None
     # This import takes longer than a small report.
-    from compose.settings.file import ShortSettings, load_any_settings  # noqa: PLC0415
-
     try:
         settings = load_any_settings(request.path)
     except SettingsError as error:

@@ -5,22 +5,29 @@ import sys
 from collections.abc import Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
+from compose.alertmanager_api.addresses import alertmanager_urls
+from compose.alertmanager_api.firing import AlertSources
+from compose.api_access import credentials_for
 from compose.commands.destination import cluster_option, located
 from compose.inspection.consul import ConsulRead, consul_of
 from compose.inspection.why.answer import Answer, screen
+from compose.inspection.why.cluster import explain_cluster
 from compose.inspection.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
 from compose.inspection.why.history import HistorySource
 from compose.inspection.why.job import explain
 from compose.locating.identity import Agents, Match
 from compose.locating.local_serve import find_local_serve
 from compose.locating.request import Destination, Request
+from compose.settings.file import Settings
 from compose.settings.serve import ServeSettings
+from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.prometheus_api import Prometheus
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.nomad.reader import Reader
@@ -28,9 +35,6 @@ from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.commands import Place
 from telemetry.shared.terminal import fail, printable, say
-
-if TYPE_CHECKING:
-    from compose.settings.file import Settings
 
 WELL, IN_TROUBLE, COULD_NOT_LOOK = 0, 1, 2
 """The same exit codes as `outrider top`."""
@@ -210,14 +214,6 @@ def _source_flags(file: Path | None, options: dict[str, Any]) -> list[str]:
 def _of_cluster(
     reader: Gatherer, settings: Settings | None, place: Place, cluster: str, options: dict[str, Any], flags: list[str]
 ) -> tuple[Answer, Place]:
-    # Import late: these modules load all rules, which would delay the answer about a job.
-    from compose.alertmanager_api.addresses import alertmanager_urls  # noqa: PLC0415
-    from compose.alertmanager_api.firing import AlertSources  # noqa: PLC0415
-    from compose.api_access import credentials_for  # noqa: PLC0415
-    from compose.inspection.why.cluster import explain_cluster  # noqa: PLC0415
-    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
-    from telemetry.apis.prometheus_api import Prometheus  # noqa: PLC0415
-
     alertmanager, prometheus = options["alertmanager"], options["prometheus"]
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
     if settings is not None and not alertmanager and not prometheus:

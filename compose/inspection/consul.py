@@ -14,7 +14,7 @@ from telemetry.nomad.bodies import BodyError
 from telemetry.watching.polling.consul import ConsulChecks
 from telemetry.watching.polling.consul_search import candidates
 from telemetry.watching.region_state import RegionState
-from telemetry.watching.state.settings import ConsulSearch, ConsulSettings, ConsulSource
+from telemetry.watching.state.sources import ConsulSearch, ConsulSettings, ConsulSource
 
 
 class ConsulHealth(NamedTuple):

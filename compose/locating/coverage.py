@@ -1,17 +1,14 @@
 """The clusters that a command asks `outrider serve` about, each with its own token."""
 
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from compose.locating.fingerprint import Fingerprint, fingerprint_of
 from compose.locating.identity import Agents
+from compose.locating.in_file import FileSearch
 from compose.locating.request import NotLocated, Request
 from compose.locating.shell import Shell
+from compose.settings.file import Settings
 from telemetry.apis.nomad_api import ApiSettings
-
-if TYPE_CHECKING:
-    from compose.locating.in_file import FileSearch
-    from compose.settings.file import Settings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,8 +54,6 @@ def covered_by_file(request: Request, settings: Settings, *, has_named_url: bool
 
     *has_named_url* says that the person has given the address of `outrider serve`.
     """
-    from compose.locating.in_file import FileSearch  # noqa: PLC0415, the import takes longer than a small report
-
     shell = Shell(request.credentials)
     search = FileSearch(request, shell, settings)
     clusters = _clusters(request, search)

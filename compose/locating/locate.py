@@ -6,16 +6,16 @@ in outrider.yaml only for the cluster that lists it.
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from compose.locating.identity import Agents, Match, any_of, same_cluster, same_region
+from compose.locating.in_file import FileSearch
 from compose.locating.request import Destination, NotLocated, Request
 from compose.locating.shell import Shell, checked_url, ways_to, without_secrets
+from compose.settings.file import Settings, ShortSettings, load_any_settings
+from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.commands import Place
-
-if TYPE_CHECKING:
-    from compose.settings.file import Settings, ShortSettings
 
 
 def locate(request: Request, settings: Settings | None = None) -> Destination:
@@ -24,11 +24,6 @@ def locate(request: Request, settings: Settings | None = None) -> Destination:
     shell = Shell(request.credentials)
     if request.file is None and not request.path.exists():
         return _without_file(request, shell)
-    # These imports take longer than all reads of a command together.
-    from compose.locating.in_file import FileSearch  # noqa: PLC0415
-    from compose.settings.file import ShortSettings, load_any_settings  # noqa: PLC0415
-    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
-
     try:
         loaded = settings or load_any_settings(request.path)
         if isinstance(loaded, ShortSettings):
@@ -53,8 +48,6 @@ def credentials_by_cluster(request: Request, settings: Settings) -> tuple[dict[s
 
     A cluster or an address in *request* chooses one cluster. Raises NotLocated and SettingsError.
     """
-    from compose.locating.in_file import FileSearch  # noqa: PLC0415
-
     request = replace(request, addresses=tuple(map(checked_url, request.addresses)))
     search = FileSearch(request, Shell(request.credentials), settings)
     clusters = settings.description.clusters

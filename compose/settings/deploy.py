@@ -4,12 +4,12 @@ import ipaddress
 import math
 from dataclasses import dataclass, replace
 from enum import Enum
-from importlib.metadata import version
 
 from compose.settings.backend import Login
 from compose.settings.yaml_reader import Section
 from telemetry.apis.job_login import USER
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.formats import RELEASE
 
 _PORT_MAX = 65_535
 _MEMORY_MIN_MB = 10
@@ -40,23 +40,38 @@ class Program:
     """One task of the job. Docker runs its *image*, and `exec` its *program* on the client."""
 
     name: str
-    image: str
+    named_image: str = ""
+    """Empty for the image of this release of Outrider."""
     program: str
     port: int
     memory_mb: int
     cpu_mhz: int = 200
     """The task's CPU share on a busy client. If rule evaluation is starved of CPU, pages are late."""
 
+    @property
+    def image(self) -> str:
+        """The image with its tag."""
+        return self.named_image or f"outrider:{RELEASE}"
 
-SERVE = Program(name="serve", image=f"outrider:{version('outrider')}", program="outrider", port=4650, memory_mb=256)
+
+SERVE = Program(name="serve", program="outrider", port=4650, memory_mb=256)
 PROMETHEUS = Program(
-    name="prometheus", image="prom/prometheus:v3.13.7", program="prometheus", port=9090, memory_mb=1024, cpu_mhz=500
+    name="prometheus",
+    named_image="prom/prometheus:v3.13.7",
+    program="prometheus",
+    port=9090,
+    memory_mb=1024,
+    cpu_mhz=500,
 )
 ALERTMANAGER = Program(
-    name="alertmanager", image="prom/alertmanager:v0.35.1", program="alertmanager", port=9093, memory_mb=128
+    name="alertmanager", named_image="prom/alertmanager:v0.35.1", program="alertmanager", port=9093, memory_mb=128
 )
 GRAFANA = Program(
-    name="grafana", image="grafana/grafana:12.4.12", program="/usr/share/grafana/bin/grafana", port=3000, memory_mb=512
+    name="grafana",
+    named_image="grafana/grafana:12.4.12",
+    program="/usr/share/grafana/bin/grafana",
+    port=3000,
+    memory_mb=512,
 )
 PROGRAMS = (SERVE, PROMETHEUS, ALERTMANAGER, GRAFANA)
 
@@ -221,7 +236,7 @@ def _program(section: Section, default: Program) -> Program:
         raise section.error("cpu", f"is {cpu}; write a number of MHz, such as {default.cpu_mhz}")
     return Program(
         name=default.name,
-        image=section.optional_text("image") or default.image,
+        named_image=section.optional_text("image") or default.named_image,
         program=section.optional_text("program") or default.program,
         port=port,
         memory_mb=memory,

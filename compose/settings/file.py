@@ -30,7 +30,7 @@ from telemetry.scrape.access import Access
 from telemetry.scrape.description import ClusterDescription, Region
 from telemetry.shared.address import watcher
 from telemetry.shared.demo import Demo
-from telemetry.watching.state.settings import ConsulSource
+from telemetry.watching.state.sources import ConsulSource
 
 NO_PAGE = "none"
 """As `links.alertmanager`, it says that Alertmanager has no web page."""
@@ -248,6 +248,8 @@ def _expected(region: Region) -> ExpectedRegion:
 
 
 def _check_rules(top: Section, rules: RuleSettings) -> None:
+    if not rules.choices:
+        return  # Only a number or a `for` under `rules` can be refused.
     try:
         rule_set(rules)
     except RuleError as error:

@@ -11,6 +11,7 @@ selectors: {servers: 'job="nomad", tier="server"'}
 import re
 from dataclasses import asdict
 from difflib import get_close_matches
+from functools import cache
 
 from alert_rules.alerts import SPECS
 from alert_rules.choices.backend import FAST_SECONDS
@@ -38,7 +39,6 @@ from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration, parse_duration
 from telemetry.shared.go_patterns import InvalidPattern, go_pattern
 
-_SPECS = {spec.alert: spec for spec in SPECS}
 _SEVERITIES: dict[str, Severity] = {
     **{severity.value: severity for severity in Severity if severity is not Severity.NONE},
     **SEVERITY_ALIASES,
@@ -99,18 +99,24 @@ def label_texts(top: Section, name: str) -> dict[str, str]:
     return {} if section is None else {label: section.text(label) for label in section.names()}
 
 
+@cache
+def _specs() -> dict[str, AlertSpec]:
+    """Return the alerts by name. A file without `rules` never needs them, so commands skip their import."""
+    return {spec.alert: spec for spec in SPECS}
+
+
 def rule_choices(top: Section) -> dict[str, Choice]:
     """Return the overrides under `rules`, by alert. Raise SettingsError for an invalid alert, parameter or value."""
     section = top.fields("rules")
     choices = {}
     for name in section.names():
-        if name not in _SPECS:
-            near = get_close_matches(name, _SPECS, n=1, cutoff=0.0)
+        if name not in _specs():
+            near = get_close_matches(name, _specs(), n=1, cutoff=0.0)
             raise section.error(
                 name, f"is not an alert; did you mean {near[0]!r}? `outrider alert list` shows all alerts"
             )
         chosen = section.fields(name)
-        choices[name] = _choice(chosen, _SPECS[name])
+        choices[name] = _choice(chosen, _specs()[name])
         chosen.finish()
     return choices
 
@@ -123,7 +129,7 @@ def job_rules(entry: Section, top: Section) -> JobRules:
     for name in section.names():
         if name not in of_jobs:
             near = get_close_matches(name, of_jobs, n=1, cutoff=0.0)
-            remedy = "set it under `rules` at the top level" if name in _SPECS else f"did you mean {near[0]!r}?"
+            remedy = "set it under `rules` at the top level" if name in _specs() else f"did you mean {near[0]!r}?"
             raise section.error(name, f"is not an alert that `outrider serve` decides for each job; {remedy}")
         chosen = section.fields(name)
         if chosen.has("severity"):
@@ -136,7 +142,7 @@ def job_rules(entry: Section, top: Section) -> JobRules:
                 raise chosen.error(
                     "enabled", "cannot turn on an alert that is off under `rules`; turn it off here instead"
                 )
-        numbers = (number for number in _SPECS[name].numbers if chosen.has(number.name))
+        numbers = (number for number in _specs()[name].numbers if chosen.has(number.name))
         rules |= {(name, number.name): _number(chosen, number) for number in numbers}
         chosen.finish()
     return tuple(rules.items())

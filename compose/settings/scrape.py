@@ -20,7 +20,7 @@ from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import Size, sample_limits
 from telemetry.scrape.lookup import ConsulLookup, DnsLookup, HttpLookup, Lookup, NomadLookup, RecordType
 from telemetry.shared.address import is_host_port, remedy
-from telemetry.watching.state.settings import ConsulSearch, ConsulSettings, ConsulSource
+from telemetry.watching.state.sources import ConsulSearch, ConsulSettings, ConsulSource
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:4651/targets"
 """Where `outrider discovery serve` listens."""

@@ -10,7 +10,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Region, Target
 from telemetry.shared.address import is_host_port, remedy, split_address, watcher
-from telemetry.watching.state.settings import SyntheticJob
+from telemetry.watching.state.sources import SyntheticJob
 
 DEFAULT_PORT = 4650
 DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"

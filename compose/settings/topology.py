@@ -15,7 +15,7 @@ from telemetry.scrape.access import Access
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import remedy
 from telemetry.shared.saved_text import NoText, read_saved
-from telemetry.watching.state.settings import ConsulSettings, ConsulSource
+from telemetry.watching.state.sources import ConsulSettings, ConsulSource
 
 DEFAULT_REGION = "global"
 

@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 import requests
 import urllib3
 
-from telemetry.apis import answer_time
+from telemetry.apis import answer_time, sessions
 
 TIMEOUT_SECONDS = 10.0
 """Timeout for a query and its complete response. Users do not wait longer for a panel."""
@@ -72,7 +72,7 @@ class Credentials:
 
     def session(self) -> requests.Session:
         """Return a session with these TLS files."""
-        return answer_time.new_session(self.ca_file, self.cert_file, self.key_file)
+        return sessions.new_session(self.ca_file, self.cert_file, self.key_file)
 
 
 class Prometheus:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
-PUBLIC_AUTHORITIES = DEFAULT_CA_BUNDLE_PATH
 _PEM = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
@@ -27,7 +26,7 @@ def client_context(
     elif not authorities:
         context.load_default_certs()
         # A small container has no CAs.
-        context.load_verify_locations(PUBLIC_AUTHORITIES)
+        context.load_verify_locations(DEFAULT_CA_BUNDLE_PATH)
     elif not Path(authorities).is_dir():
         context.load_verify_locations(authorities)
     elif found := certificates_in(Path(authorities)):

@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from telemetry.jobs.jobs import JobKey, JobState
+from telemetry.alerting.causes import JobKey
+from telemetry.jobs.jobs import JobState
 from telemetry.jobs.observations.allocation import ENDED
 from telemetry.jobs.offers import Offer, offers_of
 from telemetry.nomad.job_bodies import Registration

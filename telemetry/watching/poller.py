@@ -47,7 +47,8 @@ from telemetry.watching.polling.variables import VariablesReader
 from telemetry.watching.polling.version_reader import VersionReader
 from telemetry.watching.region_state import RegionState
 from telemetry.watching.state.journal import Journal
-from telemetry.watching.state.settings import ConsulSearch, ConsulSettings, ExporterSettings
+from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.sources import ConsulSearch, ConsulSettings
 
 log = logging.getLogger(__name__)
 

@@ -48,7 +48,8 @@ from telemetry.watching.state.series import (
     cluster_series,
     server_series,
 )
-from telemetry.watching.state.settings import CLIENTS_ASKED, ConsulSettings, ExporterSettings
+from telemetry.watching.state.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.watching.state.sources import ConsulSettings
 from telemetry.watching.state.status import RegionStatus, unhealthy_clients
 from telemetry.watching.state.verdict_series import VerdictSeries
 

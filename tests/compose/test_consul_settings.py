@@ -6,7 +6,7 @@ from compose.settings.file import parse_settings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.access import Access
-from telemetry.watching.state.settings import ConsulSearch, ConsulSettings
+from telemetry.watching.state.sources import ConsulSearch, ConsulSettings
 
 LISTED = 'cluster: lab\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'
 FOUND = 'discovery: consul\nconsul: {server: "c:8501", scheme: https, datacenter: eu, token_file: /t}\n'

@@ -16,7 +16,7 @@ PAGES = {"alerts_page.py", "rules_page.py", "receivers_page.py", "checks.py", "r
         (r"""\.write_(text|bytes)\(|open\([^)]*["'][wx]b?["']|O_CREAT""", {"whole_files.py", *PAGES}),
         (r"yaml\.(\w*load|compose|parse|scan)\w*\(", {"yaml_loader.py"}),
         (r"PROTOCOL_TLS_CLIENT|create_default_context\((?!ssl.Purpose.CLIENT_AUTH)", {"tls.py", "alloc_exec.py"}),
-        (r"requests\.(Session|request|get|post)\(", {"answer_time.py", "probes.py", "bootstrap.py"}),
+        (r"requests\.(Session|request|get|post)\(", {"sessions.py", "probes.py", "bootstrap.py"}),
     ],
     ids=["write_files", "load_nodes", "client_context", "new_session"],
 )

@@ -4,6 +4,8 @@
 the same folder, as docker-compose is.
 """
 
+import atexit
+import gc
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder
@@ -14,6 +16,17 @@ PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
 _OURS = find_spec("alert_rules")
 """Locates our packages: this name is unlikely to clash."""
 HOME = Path((_OURS and _OURS.origin) or __file__).parent.parent
+
+SHORT_LIVED = frozenset(
+    {"alert", "build", "check", "ok-to-stop", "recovery-plan", "report", "runbook", "silence", "top", "why"}
+)
+"""The commands that load a module only when they use it. Imports are most of their time.
+
+Every other command loads its modules at the start. In `serve`, a late import would delay a page, and could load the files
+of a newer release after an upgrade.
+"""
+_GC_OBJECTS = 500_000
+"""The number of new objects that triggers a garbage collection in those commands. Their imports create fewer."""
 
 
 class _OwnPackages:
@@ -26,9 +39,23 @@ class _OwnPackages:
         return PathFinder.find_spec(name, [str(HOME)]) if name in PACKAGES else None
 
 
+def _start_quickly() -> None:
+    """Make the imports of our modules lazy (PEP 810), and put off garbage collection."""
+    # Other libraries stay eager, because they may rely on the side effects of an import. The standard library cannot be
+    # left out: the filter would also turn off its own `lazy` statements.
+    importers = sys.stdlib_module_names.union(PACKAGES)
+    sys.set_lazy_imports_filter(lambda importer, *_: (importer or "").partition(".")[0] in importers)
+    sys.set_lazy_imports("all")
+    # Nearly all objects belong to modules, and stay until the end. Collecting them would take a quarter of the time.
+    gc.set_threshold(_GC_OBJECTS)
+    atexit.register(gc.freeze)
+
+
 def main() -> None:
     """Run the command line. If it fails and another package has overwritten our files, say so instead of a traceback."""
     sys.meta_path.insert(0, _OwnPackages())
+    if SHORT_LIVED.intersection(sys.argv[1:2]):
+        _start_quickly()
     try:
         from compose.cli import main as run  # noqa: PLC0415, needs the finder
 

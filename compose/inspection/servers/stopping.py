@@ -24,7 +24,7 @@ from telemetry.nomad.answers import Answer
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.clock import Clock
-from telemetry.watching.state.settings import ConsulSource
+from telemetry.watching.state.sources import ConsulSource
 
 THREADS = 16
 SETTLE_SECONDS = 0.2

@@ -12,7 +12,7 @@ from compose.settings.serve import ServeSettings, is_loopback
 from compose.settings.topology import credential_name, read_consuls
 from compose.settings.yaml_reader import read_sections
 from telemetry.nomad.source import Source
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.sources import ConsulSettings
 
 POLICY_NAME = "outrider"
 POLICY_FILE = "policy.hcl"

@@ -21,8 +21,9 @@ from compose.install.configure.scraping import Fleet, scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.login_advice import login_remedy
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.apis.answer_time import cause_of, new_session
+from telemetry.apis.answer_time import cause_of
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
+from telemetry.apis.sessions import new_session
 from telemetry.nomad.bodies import go_seconds
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration

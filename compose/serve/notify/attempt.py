@@ -26,8 +26,9 @@ from urllib3.connection import HTTPSConnection
 
 from compose.serve.notify.failures import failure_of_answer, failure_of_error, unexplained
 from compose.serve.notify.service import NotSent
-from telemetry.apis.answer_time import causes_of, use_in
+from telemetry.apis.answer_time import causes_of
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
+from telemetry.apis.sessions import use_in
 
 
 @dataclass(slots=True)

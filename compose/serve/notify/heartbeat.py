@@ -10,8 +10,8 @@ import requests
 
 from compose.serve.notify.service import keep_urls_out_of_the_log
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.answer_time import new_session
 from telemetry.apis.redirects import LossyRedirect, refuse_lossy_redirect
+from telemetry.apis.sessions import new_session
 
 log = logging.getLogger("outrider.serve")
 

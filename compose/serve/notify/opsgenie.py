@@ -5,7 +5,7 @@ from urllib.parse import quote
 from apprise.plugins.jira import JIRA_API_LOOKUP, NotifyJira
 from apprise.plugins.opsgenie import OPSGENIE_API_LOOKUP, NotifyOpsgenie
 
-from telemetry.apis.answer_time import new_session
+from telemetry.apis.sessions import new_session
 
 
 def close_by_alias(plugin: NotifyOpsgenie | NotifyJira, note: str) -> bool:

@@ -8,8 +8,9 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
+from alert_rules.model.spec import OUTAGE
 from compose.alertmanager_api.job_patterns import family_note, matches_note
-from compose.alertmanager_api.maintenance import NEVER_SILENCED, STRANDED, MaintenanceError, risk_of, still_come
+from compose.alertmanager_api.maintenance import STRANDED, MaintenanceError, risk_of, still_come
 from compose.inspection.silence_requests import ListedSilence
 from compose.serve.answering.answers import Answers, IncidentState
 from compose.serve.answering.silences import LocalSilence, SilenceKind, new_silence
@@ -145,7 +146,7 @@ class Silencing:
         except MaintenanceError as error:
             raise CallerRefused(HTTPStatus.BAD_REQUEST, str(error)) from None
         stranded = STRANDED if name in self.view.client_names or not is_server else ""
-        return replace(silence, with_risk=with_risk), list(filter(None, (risk, stranded, still_come(NEVER_SILENCED))))
+        return replace(silence, with_risk=with_risk), list(filter(None, (risk, stranded, still_come(OUTAGE))))
 
     def silence_region(self, seconds: float) -> tuple[LocalSilence, list[str]]:
         """Return a new silence of the region's warnings, and notes. Raises CallerRefused."""

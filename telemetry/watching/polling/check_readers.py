@@ -30,7 +30,8 @@ from telemetry.watching.polling.forwarding import Forwarding
 from telemetry.watching.polling.probes import address_of, is_alive
 from telemetry.watching.polling.readers import Reading, Sessions
 from telemetry.watching.polling.rota import Rota
-from telemetry.watching.state.settings import ConsulSettings, ExporterSettings
+from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.sources import ConsulSettings
 
 log = logging.getLogger(__name__)
 

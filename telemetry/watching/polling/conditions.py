@@ -20,7 +20,8 @@ from telemetry.nomad.job_bodies import Allocation
 from telemetry.nomad.reader import read
 from telemetry.nomad.source import Source
 from telemetry.watching.polling.readers import Reading, Sessions
-from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS
 
 KEPT_SECONDS = 60.0
 """How long a result stays valid when reads fail, so that one failed read does not resolve an alert."""

@@ -15,7 +15,7 @@ from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSetting
 from telemetry.apis.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
 from telemetry.jobs.alerts.stale_instances import CatalogEntry
 from telemetry.nomad.bodies import BodyError
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.sources import ConsulSettings
 
 Results = dict[str, dict[str, bool]]
 """Whether the checks pass, by allocation ID and service name."""

@@ -17,7 +17,7 @@ from telemetry.nomad.reader import Reader
 from telemetry.nomad.source import Source
 from telemetry.scrape.access import Access
 from telemetry.shared.address import join_host_port, split_address, watcher
-from telemetry.watching.state.settings import ConsulSearch, ConsulSettings
+from telemetry.watching.state.sources import ConsulSearch, ConsulSettings
 
 ADDRESS = "CONSUL_HTTP_ADDR"
 TIMEOUT_SECONDS = 3.0

@@ -18,7 +18,8 @@ from telemetry.watching.polling.check_readers import CONSUL_SECONDS, TICK_SECOND
 from telemetry.watching.polling.consul import ConsulChecks
 from telemetry.watching.polling.consul_search import candidates
 from telemetry.watching.polling.readers import Reading
-from telemetry.watching.state.settings import LIST_TIMEOUT_SECONDS, ConsulSearch, ConsulSettings, ExporterSettings
+from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS, ConsulSearch, ConsulSettings
 
 log = logging.getLogger(__name__)
 

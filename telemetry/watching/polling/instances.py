@@ -18,7 +18,8 @@ from telemetry.jobs.workload import Workload
 from telemetry.nomad.reader import read
 from telemetry.watching.polling.consul import ConsulChecks
 from telemetry.watching.polling.readers import Reading, Sessions
-from telemetry.watching.state.settings import ConsulSettings, ExporterSettings
+from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.sources import ConsulSettings
 
 log = logging.getLogger(__name__)
 

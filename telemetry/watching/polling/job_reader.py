@@ -23,13 +23,8 @@ from telemetry.watching.polling.fresh_reads import FreshReads
 from telemetry.watching.polling.job_lists import PAGE_ITEMS, JobLists, NoLeader
 from telemetry.watching.polling.readers import AVOIDED_SECONDS, Reading
 from telemetry.watching.state.journal import DENIED, Trouble
-from telemetry.watching.state.settings import (
-    LEADERLESS_POLL_SECONDS,
-    LIST_TIMEOUT_SECONDS,
-    ConsulSearch,
-    ConsulSettings,
-    ExporterSettings,
-)
+from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS, ConsulSearch, ConsulSettings
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader"]
 

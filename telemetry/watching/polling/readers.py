@@ -23,7 +23,8 @@ from telemetry.watching.region_state import RegionState
 from telemetry.watching.state.journal import Journal, Trouble, is_denied, is_final
 from telemetry.watching.state.region_clock import RegionClock
 from telemetry.watching.state.series import Expiry, Found, ServerView
-from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS
 
 PAGE_ITEMS = 200
 """A page of 200 nodes is 0.3 MB of JSON and a few MB decoded, which keeps memory use low on a large cluster."""

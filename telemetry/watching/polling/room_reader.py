@@ -10,7 +10,8 @@ from telemetry.nomad.reader import Reader
 from telemetry.watching.polling.cause_readers import READS_MAX, ROUND_SECONDS, Asking
 from telemetry.watching.polling.probes import answering_server
 from telemetry.watching.polling.readers import Reading
-from telemetry.watching.state.settings import LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.watching.state.settings import ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS
 
 log = logging.getLogger(__name__)
 

@@ -19,12 +19,8 @@ from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, decode_
 from telemetry.nomad.plans import Plan
 from telemetry.watching.polling.readers import Reading, Sessions
 from telemetry.watching.state.journal import is_denied
-from telemetry.watching.state.settings import (
-    LEADERLESS_POLL_SECONDS,
-    LIST_TIMEOUT_SECONDS,
-    ExporterSettings,
-    SyntheticJob,
-)
+from telemetry.watching.state.settings import LEADERLESS_POLL_SECONDS, ExporterSettings
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS, SyntheticJob
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """The exporter's settings: servers, intervals and credentials."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
@@ -14,16 +14,14 @@ from telemetry.jobs.owner import Default
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.source import LIST_SECONDS
-from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 from telemetry.shared.commands import Place
 from telemetry.watching.state.saved_state import SavedState
+from telemetry.watching.state.sources import LIST_TIMEOUT_SECONDS, ConsulSource, SyntheticJob
 
 Observer = Callable[[Allocation | Evaluation], None]
 """A callback for each allocation and evaluation that is read. It must not block."""
 
-LIST_TIMEOUT_SECONDS = 10.0
-"""Timeout for one page of a list. On a large cluster, a busy server needs a second or two."""
 
 CHECKS_PER_SECOND = 500.0
 """Rate limit for reading Nomad checks. Each read covers one allocation and goes through a server to the client."""
@@ -36,51 +34,6 @@ CLIENTS_ASKED = 3
 
 _SLOWEST_SECONDS = 60.0
 _MARGIN_SECONDS = 15.0
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ConsulSettings:
-    """The Consul that runs a region's service checks. An empty *datacenter* means the Consul agent's datacenter."""
-
-    server: str = "127.0.0.1:8500"
-    datacenter: str = ""
-    access: Access = field(default_factory=Access)
-    timeout_seconds: float = LIST_TIMEOUT_SECONDS
-    token: str = field(default="", repr=False)
-    """Used unless *access* has a token file."""
-
-    @property
-    def url(self) -> str:
-        """The address of its HTTP API."""
-        return f"{self.access.scheme}://{self.server}"
-
-
-@dataclass(frozen=True, slots=True)
-class ConsulSearch:
-    """No setting names a Consul, so it is looked for. *environment* has the variables of Consul's CLI."""
-
-    environment: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
-
-    @classmethod
-    def of(cls, environment: Mapping[str, str]) -> ConsulSearch:
-        """Return the search of a process with this *environment*."""
-        return cls({name: text for name, text in environment.items() if name.startswith("CONSUL_")})
-
-
-ConsulSource = ConsulSettings | ConsulSearch | None
-"""Where Consul's checks come from. None means that they are turned off."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SyntheticJob:
-    """Where and how the test job runs. *image* is for container drivers; an empty *node_pool* is the namespace's default."""
-
-    namespace: str
-    driver: str
-    image: str = ""
-    command: tuple[str, ...] = ("/bin/true",)
-    datacenters: tuple[str, ...] = ("*",)
-    node_pool: str = ""
 
 
 class QueryLogin(Protocol):

@@ -10,7 +10,7 @@ from telemetry.alerting.records import Ending
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.jobs.budget import Budget, Budgets, Verdict
 from telemetry.shared.months import CalendarMonth
-from telemetry.watching.state.settings import ConsulSearch
+from telemetry.watching.state.sources import ConsulSearch
 from tests.telemetry.recovery import cluster_cases  # noqa: F401, adds its cases
 from tests.telemetry.recovery.case import CASES, case
 from tests.telemetry.recovery.jobs import Job, always, never

@@ -13,7 +13,7 @@ from compose.inspection.why.job import explain
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.nomad.bodies import Node
 from telemetry.nomad.reader import Reader
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.sources import ConsulSettings
 from tests.places import PLACE
 from tests.telemetry.recovery.network import CONSUL
 

@@ -6,7 +6,7 @@ import pytest
 
 from telemetry.alerting.records import Ending
 from telemetry.watching.polling.consul_search import candidates
-from telemetry.watching.state.settings import ConsulSearch
+from telemetry.watching.state.sources import ConsulSearch
 from tests.telemetry.recovery.jobs import Job, always, never
 from tests.telemetry.recovery.network import CONSUL
 from tests.telemetry.recovery.world import Delivery, living

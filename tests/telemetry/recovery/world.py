@@ -21,7 +21,8 @@ from telemetry.watching.state.journal import Journal
 from telemetry.watching.state.region_clock import RegionClock
 from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from telemetry.watching.state.series import Expiry
-from telemetry.watching.state.settings import ConsulSettings, ExporterSettings, PrometheusWatch
+from telemetry.watching.state.settings import ExporterSettings, PrometheusWatch
+from telemetry.watching.state.sources import ConsulSettings
 from tests.harness.alertmanager_model import Alertmanager
 from tests.telemetry.recovery.chat import Chat
 from tests.telemetry.recovery.delivery import Direct, Standalone

@@ -10,7 +10,7 @@ from telemetry.apis.nomad_api import ApiFailure
 from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.access import Access
 from telemetry.watching.polling.consul import ConsulCheck, ConsulChecks, results_of
-from telemetry.watching.state.settings import ConsulSettings
+from telemetry.watching.state.sources import ConsulSettings
 from tests.telemetry.watching.fake_nomad import FakeNomad
 
 A, B = "0b4e61df-b095-d64e-f241-23860da1375f", "7f3eb69d-3a84-a0e7-2681-5f962ef522b0"

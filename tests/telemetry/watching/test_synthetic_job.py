@@ -9,7 +9,7 @@ from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import conditions
 from telemetry.jobs.owner import owner_of
 from telemetry.watching.polling.synthetic_job import ABANDONED_SECONDS, INTERVAL_SECONDS, Step, SyntheticJobRunner
-from telemetry.watching.state.settings import SyntheticJob
+from telemetry.watching.state.sources import SyntheticJob
 from tests.telemetry.watching.fake_nomad import FakeNomad
 
 STARTED = {"test": {"StartedAt": "2026-01-01T00:00:00Z", "Events": [{"Type": "Terminated", "DisplayMessage": "Exit"}]}}
