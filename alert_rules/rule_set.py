@@ -28,6 +28,7 @@ NOMAD_FILE = "rules/nomad.yml"
 GROUP, SLOW_GROUP = "outrider-nomad", Group.USAGE.title
 """`GROUP` names the single group of a file that an older Outrider built."""
 
+_INHIBITED = inhibitions()
 _HOLD_STEP_SECONDS = 5.0
 _HOLD_SCRAPES = 3
 """A warning's minimum `for`, in scrapes. Scrapes are staggered, and a counter needs two samples to show an increase."""
@@ -153,10 +154,9 @@ def _least_hold_of_serve(spec: AlertSpec, alerts: dict[str, AlertRule], settings
 
 def _outlasting_seconds(spec: AlertSpec) -> float:
     """Return the `keep_firing_for` of an inhibiting alert. If it resolved first, the inhibited alerts would notify."""
-    consequences = inhibitions()
-    if spec.alert not in consequences or spec.alert in OUTAGE:
+    if spec.alert not in _INHIBITED or spec.alert in OUTAGE:
         return 0.0
-    return KEPT_SECONDS * (3 if consequences.keys() & consequences[spec.alert] else 2)
+    return KEPT_SECONDS * (3 if _INHIBITED.keys() & _INHIBITED[spec.alert] else 2)
 
 
 def _keep_firing_seconds(spec: AlertSpec, times: Times) -> float:

@@ -53,13 +53,6 @@ _TAGS = ("nomad", TAG)
 _ROW_HEIGHT = 1
 _INPUT = "DS_PROMETHEUS"
 _OLDEST_GRAFANA = "11.0.0"
-_CLASSES = {
-    PanelKind.STAT: core.Stat,
-    PanelKind.TIMESERIES: core.TimeSeries,
-    PanelKind.STATE_TIMELINE: core.StateTimeline,
-    PanelKind.TABLE: core.Table,
-    PanelKind.BAR_GAUGE: core.BarGauge,
-}
 _VIEWS = tuple(dashboard.view for dashboard in DASHBOARDS)
 
 
@@ -207,9 +200,21 @@ def _written(
         )
         for place, series in enumerate(part.series)
     ]
-    return _CLASSES[part.kind](
+    return _class_of(part.kind)(
         title=part.title, description=part.description, id=number, gridPos=place, targets=targets, dataSource=DATASOURCE
     )
+
+
+def _class_of(kind: PanelKind) -> Any:
+    """A constant would make `check` import grafanalib, although it only reads the queries."""
+    classes = {
+        PanelKind.STAT: core.Stat,
+        PanelKind.TIMESERIES: core.TimeSeries,
+        PanelKind.STATE_TIMELINE: core.StateTimeline,
+        PanelKind.TABLE: core.Table,
+        PanelKind.BAR_GAUGE: core.BarGauge,
+    }
+    return classes[kind]
 
 
 def _datasource_choice() -> core.Template:

@@ -46,8 +46,8 @@ _NAMES = "|".join(LABELS)
 _PLACE = re.compile(
     rf"""{QUERY.pattern}|(?P<dashes>-- )?"\$(?P<word>{_NAMES})"|"\\"\$(?P<matcher>{_NAMES})\\""|`\$(?P<span>{_NAMES})`"""
 )
-_FILLED = re.compile(f"{_PLACE.pattern}|{IN_TEXT.pattern}")
-"""One pass fills in everything, so that no value is mistaken for a variable or a command."""
+_FILLED = re.compile(f'(?=promtool|nomad|outrider|[-"`])(?:{_PLACE.pattern}|{IN_TEXT.pattern})')
+"""One pass fills in everything, so that no value is mistaken for a variable or a command. The lookahead only saves time."""
 _IN_QUERY = re.compile(rf'"\$({_NAMES})"')
 _PLAIN = re.compile(r"[\w./:-]+", re.ASCII)
 
