@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,6 +33,7 @@ from dashboards.preview.model import GRID_WIDTH, read_board
 from dashboards.preview.times import Range, steps
 from dashboards.preview.variables import Chosen, in_query
 from dashboards.render import render
+from tests.bench.features.costs import cpu_seconds
 from tests.bench.figures import AGAINST, figure, progress, sized, spread
 from tests.bench.history import (
     CLIENTS,
@@ -73,8 +74,13 @@ class Answer:
     series: frozenset[str]
 
 
-def questions(dashboard: Dashboard, end: float, commit: str = "") -> list[Question]:
-    """Return what Grafana asks for *dashboard* over the 6 h before Unix seconds *end*, marks on the time lines too."""
+def questions(
+    dashboard: Dashboard, end: float, commit: str = "", options: Mapping[str, tuple[str, ...]] = frozendict()
+) -> list[Question]:
+    """Return what Grafana asks for *dashboard* over the 6 h before Unix seconds *end*, marks on the time lines too.
+
+    *options* has the values of further variables, in which "All" is selected.
+    """
     settings = RuleSettings(cluster=CLUSTER, regions=(ExpectedRegion(name=REGION, expected_servers=SERVERS),))
     show = ["git", "show", f"{commit}:compose/generated/dashboards/{dashboard.uid}.json"]
     text = subprocess.check_output(show, cwd=ROOT, text=True) if commit else render(dashboard, settings)
@@ -86,6 +92,9 @@ def questions(dashboard: Dashboard, end: float, commit: str = "") -> list[Questi
         for each in board.variables
         if each.name in values
     }
+    for variable in board.variables:
+        if variable.name in options:
+            chosen[variable.name] = Chosen(variable, options[variable.name], (), is_all=True)
     found = []
     for panel in board.panels:
         reckoned = steps(shown, panel.width, SCRAPE_SECONDS, PAGE_PIXELS)
@@ -146,12 +155,6 @@ def prometheus_on(prometheus: Program, blocks: Path, folder: Path, *flags: str) 
     ]
     with run_prometheus(prometheus.path, folder / "empty.yml", data, flags=[*kept, *flags]) as server:
         yield server.port, server.process.pid
-
-
-def cpu_seconds(pid: int) -> float:
-    """Return what a process has used of the processor."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / 100
 
 
 def measure(

@@ -135,9 +135,15 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
     servers = ", ".join(f'{{name: s{number}, address: "127.0.0.1:{number + 1}"}}' for number in range(SERVERS))
     generate.build(parse_settings(f"cluster: bench\nservers: [{servers}]\n"), folder)
     for rules in (folder / "rules").glob("*.yml"):
+        targets.serve(clients, rules.read_text())
+    write_scrapes(folder, targets, clients)
+
+
+def write_scrapes(folder: Path, targets: Targets, clients: int) -> None:
+    """Write `bench.yml`, with which Prometheus scrapes *targets* and evaluates the rules in *folder*."""
+    for rules in (folder / "rules").glob("*.yml"):
         text = _LOOKS_BACK.sub("offset 30s", rules.read_text())
         rules.write_text(sized(text, text.replace("interval: 1m", "interval: 5s")))
-        targets.serve(clients, rules.read_text())
     jobs = ""
     for role, count in (("server", SERVERS), ("client", clients), ("exporter", 1)):
         groups = []

@@ -30,9 +30,7 @@ BENCHES = {
     "outage": "tests.bench.outage_bench",
     "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
-    "why": "tests.bench.why_bench",
-    "pages": "tests.bench.pages_bench",
-    "report": "tests.bench.report_bench",
+    "features": "tests.bench.features_bench",
 }
 TIMEOUT_SECONDS = 3_600
 SILENT_SECONDS_MAX = 30

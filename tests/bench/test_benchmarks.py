@@ -1,7 +1,6 @@
 """Every benchmark still works. Each runs at a tiny size, and no test asserts its speed."""
 
 import math
-import os
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,6 @@ from tests.bench.run import run
 from tests.tools import newest_nomad
 
 FILES = {path.stem.removesuffix("_bench").replace("_", "-"): path for path in Path(__file__).parent.glob("*_bench.py")}
-NEED_ROOT = {"why"}
 TIMEOUT_SECONDS = 300
 
 
@@ -22,8 +20,6 @@ def test_a_benchmark_prints_its_progress_and_sensible_figures(name, monkeypatch,
     """A figure can be 0, because a tiny run may take less than one tick of CPU time. Only growth can be negative."""
     if "real_nomad()" in FILES[name].read_text() and not newest_nomad():
         pytest.skip("needs a real Nomad: `make nomad` fetches it")
-    if name in NEED_ROOT and os.geteuid():
-        pytest.skip("needs root for Nomad's clients")
     monkeypatch.setenv(TINY_VARIABLE, "1")
 
     succeeded, figures = run(name, TIMEOUT_SECONDS)
