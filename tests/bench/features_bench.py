@@ -135,7 +135,7 @@ def table(small: dict[str, Row], large: dict[str, Row]) -> Iterator[str]:
         cells = (
             name,
             f"{1_000 * first.cpu_seconds:,.0f} to {1_000 * last.cpu_seconds:,.0f}",
-            f"{last.cpu_seconds / first.cpu_seconds:.1f}",
+            f"{last.cpu_seconds / first.cpu_seconds:.1f}" if first.cpu_seconds else "",
             f"{first.megabytes:,.0f} to {last.megabytes:,.0f}",
             f"{last.megabytes / first.megabytes:.1f}",
             " to ".join(f"{row.ours.cpu_seconds / row.theirs.cpu_seconds:.2f}" for row in rows if row.theirs),
