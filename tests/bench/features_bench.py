@@ -115,7 +115,7 @@ def rows_of(jobs: int, folder: Path) -> dict[str, Row]:
             stack.enter_context(side.running())
         for side in sides:
             side.wait_for("/metrics", "outrider_job_running{")
-            side.wait_for("/", DOWN_JOB)
+        sides[0].wait_for("/metrics", 'outrider_alert_firing{alertname="NomadJobDown"')
         time.sleep(sized(30, 0))  # `serve` writes all jobs to the history after its first read.
         ours, theirs = sides[0], sides[1] if RELEASE else None
         rows = dict(command_rows(ours, theirs)) | dict(request_rows(ours, theirs))

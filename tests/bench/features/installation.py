@@ -17,6 +17,7 @@ from compose.lab.local.settings import default_agent_command
 from compose.serve.storage.state import RegionFiles
 from tests.bench.features import costs, past
 from tests.bench.features.costs import Cost
+from tests.bench.figures import sized
 from tests.bench.history import CLUSTER, REGION
 from tests.bench.large_cluster import JOBS_OF_A_NODE
 from tests.harness.monitoring import run_alertmanager
@@ -67,7 +68,7 @@ class Installation:
             "alertmanager": f"127.0.0.1:{alertmanager_port}",
             "delivery": "direct",
             "receivers": [{"name": "chat", "webhook": {"url": f"http://{self._nomad}/"}}],
-        }
+        } | sized({}, {"jobs": [{"down_after": "1s"}]})
         numbers = range(self.jobs // JOBS_OF_A_NODE)
         clients = [{"name": f"c{number}", "address": f"c{number}.invalid:4646"} for number in numbers]
         files = {
