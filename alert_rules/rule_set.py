@@ -7,8 +7,8 @@ from functools import lru_cache
 from typing import Any
 
 from alert_rules import fallbacks
-from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
-from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
+from alert_rules.alerts import BY_NAME, causes_first, enabled_specs, inhibitions
+from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.choices.backend import Kind
 from alert_rules.choices.settings import Choice, Links, RuleSettings, Severity, Times
 from alert_rules.model import budget
@@ -28,6 +28,7 @@ NOMAD_FILE = "rules/nomad.yml"
 GROUP, SLOW_GROUP = "outrider-nomad", Group.USAGE.title
 """`GROUP` names the single group of a file that an older Outrider built."""
 
+_INHIBITED = inhibitions()
 _HOLD_STEP_SECONDS = 5.0
 _HOLD_SCRAPES = 3
 """A warning's minimum `for`, in scrapes. Scrapes are staggered, and a counter needs two samples to show an increase."""
@@ -80,7 +81,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     recording = _widened(recording_rules(settings), budget.range_seconds(settings.times), settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
-    for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
+    for spec in causes_first(enabled_specs(settings)):
         hold = _hold_seconds(spec, alerts, on_time, settings)
         rule = rule_of(spec, settings, hold)
         rule = on_time[spec.alert] = _kept(rule, _keep_firing_seconds(spec, settings.times))
@@ -130,11 +131,6 @@ def _has_serve(settings: RuleSettings) -> bool:
     return settings.has_serve or settings.needs_verdicts
 
 
-def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
-    has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
-    return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
-
-
 def _as_served(rule: AlertRule, alerts: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:
     """If `outrider serve` decides *rule*, replace the fall-back's onset and `for` with those of `serve`."""
     if not rule.is_judged or (rule.has_rule and not _has_serve(settings)):
@@ -158,10 +154,9 @@ def _least_hold_of_serve(spec: AlertSpec, alerts: dict[str, AlertRule], settings
 
 def _outlasting_seconds(spec: AlertSpec) -> float:
     """Return the `keep_firing_for` of an inhibiting alert. If it resolved first, the inhibited alerts would notify."""
-    consequences = inhibitions()
-    if spec.alert not in consequences or spec.alert in OUTAGE:
+    if spec.alert not in _INHIBITED or spec.alert in OUTAGE:
         return 0.0
-    return KEPT_SECONDS * (3 if consequences.keys() & consequences[spec.alert] else 2)
+    return KEPT_SECONDS * (3 if _INHIBITED.keys() & _INHIBITED[spec.alert] else 2)
 
 
 def _keep_firing_seconds(spec: AlertSpec, times: Times) -> float:
