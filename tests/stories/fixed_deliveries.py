@@ -1,4 +1,4 @@
-"""A story for each fault of the delivery through Alertmanager that is fixed. Each has the name of its fault."""
+"""A story for each fault of the delivery that is fixed. Each has the name of its fault."""
 
 from tests.stories.events import FOREVER, Event, Kind, Plan, Routes, Setup
 
@@ -14,6 +14,14 @@ STORIES = {
         Event(7, Kind.CRASH, "proxy", 350),
         Event(280, Kind.ALERTMANAGER_RELOADS, "", 1),
         routes=Routes.OWN_FOR_TEAM,
+    ),
+    "end_of_a_silence_pages_endlessly_after_the_clock_is_set_back": story(
+        Event(5, Kind.CRASH, "web", 400),
+        Event(60, Kind.QUIET, "web", 289),
+        Event(85, Kind.QUORUM_LOST, "", 52),
+        Event(95, Kind.CLOCK_WRONG, "+172800", 84),
+        Event(106, Kind.SERVE_STOPS, "first", 5),
+        setup=Setup.NOTIFY,
     ),
     "silenced_page_never_ends": story(Event(5, Kind.CRASH, "web", 80), Event(60, Kind.SILENCE_JOB, "web", 150)),
     "crash_of_alertmanager_leaves_the_page_open": story(

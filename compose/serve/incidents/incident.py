@@ -52,6 +52,8 @@ class Member(msgspec.Struct, kw_only=True, omit_defaults=True):
         """Note whether it is muted *now*."""
         if self.is_muted and not is_muted:
             self.unmuted_at = now
+        # After the clock is set back, no message would count as later, and the end of the mute would page again and again.
+        self.unmuted_at = min(self.unmuted_at, now)
         self.is_muted = is_muted
 
 
