@@ -173,7 +173,6 @@ def _settings(request: Request, url: str) -> tuple[Settings | None, ShortSetting
         return None, None
     if is_optional and not request.cluster:
         return None, None
-    # This import takes longer than a small report.
     try:
         settings = load_any_settings(request.path)
     except SettingsError as error:
