@@ -248,8 +248,8 @@ def _expected(region: Region) -> ExpectedRegion:
 
 
 def _check_rules(top: Section, rules: RuleSettings) -> None:
-    if not rules.choices:
-        return  # Only a number or a `for` under `rules` can be refused.
+    if all(choice.hold_seconds is None for choice in rules.choices.values()):
+        return  # The rules can refuse only a `for`. To build them would double the time of a short command.
     try:
         rule_set(rules)
     except RuleError as error:

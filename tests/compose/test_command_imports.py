@@ -32,6 +32,7 @@ def run(tmp_path):
     nomad.answers |= {path: (200, json.dumps(body).encode()) for path, body in bodies.items()}
     address = nomad.target.address
     settings = {"cluster": "c", "servers": [{"name": "s1", "address": address}], "serve": {"address": address}}
+    settings["rules"] = {"NomadCommitSlow": {"limit": "900ms"}, "NomadDrainStuck": {"enabled": False}}
     (tmp_path / "outrider.yaml").write_text(json.dumps(settings | {"alertmanager": address, "prometheus": address}))
 
     def run(words):
