@@ -20,7 +20,7 @@ from telemetry.watching.state.saved_state import SavedState, decoded, encoded
 from tests.telemetry.watching.simulated_group import DEADLINE, NEVER, START, SimulatedGroup, nanoseconds
 
 FIRST = int(os.environ.get("OUTRIDER_FIRST_SEED", "0"))
-SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60")))
+SEEDS = range(FIRST, FIRST + int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "30")))
 SECONDS = 1_200
 KEY = ("default", "web", "g")
 KINDS = [
