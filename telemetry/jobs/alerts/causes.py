@@ -39,7 +39,7 @@ def shared_cause_of(job: JobKey, group: Group, evidence: ClusterEvidence) -> Cau
     broken = last_break(group)
     if broken is None:
         return None
-    if loss := _lost_client(timeline, broken, evidence):
+    if loss := _lost_client(group, broken, evidence):
         return loss
     nodes = _failing_clients(timeline, broken)
     reboot = _reboot(timeline, broken, evidence)
@@ -109,7 +109,7 @@ def _drain(timeline: Timeline, evidence: ClusterEvidence) -> Cause | None:
     return Cause(CauseKind.DRAIN, latest.client or latest.node[:8], latest.end.stopped_at)
 
 
-def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -> Cause | None:
+def _lost_client(group: Group, broken: Break, evidence: ClusterEvidence) -> Cause | None:
     """A loss explains nothing once the client is back, and a later allocation has failed by itself."""
     lost = next((allocation for allocation in broken.allocations if allocation.is_lost), None)
     if lost is None:
@@ -117,8 +117,10 @@ def _lost_client(timeline: Timeline, broken: Break, evidence: ClusterEvidence) -
     lost_at = max(lost.changed_at, broken.at)
     if lost.node in evidence.with_new_id:
         return Cause(CauseKind.NEW_ID, named_clients([lost.client]), lost_at)
-    if timeline.counts.serving >= timeline.counts.asked and lost.node not in evidence.gone:
-        return None  # The loss is repaired. Just after a start, the clients may not have been read yet.
+    timeline = group.timeline
+    is_repaired = not group.status.state.is_outage and timeline.counts.serving >= timeline.counts.asked
+    if is_repaired and lost.node not in evidence.gone:
+        return None  # Just after a start, the clients may not have been read yet.
     is_back = lost.node in evidence.names and lost.node not in evidence.gone
     if is_back and _has_failed_since(timeline, broken.at):
         return None

@@ -90,7 +90,7 @@ def test_an_alertmanager_whose_replicas_answer_in_turn_gets_an_end_once():
     """Mimir answers `/status` from a random replica, each with its own start time."""
     world = World()
     starts, config = cycle(["first", "second", "third"]), world.alertmanager.process().config
-    world.alertmanager.process = lambda: SimpleNamespace(started_at=next(starts), config=config)
+    world.alertmanager.process = lambda: SimpleNamespace(started_at=next(starts), config=config, lead=0.0)
 
     assert ["a/", "/a"] == world.down("a").wait(60).up("a").wait(15).got() == world.wait(200).got()
     assert 1 == world.alertmanager.posts.count(("a", False))
