@@ -78,7 +78,7 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
 
 @pytest.mark.parametrize("name", NEWER_CHANNELS)
 def test_an_older_amtool_refuses_newer_receivers(amtool, name, tmp_path):
-    """The stated minimum version of a channel is not older than the one that Alertmanager needs."""
+    """Alertmanager supports each channel from its stated minimum version on."""
     settings, version = SET_UPS[name]
     if takes(amtool, version):
         pytest.skip(f"this amtool has {name}")

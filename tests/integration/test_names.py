@@ -390,7 +390,7 @@ def test_a_notification_differs_only_by_the_name(notified):
 
 
 def test_a_notification_has_the_commands_and_links_of_its_alert(notified, alerts):
-    """The command that a reader copies is the one that the shell got above. The silence covers exactly this job."""
+    """A reader copies the same command as in the test of the shell. The silence covers exactly this job."""
     for field in ("mail text", "mail page", "slack text", "markdown description", "telegram", "pagerduty firing"):
         for number, name in enumerate(NAMES):
             shown = notified[field, "CRITICAL", "job", number]
