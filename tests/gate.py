@@ -119,7 +119,7 @@ STEPS = (
         beside="random busy",
     ),
     Step("code", "upgrade", 20, "upgrade", beside="deploy"),
-    Step("code", "stories", 13, "stories SEED={seed}"),
+    Step("code", "stories", 23, "stories SEED={seed} MINUTES=20"),
     Step("code", "sim", 7, "sim ARGS='--first {seed}'", beside="stories"),
     Step(
         "code",
@@ -129,7 +129,7 @@ STEPS = (
         beside="stories",
     ),
     Step("code", "properties", 20, "properties SEED={seed} SEEDS=60", beside="stories"),
-    Step("code", "fixed-stories", 20, "stories-fixed"),
+    Step("code", "fixed-stories", 20, "stories-fixed", beside="stories"),
 )
 
 
