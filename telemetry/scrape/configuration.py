@@ -281,8 +281,9 @@ def _by_scheme_and_path(addresses: Sequence[str]) -> dict[tuple[str, str], list[
 
 def _static_configs(description: ClusterDescription, job: Job) -> Iterator[dict[str, Any]]:
     for region in job.regions:
+        both = region.servers_and_clients
         for target in region.scraped(job.role):
-            is_both = target in region.servers_and_clients
+            is_both = target in both
             yield target_group(region.cluster or description.cluster, region.name, job.role, target, is_both=is_both)
 
 

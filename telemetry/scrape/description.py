@@ -3,6 +3,7 @@
 Pure values. Other modules load them from a file or a live cluster.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -92,9 +93,9 @@ class Region:
             raise ValueError(
                 f"region {self.name!r}: expected_servers is {self.expected_servers}, it must be at least 1"
             )
-        names = [target.name for target in (*self.servers, *self.scraped(AgentRole.CLIENT))]
-        for name in names:
-            if names.count(name) > 1:
+        names = Counter(target.name for target in (*self.servers, *self.scraped(AgentRole.CLIENT)))
+        for name, times in names.items():
+            if times > 1:
                 raise ValueError(f"region {self.name!r}: the name {name!r} is listed twice")
         exporters = [target.name for target in self.exporters]
         if len(set(exporters)) != len(exporters):

@@ -135,8 +135,9 @@ class Discovery:
     def groups(self, place: RegionRole) -> list[dict[str, Any]]:
         """Return every target: first those in outrider.yaml, then the discovered ones."""
         region = self._regions[place]
+        both = region.servers_and_clients
         listed = [
-            target_group(place.cluster, place.region, place.role, target, is_both=target in region.servers_and_clients)
+            target_group(place.cluster, place.region, place.role, target, is_both=target in both)
             for target in region.scraped(place.role)
         ]
         return listed + self.found(place)

@@ -1,5 +1,6 @@
 """Derives the agents to check and the expected number of servers from outrider.yaml and Prometheus."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -14,6 +15,7 @@ _ROLES = {AgentRole.SERVER: Role.SERVER, AgentRole.CLIENT: Role.CLIENT}
 """Exporters are not agents, so they are not queried."""
 _WORDS = {word.value: role for word, role in _ROLES.items()} | {SERVER_AND_CLIENT: Role.AGENT}
 """The role for each value of a target's `role` label."""
+_ADDRESS = re.compile(r"(?:\[[\w:.%]+\]|(?<![\w.-])[\w.-]+):\d+")
 
 
 def agents_of(
@@ -35,29 +37,27 @@ def agents_of(
 
 def expected_of(description: ClusterDescription, file: Path) -> dict[str, Expected]:
     """Return for each region how many servers *file* expects."""
-    text = read_text(file).splitlines()
+    lines = _lines_of_addresses(file)
     return {
         f"{region.cluster or description.cluster}/{region.name}": Expected(
             region.expected_servers,
-            f"{file}:{_line_of(region.servers[0].address, text)}"
-            if region.servers
-            else f"{file}, region {region.name}",
+            f"{file}:{lines.get(region.servers[0].address, 1)}" if region.servers else f"{file}, region {region.name}",
         )
         for region in description.regions
     }
 
 
 def _listed(description: ClusterDescription, file: Path) -> Iterator[Configured]:
-    text = read_text(file).splitlines()
+    lines = _lines_of_addresses(file)
     for region in description.regions:
-        access = description.access_of(region)
+        access, both = description.access_of(region), region.servers_and_clients
         for word, role in _ROLES.items():
             for target in region.scraped(word):
                 yield Configured(
                     name=target.name,
                     address=target.address,
-                    role=Role.AGENT if target in region.servers_and_clients else role,
-                    place=f"{file}:{_line_of(target.address, text)}",
+                    role=Role.AGENT if target in both else role,
+                    place=f"{file}:{lines.get(target.address, 1)}",
                     region=f"{region.cluster or description.cluster}/{region.name}",
                     server_name=access.server_name_of(word.value, region.name),
                     cluster=description.cluster_of(region),
@@ -98,9 +98,14 @@ def _certified(role: Role) -> str:
     return AgentRole.SERVER.value if Role.SERVER in role else AgentRole.CLIENT.value
 
 
-def _line_of(address: str, text: Sequence[str]) -> int:
-    lines = enumerate(text, start=1)
-    return next((number for number, line in lines if address in line and not line.startswith("#")), 1)
+def _lines_of_addresses(file: Path) -> dict[str, int]:
+    """Return the number of the first line that has each address."""
+    found: dict[str, int] = {}
+    for number, line in enumerate(read_text(file).splitlines(), start=1):
+        if not line.startswith("#"):
+            for address in _ADDRESS.findall(line):
+                found.setdefault(address, number)
+    return found
 
 
 def regions_with_exporter(description: ClusterDescription) -> tuple[str, ...]:
